@@ -14,10 +14,10 @@ const reconnectTurnDelay = time.Second
 // isTurnToReconnect reports whether this replica may interrupt its replication channel to update the
 // connection settings. Replicas take turns so that the primary keeps receiving acknowledgements.
 func (n *Node) isTurnToReconnect(own cluster.Fact, now cluster.Instant) bool {
-	next := reconcile.WantsReconnect(n.Cache.Record, own)
+	next := reconcile.ChannelNeedsReconnect(n.Cache.Record, own)
 	stale := max(3*n.Settings.HeartbeatInterval, n.Settings.AckLeaveTimeout)
 	for _, seen := range n.Cache.Facts {
-		next = next && (now.Sub(seen.At) > stale || !reconcile.PeerReconnectsFirst(n.Cache.Record, n.Self, seen.Value))
+		next = next && (now.Sub(seen.At) > stale || !reconcile.MustWaitForPeerToReconnect(n.Cache.Record, n.Self, seen.Value))
 	}
 	if !next {
 		n.reconnectTurnSince = 0

@@ -17,7 +17,7 @@ func needsBackfill(in Input) bool {
 
 func planBackfill(in Input, plan *Plan) {
 	if n := in.Record.LastWritablePrimary(); needsBackfill(in) {
-		plan.addStep(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: BackfillObstacle(n, in.Peers[n])})
+		plan.addStep(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: WhyBinlogCannotBeFetched(n, in.Peers[n])})
 	}
 }
 
@@ -30,10 +30,10 @@ func isBackfillSource(in Input) bool {
 		in.Peers[r.Primary].ServingEpoch != r.Epoch
 }
 
-// BackfillObstacle returns why the binary log of a node's server cannot be fetched, according to
+// WhyBinlogCannotBeFetched returns why the binary log of a node's server cannot be fetched, according to
 // the node's published state, or "" if it can be tried. Only the log of a dead server is guaranteed
 // not to change.
-func BackfillObstacle(n cluster.NodeName, f cluster.Fact) string {
+func WhyBinlogCannotBeFetched(n cluster.NodeName, f cluster.Fact) string {
 	switch {
 	case f.Node == "":
 		return fmt.Sprintf("the agent of %s has not reported yet", n)

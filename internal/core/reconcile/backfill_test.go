@@ -87,7 +87,7 @@ func TestBackfill_RunningStepIsNotCanceled(t *testing.T) {
 	}
 }
 
-func TestBackfillObstacle_ExplainsWhyBinlogCannotBeFetched(t *testing.T) {
+func TestBackfill_ExplainsWhyBinlogCannotBeFetched(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fact cluster.Fact
 		may  bool
@@ -103,7 +103,7 @@ func TestBackfillObstacle_ExplainsWhyBinlogCannotBeFetched(t *testing.T) {
 		"observe mode": {cluster.Fact{Node: "db1", Mode: cluster.ModeObserve,
 			Server: cluster.ServerFact{State: cluster.ServerStopped}}, false},
 	} {
-		if why := BackfillObstacle("db1", tt.fact); (why == "") != tt.may {
+		if why := WhyBinlogCannotBeFetched("db1", tt.fact); (why == "") != tt.may {
 			t.Errorf("%s: %q", name, why)
 		}
 	}

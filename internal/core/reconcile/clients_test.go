@@ -15,7 +15,7 @@ func newPromotedInput() Input {
 		Lease: lease.Lease{Epoch: 6, ExpiresAt: now.Add(time.Second)}, Host: Host{Gate: GateOpenLeased, AddressCount: 2, BoundCount: 2}}
 }
 
-func TestIsServingVIPs(t *testing.T) {
+func TestIsServingVIPs_RequiresLeaseOpenGateAndBoundVIPs(t *testing.T) {
 	if in := newPromotedInput(); !IsServingVIPs(in) {
 		t.Fatal("the new primary does not serve the VIPs")
 	}
@@ -39,7 +39,7 @@ func TestIsServingVIPs(t *testing.T) {
 	}
 }
 
-func TestRoutingChecks_GiveReasons(t *testing.T) {
+func TestRoutingChecks_ExplainWhyNodeCannotServeClients(t *testing.T) {
 	// db1 is the serving primary, and db2 replicates from it.
 	db1 := func(in *Input) {
 		in.Self, in.Lease, in.Host.Gate = "db1", lease.Lease{Epoch: 5, ExpiresAt: in.Now.Add(time.Second)}, GateOpenLeased

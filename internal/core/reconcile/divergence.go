@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// pollsUntilCompare is how many times the primary's agent must poll its server before its position
-// is compared with this server's snapshot. The count starts at the primary's first update after the
-// snapshot.
+// pollsUntilCompare is how many times the primary's agent must poll its server before the primary's
+// GTID position is compared with a snapshot of this server's position. The count starts at the
+// first state that the primary publishes after the snapshot.
 const pollsUntilCompare = 8
 
 // DivergenceDetector finds errant transactions: those that this server has and the primary lacks.
@@ -25,17 +25,19 @@ type DivergenceDetector struct {
 	snapshot         gtid.Set
 	epoch            cluster.Epoch
 	primaryAgent     string // the primary's agent when the snapshot was taken
-	primaryReadCount uint64 // the primary's ReadCount at the snapshot, or in its first update after that
+	primaryReadCount uint64 // the primary's status query count at the snapshot, or at its next update
 	hasSnapshot      bool
 	sawUpdate        bool   // an update from the primary has arrived since the snapshot
 	incarnation      string // identifies the local server process; after a restart it may have other data
 
-	// Errant is the detected set. It persists, also across restarts, until a later comparison
-	// changes it. An election that mistook it for common history could require it of every node.
+	// Errant is the detected set of errant transactions. It is kept, also across restarts, until a
+	// later comparison changes it. Otherwise an election could mistake these transactions for
+	// shared history and require every node to have them.
 	Errant gtid.Set
 }
 
-// Update returns the detector after one more comparison.
+// Update compares this server's GTID position with the primary's once more, and returns the updated
+// detector.
 func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	p, r := in.Peers[in.Record.Primary], in.Record
 	srv := in.LocalFact.Server

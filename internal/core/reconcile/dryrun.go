@@ -34,7 +34,7 @@ func DryRun(in Input) (steps []Step, after Input) {
 				continue // repeating the step makes no progress: other nodes must act
 			}
 			taken[s.Key()] = true
-			steps, in, moved = append(steps, s), in.afterStep(s), true
+			steps, in, moved = append(steps, s), in.stateAfterStep(s), true
 			break
 		}
 
@@ -45,8 +45,8 @@ func DryRun(in Input) (steps []Step, after Input) {
 	return steps, in
 }
 
-// afterStep returns the state of the host after step s has succeeded.
-func (in Input) afterStep(s Step) Input {
+// stateAfterStep returns the state of the host after step s has succeeded.
+func (in Input) stateAfterStep(s Step) Input {
 	srv, host := &in.LocalFact.Server, &in.Host
 	switch s.StepKind {
 	case StepGateClose:

@@ -37,7 +37,7 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.LocalFact.Server.ReadOnly {
 		if names := replicasNotRepointed(in); len(names) > 0 {
 			plan.WaitReason = fmt.Sprintf("waiting for %s to replicate from %s", strings.Join(names, ", "), r.Candidate)
-			plan.wakeBy(until)
+			plan.wakeNoLaterThan(until)
 			return
 		}
 	}
@@ -66,7 +66,7 @@ func replicasNotRepointed(in Input) []string {
 // transactions that n still lacks, and n can then acknowledge the new primary's first commit.
 //
 // Repointing must not remove an acknowledgement that commits wait for now. If a commit needs one
-// acknowledgement, one replica is enough (see remainingAckReplica), provided that it acknowledges.
+// acknowledgement, one replica is enough (see ackReplicaKeptOnOldPrimary), provided that it acknowledges.
 // An election in this epoch needs the same votes as before, so it still finds every acknowledged
 // write.
 func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
@@ -76,24 +76,25 @@ func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 		f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0 {
 		return false
 	}
-	acker := remainingAckReplica(in)
+	acker := ackReplicaKeptOnOldPrimary(in)
 	if s := in.factOf(acker).Server.Replica; q.K > 1 || in.factOf(r.Primary).Server.SemiSyncSource.WaitCount > 1 ||
 		slices.Contains(q.Members, n) && !(acker != "" && acker != n && s.SemiSync && s.Receiver) {
 		return false
 	}
 	if !f.Server.MissingOwnTransactions(r.Required.Union(in.factOf(r.Primary).Server.Transactions())).IsZero() {
-		// The node is recovering its own lost transactions, which it receives only from a source to
-		// which it acknowledges. If it were repointed, it might skip them permanently.
+		// The node is fetching transactions that it wrote itself and then lost. It accepts those
+		// only over a semi-sync connection, so it might skip them permanently if it were repointed
+		// now.
 		return false
 	}
 	return f.Server.Replica.Source == r.Primary || f.Server.Replica.Source == r.Candidate
 }
 
-// remainingAckReplica returns the replica that keeps acknowledging the old primary's commits while
+// ackReplicaKeptOnOldPrimary returns the replica that keeps acknowledging the old primary's commits while
 // the others are repointed. That is the candidate if it is in the ack set. If commits need another
 // site and the candidate is at the primary's site, it is the first member at another site. The
 // result depends only on the cluster record, so that two replicas never rely on each other.
-func remainingAckReplica(in Input) cluster.NodeName {
+func ackReplicaKeptOnOldPrimary(in Input) cluster.NodeName {
 	r := in.Record
 	members := r.CurrentAckQuorum().Members
 	remote := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.IsAtPrimarySite(r.Primary, m) })
@@ -106,10 +107,10 @@ func remainingAckReplica(in Input) cluster.NodeName {
 	return ""
 }
 
-// acksAfterSwitchover reports whether this node will acknowledge once the candidate is primary.
-// Until then the candidate's commits do not wait for acknowledgements, so the node may start
-// immediately.
-func acksAfterSwitchover(in Input) bool {
+// willAckAfterSwitchover reports whether this node will send semi-sync acknowledgements once the
+// candidate is primary. Until then the candidate's commits do not wait for acknowledgements, so the
+// node may start sending them immediately.
+func willAckAfterSwitchover(in Input) bool {
 	if !in.Settings.RequiresRemoteAck() {
 		return ShouldAcknowledge(in.Record, in.Settings, in.Self)
 	}
@@ -167,6 +168,6 @@ func planEarlyRepoint(in Input, plan *Plan) {
 		plan.WaitReason = fmt.Sprintf("%s has not applied %s yet", r.Candidate,
 			srv.Executed.Subtract(in.Peers[r.Candidate].Server.Executed))
 	default:
-		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Candidate, On: acksAfterSwitchover(in)})
+		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Candidate, On: willAckAfterSwitchover(in)})
 	}
 }

@@ -230,7 +230,7 @@ func TestPromote_SwitchoverTakesLeaseEarly(t *testing.T) {
 }
 
 // Blocking the path to the source must not restart the promotion step, because clients wait for it.
-func TestPromote_ContinuesAfterBlockingSource(t *testing.T) {
+func TestPromote_IsNotRestartedWhenReplicationSourceIsBlocked(t *testing.T) {
 	promoting := func(changes ...inputOption) Step {
 		plan := Next(replicaInput(append([]inputOption{inPhase(cluster.PhasePromoting, 7, "db2", "db1"), func(in *Input) {
 			in.Record.Required = mustParseGTID("0-1-100")

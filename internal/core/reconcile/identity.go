@@ -21,10 +21,10 @@ func mustChangeServerID(in Input) bool {
 	})
 }
 
-// mustAlignPosition reports whether the primary must drop the gtid_slave_pos that it kept from
+// mustAlignGTIDSlavePos reports whether the primary must drop the gtid_slave_pos that it kept from
 // before a reset of its GTID history. That applies once the operator has started the repair,
 // because no repaired replica could reach that position.
-func mustAlignPosition(in Input) bool {
+func mustAlignGTIDSlavePos(in Input) bool {
 	r := in.Record
 	return r.Reset != nil && r.Rejoin != nil && r.Rejoin.By != "" && !in.LocalFact.Server.StrayPosition.IsZero()
 }

@@ -22,7 +22,7 @@ func planPrimary(in Input, plan *Plan) {
 		plan.WaitReason = "the lease has expired"
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
-	case srv.State == cluster.ServerStopped && !keepsRoleWhileStopped(in), srv.State == cluster.ServerExiting:
+	case srv.State == cluster.ServerStopped && !keepsVIPsWhileServiceStopped(in), srv.State == cluster.ServerExiting:
 		plan.WaitReason = in.Settings.Terminology().Text("the server is gone")
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
@@ -41,8 +41,9 @@ func planPrimary(in Input, plan *Plan) {
 		return
 	}
 
-	// Block replication to these nodes immediately, in parallel with the other steps, before
-	// commits start to wait for acknowledgements.
+	// Block replication to nodes that might send unexpected semi-sync acknowledgements. Do so
+	// immediately, in parallel with the other steps, before commits start to wait for
+	// acknowledgements.
 	if cut := unexpectedAckReplicas(in); len(cut) > 0 && r.Phase != cluster.PhaseHandoff {
 		plan.PendingCuts = cut
 		plan.addStep(LaneGate, Step{StepKind: StepBlockReplication, Nodes: cut})
@@ -63,14 +64,14 @@ func planPrimary(in Input, plan *Plan) {
 		planPrimaryHandoff(in, plan)
 		return
 	}
-	planServing(in, plan)
-	planReplicationBlocks(in, plan)
+	planServingClients(in, plan)
+	planBlockingReplication(in, plan)
 	planCatchUp(in, plan)
 }
 
 // serverRestarted reports whether the server has restarted since the epoch started. A killed server
 // may lack transactions that its replicas have received. So the epoch ends, an election compares
-// all nodes, and the old sequence numbers are not reused (see mustSkipSequenceNumbers). This also
+// all nodes, and the old sequence numbers are not reused (see mustSkipGTIDSequenceNumbers). This also
 // applies during a promotion, because Record.Required does not cover writes that were acknowledged
 // there before the epoch marker.
 func serverRestarted(in Input) bool {
@@ -88,7 +89,7 @@ func planPromotion(in Input, plan *Plan) bool {
 	srv.Replica.Delay = 0 // a future primary ignores its replication delay
 	wait := CommitsNeedAck(r, in.Settings)
 	planPromotionVIPProbe(in, plan)
-	if s, wanted := relayFetchStep(in); wanted {
+	if s, wanted := relayLogFetchStep(in); wanted {
 		plan.WaitReason = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Transactions()), r.Source)
 		plan.addStep(LaneServer, s)
 		return false
@@ -108,9 +109,10 @@ func planPromotion(in Input, plan *Plan) bool {
 				plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 				return false
 			}
-			// A replica skips its own lost transactions unless it uses semi-sync, and a wildcard
-			// range in Record.Required may contain such transactions. The source's commits do not
-			// wait for acknowledgements now, so acknowledging is harmless.
+			// Without semi-sync, a replica skips transactions that it wrote itself and then lost. A
+			// range with an unknown server ID in Record.Required may contain such transactions, so
+			// enable semi-sync then too. That is harmless, because the source's commits do not wait
+			// for acknowledgements now.
 			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
@@ -121,27 +123,28 @@ func planPromotion(in Input, plan *Plan) bool {
 
 	case !srv.Executed.Contains(srv.Transactions()):
 		plan.WaitReason = fmt.Sprintf("it applies %s", srv.Transactions().Subtract(srv.Executed))
-		// The candidate's errant transactions may have the same sequence numbers as the received
-		// ones.
+		// Ignore the order of sequence numbers in a forced election: the candidate's errant
+		// transactions may have the same numbers as the received transactions.
 		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Transactions(),
 			On: !r.PrimaryOnly.IsZero() && r.ForcedEpoch == r.Epoch})
-		planBackfill(in, plan) // keep a running backfill, which is the source of these transactions
+		planBackfill(in, plan) // do not cancel a running backfill, which supplies the transactions to apply
 		return false
 
 	case needsBackfill(in):
 		plan.WaitReason = fmt.Sprintf("it fetches the remaining transactions from the binary log of %s", r.LastWritablePrimary())
 		planBackfill(in, plan)
 		return false
-	case canStillReceive(in) && (in.Host.NoFirewall || srv.Replica.Foreign != ""):
-		plan.addStep(LaneServer, Step{StepKind: StepDetach, Epoch: r.Epoch}) // the source cannot be blocked, so it must be removed
+	case canStillReceiveFromSource(in) && (in.Host.NoFirewall || srv.Replica.Foreign != ""):
+		plan.addStep(LaneServer, Step{StepKind: StepDetach, Epoch: r.Epoch}) // the firewall cannot block this replication source, so remove the source
 		return false
-	case canStillReceive(in), hasSource(srv) && srv.ReadOnly && in.Host.CompletedSteps[StepPromote] != r.Epoch,
+	case canStillReceiveFromSource(in), hasSource(srv) && srv.ReadOnly && in.Host.CompletedSteps[StepPromote] != r.Epoch,
 		srv.SemiSyncSource.Enabled != wait && (wait || srv.ReadOnly):
-		// This is one step on one connection: a server that restarts in between has its original
-		// configuration, and the step starts again. Part of the step blocks behind waiting commits,
-		// so planServing configures a server that already accepts writes.
+		// The promotion is one step on one connection: if the server restarts in between, it has
+		// its original configuration again, and the step starts over. Part of the step would block
+		// behind waiting commits, so planServingClients instead configures a server that already
+		// accepts writes.
 		s := Step{StepKind: StepPromote, Epoch: r.Epoch, On: wait}
-		if canStillReceive(in) {
+		if canStillReceiveFromSource(in) {
 			s.Node = srv.Replica.Source
 		}
 		plan.addStep(LaneServer, s)
@@ -166,12 +169,12 @@ func hasProbedVIPs(in Input) bool {
 	return done == in.Record.Epoch || in.Record.Planned && done+1 == in.Record.Epoch
 }
 
-// planServing opens the prepared primary to clients and routes them to it.
-func planServing(in Input, plan *Plan) {
+// planServingClients opens the prepared primary to clients and routes them to it.
+func planServingClients(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
 	// Detach only a source that remains from the promotion, not one that an operator configured
 	// later.
-	mustDetach := hasSource(srv) && !canStillReceive(in) && (r.Phase == cluster.PhasePromoting || in.Host.CompletedSteps[StepPromote] == r.Epoch)
+	mustDetach := hasSource(srv) && !canStillReceiveFromSource(in) && (r.Phase == cluster.PhasePromoting || in.Host.CompletedSteps[StepPromote] == r.Epoch)
 	if hasSource(srv) && !mustDetach {
 		plan.WaitReason = "the server was manually configured as a replica, and must be detached manually (RESET REPLICA ALL)"
 	}
@@ -181,7 +184,7 @@ func planServing(in Input, plan *Plan) {
 	} else if want && srv.SemiSyncSource.Enabled && in.UnmanagedReplicas.mustChangeWaitCount {
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: true, ExtraAcks: in.UnmanagedReplicas.extraAcks})
 	}
-	if !planLeasedGate(in, plan) {
+	if !planGateOpenDuringLease(in, plan) {
 		return
 	}
 
@@ -194,38 +197,38 @@ func planServing(in Input, plan *Plan) {
 		return
 	}
 	if srv.ReadOnly {
-		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipSequenceNumbers(in)})
+		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipGTIDSequenceNumbers(in)})
 		return
 	}
 	planVIPBinding(in, plan)
 
 	switch late := in.PhaseStartedAt.Add(in.Settings.GracePeriod()); {
 	case mustDetach:
-		// Detach only after the first replica has connected. Clients wait for that connection, and
-		// both operations use the disks.
+		// Remove the old replication source only after the first replica has connected. Clients
+		// wait for that connection, and the two operations would compete for the disks.
 		if in.LocalFact.MarkerAckedEpoch == r.Epoch || in.Now >= late {
 			plan.addStep(LaneServer, Step{StepKind: StepDetach, Epoch: r.Epoch})
 		} else {
-			plan.wakeBy(late)
+			plan.wakeNoLaterThan(late)
 		}
 	case len(in.Host.Blocked) > 0 && !hasSource(srv):
 		plan.addStep(LaneGate, Step{StepKind: StepUnblockPaths})
 	}
 	if in.LocalFact.MarkerAckedEpoch != r.Epoch {
 		if srv.SemiSyncSource.Enabled != want || want && !srv.SemiSyncSource.IsEnforced() {
-			return // an epoch marker that waits for no acknowledgement proves nothing
+			return // write the epoch marker only when semi-sync is set up, or it proves nothing
 		}
 		plan.addStep(LaneMarker, Step{StepKind: StepWriteEpochMarker, Epoch: r.Epoch})
 	} else if in.Host.CompletedSteps[StepEnableEvents] != r.Epoch {
 		plan.addStep(LaneServer, Step{StepKind: StepEnableEvents, Epoch: r.Epoch})
-	} else if mustAlignPosition(in) {
+	} else if mustAlignGTIDSlavePos(in) {
 		plan.addStep(LaneServer, Step{StepKind: StepAlignPosition})
 	}
 }
 
-// planLeasedGate opens the firewall gate for the duration of the lease. It reports whether the gate
+// planGateOpenDuringLease opens the firewall gate for the duration of the lease. It reports whether the gate
 // is open.
-func planLeasedGate(in Input, plan *Plan) bool {
+func planGateOpenDuringLease(in Input, plan *Plan) bool {
 	r := in.Record
 	if !in.Lease.IsValid(r.Epoch, in.Now) {
 		plan.WaitReason = "acquiring the lease"
@@ -244,7 +247,7 @@ func planVIPBinding(in Input, plan *Plan) {
 	r := in.Record
 	switch {
 	case in.Host.BoundCount < in.Host.AddressCount && r.Phase == cluster.PhasePromoting && !hasProbedVIPs(in):
-		plan.WaitReason = "checking whether another host has the VIPs" // starting a second probe would take longer
+		plan.WaitReason = "checking whether another host has the VIPs" // waiting for the running VIP probe is faster than starting another
 	case in.Host.BoundCount < in.Host.AddressCount || in.Host.ARPSilenced:
 		plan.addStep(LaneAddress, Step{StepKind: StepBindAddresses, Epoch: r.Epoch})
 	case in.LocalFact.EndpointsEpoch != r.Epoch:
@@ -265,7 +268,7 @@ func isJoiningReplicaConnecting(in Input) bool {
 	return !(rep.SemiSync && rep.Receiver && rep.Source == in.Self)
 }
 
-// mustSkipSequenceNumbers reports whether this server may have lost transactions that another
+// mustSkipGTIDSequenceNumbers reports whether this server may have lost transactions that another
 // server has received. It would reuse their sequence numbers, and the other server would then look
 // like a replica that merely lags. So before it accepts writes, the server skips far ahead with a
 // transaction that is also its epoch marker. The server is fully prepared then, so any node that
@@ -274,7 +277,7 @@ func isJoiningReplicaConnecting(in Input) bool {
 // Only a restarted server loses its own transactions. If commits wait for acknowledgements, that is
 // detectable: the server was primary, in another incarnation, of an epoch that this election relies
 // on. Otherwise, and after a forced election, a loss cannot be ruled out.
-func mustSkipSequenceNumbers(in Input) bool {
+func mustSkipGTIDSequenceNumbers(in Input) bool {
 	r := in.Record
 	if !CommitsNeedAck(r, in.Settings) || r.ForcedEpoch == r.Epoch {
 		return true
@@ -307,10 +310,10 @@ func unexpectedAckReplicas(in Input) []cluster.NodeName {
 	return names
 }
 
-// planReplicationBlocks blocks replication to the members that no longer acknowledge or are no
+// planBlockingReplication blocks replication to the members that no longer acknowledge or are no
 // longer needed, so that they can be removed from the ack set. It lets nodes that have left the set
 // replicate again.
-func planReplicationBlocks(in Input, plan *Plan) {
+func planBlockingReplication(in Input, plan *Plan) {
 	r := in.Record
 	if in.Settings.Durability != cluster.Lossless || ServingEpoch(in) == 0 {
 		return
@@ -321,8 +324,8 @@ func planReplicationBlocks(in Input, plan *Plan) {
 		leave = append(slices.Clone(leave), in.AckRemovable...)
 	}
 	for _, n := range leave {
-		// Repeat a replication block that another agent made or that was interrupted, because the
-		// GTID position must be read after the block.
+		// Block replication to the node again if another agent set the block or the step was
+		// interrupted, because the GTID position must be read after the block.
 		if !slices.Contains(in.Host.BlockedReplicas, n) || !slices.Contains(in.LocalFact.CutReplicas, n) || in.LocalFact.CutPosition.IsZero() {
 			cut = append(cut, n)
 		}
@@ -333,15 +336,16 @@ func planReplicationBlocks(in Input, plan *Plan) {
 		return !slices.Contains(cut, m) && !slices.Contains(in.Host.BlockedReplicas, m)
 	})
 	if cutsLastMembers {
-		// The last members stay in the set, and commits wait for them.
+		// Do not block the last members of the ack set. They stay in the set, and commits wait for
+		// them.
 		cut = slices.DeleteFunc(cut, func(n cluster.NodeName) bool { return slices.Contains(members, n) })
 	}
 	if len(cut) > 0 {
-		// Publish the replication block first. Otherwise these nodes would mistake the firewall
-		// gate for a failed server, and end a healthy epoch.
+		// Publish the replication block before applying it. Otherwise the blocked nodes would
+		// mistake the firewall rules for a failed primary, and start an unnecessary failover.
 		plan.PendingCuts = append(slices.Clone(plan.PendingCuts), cut...)
 		if slices.ContainsFunc(cut, func(n cluster.NodeName) bool { return !slices.Contains(in.PublishedBlocks, n) }) {
-			plan.wakeBy(in.Now)
+			plan.wakeNoLaterThan(in.Now)
 			return
 		}
 		plan.addStep(LaneGate, Step{StepKind: StepBlockReplication, Nodes: cut})
@@ -350,8 +354,8 @@ func planReplicationBlocks(in Input, plan *Plan) {
 	var uncut []cluster.NodeName
 	for _, n := range in.Host.BlockedReplicas {
 		if slices.Contains(members, n) {
-			if cutsLastMembers && !areBlockedMembersLeaving(in) {
-				uncut = append(uncut, n) // commits wait for whichever member returns first
+			if cutsLastMembers && !areBlockedReplicasLeavingAckSet(in) {
+				uncut = append(uncut, n) // unblock all members: commits wait for whichever returns first
 			}
 			continue
 		}
@@ -360,9 +364,10 @@ func planReplicationBlocks(in Input, plan *Plan) {
 			continue
 		}
 
-		// A node may replicate again once it reports, under this exact version of the cluster
-		// record, that it does not acknowledge. It also may while commits do not wait, because it
-		// can then safely acknowledge to recover its lost transactions.
+		// Unblock a node once it reports, for this exact version of the cluster record, that it
+		// sends no semi-sync acknowledgements. Also unblock it while commits do not wait for
+		// acknowledgements, because it can then safely use semi-sync to recover its lost
+		// transactions.
 		f := in.Peers[n]
 		notAcking := !f.Server.Replica.SemiSync || !CommitsNeedAck(r, in.Settings)
 		if f.RecordRev == in.Rev && notAcking && f.Server.State == cluster.ServerUp {
@@ -375,10 +380,10 @@ func planReplicationBlocks(in Input, plan *Plan) {
 	}
 }
 
-// areBlockedMembersLeaving reports whether the members whose replication is blocked are about to be
+// areBlockedReplicasLeavingAckSet reports whether the members whose replication is blocked are about to be
 // removed from the ack set. decide.shrinkAckSet uses the same rule. They stay blocked until then,
 // because no election would look for transactions that they acknowledged after the block.
-func areBlockedMembersLeaving(in Input) bool {
+func areBlockedReplicasLeavingAckSet(in Input) bool {
 	cut := slices.DeleteFunc(slices.Clone(in.LocalFact.CutReplicas),
 		func(n cluster.NodeName) bool { return !slices.Contains(in.Host.BlockedReplicas, n) })
 	if len(cut) == 0 || in.LocalFact.CutPosition.IsZero() {

@@ -14,21 +14,21 @@ func Next(in Input) Plan {
 	case !ok || n.Role != cluster.DataRole:
 		return plan // a witness has nothing to do on its host
 	case in.Rev == 0:
-		planWithoutRecord(in, &plan)
+		planWithoutClusterRecord(in, &plan)
 	case in.Record.SchemaVersion > cluster.MaxSchemaVersion:
 		plan.WaitReason = "the cluster record was written by a newer version: this host keeps its current state"
 	case in.Record.Primary == in.Self:
 		planPrimary(in, &plan)
 	default:
-		planSecondary(in, &plan)
+		planNonPrimary(in, &plan)
 	}
 	return plan
 }
 
-// planWithoutRecord plans for a cluster that has no cluster record yet. An existing firewall gate
+// planWithoutClusterRecord plans for a cluster that has no cluster record yet. An existing firewall gate
 // stays closed for a server that is not read-only. Without a gate, an unmanaged server is left
 // unchanged until it is adopted.
-func planWithoutRecord(in Input, plan *Plan) {
+func planWithoutClusterRecord(in Input, plan *Plan) {
 	plan.WaitReason = "there is no cluster record yet"
 	switch in.Host.Gate {
 	case "", GateMissing:
@@ -44,10 +44,11 @@ func planWithoutRecord(in Input, plan *Plan) {
 // planReplicaGate opens or closes the firewall gate of a server that must not accept writes.
 func planReplicaGate(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
-	// While the VIPs are bound here, even without ARP responses, writing clients may still arrive,
-	// and read_only does not apply to all accounts.
+	// Admit no readers while the VIPs are bound here, even without ARP replies. Writing clients may
+	// still arrive, and read_only does not apply to all accounts.
 	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.LocalFact.HoldReason == "" && in.Host.BoundCount == 0
-	// A standby service would answer on a VIP that another program binds here.
+	// Keep the firewall gate of a standby service closed. Otherwise the service would answer on a
+	// VIP that another program binds on this host.
 	readable = readable && !in.Settings.Service
 
 	// A step for an earlier cluster record may still make the server writable, or may have done so
@@ -71,7 +72,7 @@ func ServingEpoch(in Input) cluster.Epoch {
 	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
-	if srv.State != cluster.ServerUp || srv.ReadOnly || canStillReceive(in) {
+	if srv.State != cluster.ServerUp || srv.ReadOnly || canStillReceiveFromSource(in) {
 		return 0
 	}
 	return r.Epoch
@@ -80,10 +81,10 @@ func ServingEpoch(in Input) cluster.Epoch {
 // hasSource reports whether a server is configured as a replica.
 func hasSource(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
 
-// canStillReceive reports whether this server may still receive transactions from its source. Once
+// canStillReceiveFromSource reports whether this server may still receive transactions from its source. Once
 // its receiver has stopped or the path is blocked, it may accept writes although it is still
 // configured as a replica.
-func canStillReceive(in Input) bool {
+func canStillReceiveFromSource(in Input) bool {
 	rep := in.LocalFact.Server.Replica
 	return rep.Foreign != "" || rep.Source != "" && rep.Started && !slices.Contains(in.Host.Blocked, rep.Source)
 }

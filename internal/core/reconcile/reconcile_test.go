@@ -136,7 +136,7 @@ func afterFence(in *Input) {
 }
 
 // The test checks the planned steps for each described state of a host.
-func TestNext_PlansSteps(t *testing.T) {
+func TestReconcile_PlansStepsForEachHostState(t *testing.T) {
 	taken := func(epoch cluster.Epoch) inputOption {
 		return func(in *Input) { in.Lease = lease.Lease{Epoch: epoch, ExpiresAt: testNow.Add(time.Second)} }
 	}
@@ -410,7 +410,7 @@ func TestNext_PlansSteps(t *testing.T) {
 // The test runs Next for all combinations of host states. No step that lets clients write may be
 // returned unless the lease of the record's epoch is valid. Making the server writable also needs a
 // time-limited gate.
-func TestNext_NeverOpensWithoutLease(t *testing.T) {
+func TestReconcile_NeverOpensFirewallGateWithoutLease(t *testing.T) {
 	opening := 0
 	for _, self := range []cluster.NodeName{"db1", "db2"} {
 		for _, ph := range []cluster.Phase{cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,

@@ -10,9 +10,9 @@ import (
 // replica's channel. The replica receives nothing until it has applied them.
 const maxReconnectLag = 1000
 
-// WantsReconnect reports whether a node's replication channel has outdated TLS options or
+// ChannelNeedsReconnect reports whether a node's replication channel has outdated TLS options or
 // credentials, and can be reconnected now.
-func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
+func ChannelNeedsReconnect(r cluster.Record, f cluster.Fact) bool {
 	s := f.Server
 	if !s.Connection.Drifted || f.Mode == cluster.ModeObserve || f.HoldReason != "" || r.Phase != cluster.PhaseSteady ||
 		r.Paused != nil || r.MaintenanceOf(f.Node) != nil || !s.Replica.Applier {
@@ -21,15 +21,15 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountMissingFrom(s.Executed) <= maxReconnectLag
 }
 
-// PeerReconnectsFirst reports whether this node must wait for peer before it interrupts its own
+// MustWaitForPeerToReconnect reports whether this node must wait for peer before it interrupts its own
 // replication channel: the peer is about to connect, or it is the peer's turn. A delayed replica
 // never acknowledges, so no replica waits for it.
-func PeerReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
+func MustWaitForPeerToReconnect(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
 	rep := peer.Server.Replica
 	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary || rep.Delay > 0 {
 		return false
 	}
-	if WantsReconnect(r, peer) {
+	if ChannelNeedsReconnect(r, peer) {
 		return peer.Node < self || !rep.Receiver
 	}
 	return !rep.Receiver && rep.Error == "" && peer.HoldReason == "" && peer.Mode != cluster.ModeObserve && r.MaintenanceOf(peer.Node) == nil
@@ -43,7 +43,7 @@ func isReconnectDue(in Input) bool {
 	if srv := in.LocalFact.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
 		return false
 	}
-	return WantsReconnect(in.Record, in.LocalFact) && (in.ReconnectTurn || !in.LocalFact.Server.Replica.Receiver)
+	return ChannelNeedsReconnect(in.Record, in.LocalFact) && (in.ReconnectTurn || !in.LocalFact.Server.Replica.Receiver)
 }
 
 // preventTLSDowngrade reports whether an encrypted channel must not be pointed at source, and adds

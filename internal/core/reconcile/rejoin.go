@@ -24,15 +24,16 @@ func planRejoin(in Input, plan *Plan) bool {
 	reliedOn := in.Record.ElectionNeedsDataOf(in.Self)
 	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
 	commitsWaitForIt := reliedOn && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
-	// If commits wait for this node, the rewind runs even if nothing is left to undo. Otherwise, if
-	// an agent died before it reported the result, the node would wait forever.
+	// If commits wait for this node, run the rewind even if nothing is left to undo. An earlier
+	// agent may have died before it reported the rewind's result, and the node would otherwise wait
+	// forever.
 	rewindsNow := j.Method == cluster.RejoinRewind &&
 		(commitsWaitForIt || in.LocalFact.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || rewindStarted))
 	if in.Record.Phase != cluster.PhaseSteady && !rewindsNow &&
 		(reliedOn || up && in.LocalFact.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
 		return false // an election may need this node's vote, or its data may be the newest
 	}
-	if mustKeepReceiving(in) && !rewindsNow {
+	if mustKeepReceiverRunning(in) && !rewindsNow {
 		return false
 	}
 	switch {
@@ -64,9 +65,9 @@ func planRejoin(in Input, plan *Plan) bool {
 	return true
 }
 
-// mustKeepReceiving reports whether this server must keep receiving despite a problem with its
+// mustKeepReceiverRunning reports whether this server must keep receiving despite a problem with its
 // data. Commits may wait for it, and it cannot be removed from the ack set while the store is
 // unavailable.
-func mustKeepReceiving(in Input) bool {
+func mustKeepReceiverRunning(in Input) bool {
 	return in.StoreUnavailable && in.Record.ElectionNeedsDataOf(in.Self)
 }

@@ -31,8 +31,8 @@ func relayLogAction(in Input) RelayLogAction {
 	case rep.Broken, !srv.MissingOwnTransactions(r.Required.Union(primary.Transactions())).IsZero():
 		return ""
 	case r.Source == in.Self && !primaryHasBacklog:
-		return "" // the primary still fetches from this replica
-	case rep.Source != r.Primary && primaryHasBacklog && appliesSlowly(in, srv, rep.Received) && canDiscardRelayLog(in):
+		return "" // the primary still fetches transactions from this replica
+	case rep.Source != r.Primary && primaryHasBacklog && isApplierSlow(in, srv, rep.Received) && canDiscardRelayLog(in):
 		return DiscardRelayLog
 	case rep.Applier && (srv.Flavor == "mysql" || rep.Source == r.Primary):
 		return KeepRelayLog
@@ -45,37 +45,39 @@ func relayLogAction(in Input) RelayLogAction {
 // copy (docs/dev/safety.md, rule 21).
 func canDiscardRelayLog(in Input) bool {
 	r, srv := in.Record, in.LocalFact.Server
-	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isPastHalfway(srv.Replica.Backlog.Current) {
+	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isTransactionPastHalfway(srv.Replica.Backlog.Current) {
 		return false
 	}
 	// If a commit needs one acknowledgement, an election needs the vote of every member of an
-	// earlier ack set. If the primary is one of them, its copy replaces this replica's copy.
+	// earlier ack set. If the primary is such a member, the election can rely on the primary's copy
+	// of the transactions instead of this replica's copy.
 	return !slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
-		replaced := q.K <= 1 && slices.Contains(q.Members, r.Primary) && isLossDetectable(in)
+		replaced := q.K <= 1 && slices.Contains(q.Members, r.Primary) && canElectionDetectDataLoss(in)
 		return q.Epoch < r.Epoch && slices.Contains(q.Members, in.Self) && !replaced
 	})
 }
 
-// isLossDetectable reports whether the next election would notice that the primary has lost its
+// canElectionDetectDataLoss reports whether the next election would notice that the primary has lost its
 // copy of the discarded transactions in a crash (decide.mayHaveLostDiscardedRelayLog). The cluster record
 // keeps an epoch's ack set only if its primary took the lease, and agents of earlier versions do
 // not make that check.
-func isLossDetectable(in Input) bool {
+func canElectionDetectDataLoss(in Input) bool {
 	hasOldAgent := slices.ContainsFunc(in.Settings.Nodes, func(n cluster.Node) bool {
 		return n.Name != in.Self && !in.Peers[n.Name].RunsCatchUp
 	})
 	return in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && !hasOldAgent
 }
 
-// isPastHalfway reports whether a long transaction is likely to commit sooner than it could be
-// rolled back. It is also true for a transaction of unknown size.
-func isPastHalfway(t cluster.LongTransaction) bool {
+// isTransactionPastHalfway reports whether the applier has applied at least half of the rows of a
+// long transaction, so that a commit is likely to be faster than a rollback. It is also true for a
+// transaction of unknown size.
+func isTransactionPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// runningRefetch returns the running StepReplicate that discards the relay log in the current
+// runningRelayLogRefetchStep returns the running StepReplicate that discards the relay log in the current
 // epoch, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
-func runningRefetch(in Input, acknowledge bool) (Step, bool) {
+func runningRelayLogRefetchStep(in Input, acknowledge bool) (Step, bool) {
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
 	})
@@ -88,16 +90,16 @@ func runningRefetch(in Input, acknowledge bool) (Step, bool) {
 // shortBacklog is the apply time below which applying a backlog is faster than bypassing it.
 const shortBacklog = 50 * time.Millisecond
 
-// appliesSlowly reports whether a server needs longer than shortBacklog to apply target, or has
+// isApplierSlow reports whether a server needs longer than shortBacklog to apply target, or has
 // already taken longer.
-func appliesSlowly(in Input, s cluster.ServerFact, target gtid.Set) bool {
+func isApplierSlow(in Input, s cluster.ServerFact, target gtid.Set) bool {
 	needs, known := s.EstimateApplyTime(target)
 	return !known || needs > shortBacklog || in.Now.Sub(in.PhaseStartedAt) > 2*shortBacklog
 }
 
-// relayFetchStep returns the step with which a candidate fetches missing transactions from the
+// relayLogFetchStep returns the step with which a candidate fetches missing transactions from the
 // relay log of a lagging source. The step is tried once per epoch and is not canceled.
-func relayFetchStep(in Input) (Step, bool) {
+func relayLogFetchStep(in Input) (Step, bool) {
 	r, srv := in.Record, in.LocalFact.Server
 	step := Step{StepKind: StepFetchRelayLog, Epoch: r.Epoch, Node: r.Source}
 	if slices.ContainsFunc(in.RunningSteps, func(s Step) bool { return s.Key() == step.Key() }) {
@@ -111,5 +113,5 @@ func relayFetchStep(in Input) (Step, bool) {
 	if source.Executed.Contains(source.Replica.Received) || !srv.Executed.Contains(source.Executed) {
 		return Step{}, false // the next transactions are in the source's binary log
 	}
-	return step, appliesSlowly(in, source, r.Required)
+	return step, isApplierSlow(in, source, r.Required)
 }

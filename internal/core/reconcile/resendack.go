@@ -12,8 +12,8 @@ import (
 // GTID, the primary does not send that transaction again, and would wait for the acknowledgement
 // forever.
 func planAckResend(in Input, plan *Plan) {
-	if s, running := runningReconnect(in, true); running {
-		plan.addStep(LaneServer, s) // a newer report of the same stall would only restart the step
+	if s, running := runningReconnectStep(in, true); running {
+		plan.addStep(LaneServer, s) // keep the running step; another report of stuck commits would restart it
 		return
 	}
 	p := in.Peers[in.Record.Primary]
@@ -22,14 +22,15 @@ func planAckResend(in Input, plan *Plan) {
 		in.Host.CompletedSteps[StepResendAck] == readCount {
 		return
 	}
-	turns := resendTurnsBefore(in)
+	turns := countReplicasResendingEarlier(in)
 	if !in.LocalFact.Server.Executed.Contains(p.Server.Executed) {
-		// The replica would stop receiving until it has applied its backlog. Also, after a large
-		// transaction, the primary's report is usually older than the acknowledgement.
+		// A replica with a backlog resends last, because it would stop receiving until it has
+		// applied the backlog. Also, after a large transaction, the acknowledgement has usually
+		// arrived since the primary reported stuck commits.
 		turns += len(in.Record.CurrentAckQuorum().Members)
 	}
 	if at := in.CommitsStuckSince.Add(time.Duration(turns) * ackResendTurn); in.Now < at {
-		plan.wakeBy(at)
+		plan.wakeNoLaterThan(at)
 		return
 	}
 	plan.addStep(LaneServer, Step{StepKind: StepResendAck, Epoch: readCount})
@@ -39,10 +40,10 @@ func planAckResend(in Input, plan *Plan) {
 // tries too. Commits wait while replicas reconnect, so they must not all reconnect at once.
 const ackResendTurn = time.Second
 
-// resendTurnsBefore returns the number of other replicas that try to resend first. The first k
+// countReplicasResendingEarlier returns the number of other replicas that try to resend first. The first k
 // replicas try together, where k is the number of required acknowledgements. A replica that has not
 // received everything yet acknowledges it with the remaining transactions.
-func resendTurnsBefore(in Input) int {
+func countReplicasResendingEarlier(in Input) int {
 	first := 1 - max(in.Record.CurrentAckQuorum().K, 1)
 	for _, m := range in.Record.CurrentAckQuorum().Members {
 		r := in.Peers[m].Server
@@ -53,11 +54,11 @@ func resendTurnsBefore(in Input) int {
 	return max(first, 0)
 }
 
-// runningReconnect returns the running step that reconnects the receiver to the same source.
+// runningReconnectStep returns the running step that reconnects the receiver to the same source.
 // Replication appears stopped during that step, so planning another StepReplicate would interrupt
 // it again and again. In maintenance the step is never canceled, because the stopped replication
 // would then be attributed to the operator.
-func runningReconnect(in Input, acknowledge bool) (Step, bool) {
+func runningReconnectStep(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.MaintenanceOf(in.Self) != nil
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepSemiSyncReplica && (s.On == acknowledge || maintained) || s.StepKind == StepResendAck && (acknowledge || maintained) ||

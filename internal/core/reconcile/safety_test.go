@@ -99,7 +99,7 @@ func TestReplicationBlock_RepeatedIfPositionIsUnknown(t *testing.T) {
 
 // A joining replica is not a member, so commits need not wait for it. It is dropped only once it is
 // cut off.
-func TestReplicationBlock_AppliesToJoiningReplicaDespiteWaitPolicy(t *testing.T) {
+func TestJoiningReplica_IsBlockedEvenIfEmptyAckSetPolicyIsWait(t *testing.T) {
 	plan := Next(primaryInput(func(in *Input) {
 		in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 		in.Record.Quorums[0].Members, in.Record.Joining = nil, "db2"

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// planSecondary plans the steps of a host that is not the primary. It first ensures that no client
+// planNonPrimary plans the steps of a host that is not the primary. It first ensures that no client
 // can write here, then takes part in an election, and then replicates from the primary.
-func planSecondary(in Input, plan *Plan) {
+func planNonPrimary(in Input, plan *Plan) {
 	if isDemotedBySwitchover(in) {
 		planVIPRelease(in, plan)
 		if !keepClientsBlocked(in, plan) {
@@ -48,9 +48,9 @@ func planSecondary(in Input, plan *Plan) {
 	}
 }
 
-// planSpeculativeVIPProbe probes for an owner of the VIPs once the primary has not renewed for half
-// of its lease. If the lease expires, the result is ready for the next primary. The probe has no
-// side effects.
+// planSpeculativeVIPProbe checks whether another host responds for the VIPs, once the primary has
+// gone half of its lease without a renewal. If the lease expires, the result is ready for the next
+// primary. The probe has no side effects.
 func planSpeculativeVIPProbe(in Input, plan *Plan) {
 	next := in.Record.Epoch + 1
 	if in.Record.Phase != cluster.PhaseSteady || in.VoteGrantedUntil == 0 || in.Host.BoundCount == in.Host.AddressCount ||
@@ -58,7 +58,7 @@ func planSpeculativeVIPProbe(in Input, plan *Plan) {
 		return
 	}
 	if half := in.VoteGrantedUntil.Add(-in.Settings.Lease / 2); in.Now < half {
-		plan.wakeBy(half)
+		plan.wakeNoLaterThan(half)
 		return
 	}
 	plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: next})
@@ -99,7 +99,8 @@ func requiredFenceEpoch(in Input) cluster.Epoch {
 func mayAcceptWrites(in Input) bool {
 	srv := in.LocalFact.Server
 	// While fencing waits for a busy server, it blocks replication to the other nodes. If the
-	// server then hangs, fencing must continue, or those blocks would be removed.
+	// server then hangs, treat it as writable, so that fencing continues and the replication blocks
+	// stay in place.
 	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.BlockedReplicas) > 0
 	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
 	leased := in.Lease.IsValid(in.Lease.Epoch, in.Now)
@@ -124,7 +125,7 @@ func keepClientsBlocked(in Input, plan *Plan) bool {
 	if in.Host.Gate != GateClientsPaused || served || in.Now >= giveUp {
 		return false
 	}
-	plan.wakeBy(giveUp)
+	plan.wakeNoLaterThan(giveUp)
 	return true
 }
 
@@ -143,7 +144,7 @@ func planVIPRelease(in Input, plan *Plan) {
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
 	if !in.Host.ARPSilenced && in.Now < giveUp {
 		plan.addStep(LaneAddress, Step{StepKind: StepSilenceARP, Epoch: in.Record.Epoch})
-		plan.wakeBy(giveUp)
+		plan.wakeNoLaterThan(giveUp)
 		return
 	}
 
@@ -153,7 +154,7 @@ func planVIPRelease(in Input, plan *Plan) {
 		plan.addStep(LaneAddress, Step{StepKind: StepReleaseAddresses})
 		return
 	}
-	plan.wakeBy(giveUp)
+	plan.wakeNoLaterThan(giveUp)
 }
 
 // planElectionPromise makes the node stop receiving and report its GTID position for an election.
@@ -167,7 +168,7 @@ func planElectionPromise(in Input, plan *Plan) {
 		planServerStart(in, plan)
 	case in.Now < in.VoteGrantedUntil:
 		plan.WaitReason = in.Settings.Terminology().Text("the previous primary may still hold the lease by this node's own vote")
-		plan.wakeBy(in.VoteGrantedUntil)
+		plan.wakeNoLaterThan(in.VoteGrantedUntil)
 	case in.LocalFact.HoldReason != "" && !mayElectDivergedServer(in):
 		plan.WaitReason = in.LocalFact.HoldReason
 	case p == nil || p.Epoch != in.Record.Epoch || p.Incarnation != srv.Incarnation:
@@ -214,7 +215,7 @@ func planReplication(in Input, plan *Plan) {
 		return
 	case in.LocalFact.HoldReason != "":
 		plan.WaitReason = in.LocalFact.HoldReason
-		if srv.Replica.Receiver && !mustKeepReceiving(in) {
+		if srv.Replica.Receiver && !mustKeepReceiverRunning(in) {
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		}
 		return
@@ -239,18 +240,19 @@ func planReplication(in Input, plan *Plan) {
 	p := in.Peers[r.Primary].Server
 	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
 	blocked := slices.Contains(in.Host.Blocked, r.Primary)
-	if s, running := runningRefetch(in, acknowledge); running {
+	if s, running := runningRelayLogRefetchStep(in, acknowledge); running {
 		plan.addStep(LaneServer, s)
 		return
 	}
-	if s, running := runningReconnect(in, acknowledge); running && srv.Replica.Source == r.Primary && !blocked {
+	if s, running := runningReconnectStep(in, acknowledge); running && srv.Replica.Source == r.Primary && !blocked {
 		plan.addStep(LaneServer, s)
 		return
 	}
 	if srv.Replica.Source == r.Primary && srv.Replica.Started && !blocked {
 		if len(in.Host.Blocked) > 0 {
-			// The firewall had to block the old source until the new source was set. The block
-			// would also prevent this node's health checks of the other nodes.
+			// Remove the firewall block on the old replication source. It was needed only until the
+			// new source was set, and it would prevent this node's health checks of the other
+			// nodes.
 			plan.addStep(LaneGate, Step{StepKind: StepUnblockPaths})
 		}
 
@@ -279,17 +281,17 @@ func planReplication(in Input, plan *Plan) {
 		plan.WaitReason = why + ": it needs new data (reclone)"
 		return
 	}
-	switch lacking := aheadOfPrimary(in); {
+	switch lacking := gtidsAheadOfPrimary(in); {
 	case !lacking.IsZero():
 		plan.WaitReason = fmt.Sprintf("%s does not have %s yet", r.Primary, lacking)
-		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiving(in) {
-			// The node may receive these transactions through another replica, and so always be
-			// ahead of the primary's known position.
+		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiverRunning(in) {
+			// Stop replication. Otherwise this node may keep receiving transactions through another
+			// replica, and so always be ahead of the primary's known position.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		}
 	case !acknowledge && r.Required.Union(p.Transactions()).HasUnknownOriginBeyond(p.Executed):
-		// The primary's unapplied transactions may include this server's own lost ones, which this
-		// server would skip.
+		// The primary's unapplied transactions may include some that this server wrote and then
+		// lost. This server would skip those without semi-sync, so wait.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)
 	case srv.Replica.Delay > 0 && !p.Executed.Contains(srv.Replica.Received):
 		plan.WaitReason = fmt.Sprintf("it is a delayed replica, and %s does not have %s yet, which it has received", r.Primary,
@@ -301,7 +303,7 @@ func planReplication(in Input, plan *Plan) {
 		}
 		// Changing the source discards the relay log. A server that applies more slowly than its
 		// source sends would never finish, so it stops receiving first.
-		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiving(in) {
+		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiverRunning(in) {
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 			return
 		}
@@ -334,9 +336,9 @@ func isAckForbidden(in Input) bool {
 	return CommitsNeedAck(in.Record, in.Settings)
 }
 
-// aheadOfPrimary returns the transactions that this server has and the primary is not known to
+// gtidsAheadOfPrimary returns the transactions that this server has and the primary is not known to
 // have.
-func aheadOfPrimary(in Input) gtid.Set {
+func gtidsAheadOfPrimary(in Input) gtid.Set {
 	held := in.LocalFact.Server.Transactions()
 	if in.Record.Required.Contains(held) {
 		return gtid.Set{}
@@ -356,7 +358,8 @@ func planServerStart(in Input, plan *Plan) {
 		return
 	}
 	if in.Host.DiskUnfit != "" {
-		// Crash recovery would fail, and would destroy the data that it needs.
+		// Do not start the server on an unusable disk: crash recovery would fail, and would destroy
+		// the data that a later recovery needs.
 		plan.WaitReason = "the server is not started: " + in.Host.DiskUnfit
 		return
 	}
@@ -367,7 +370,7 @@ func planServerStart(in Input, plan *Plan) {
 			at = in.PhaseStartedAt.Add(in.Settings.BackFill + 2*in.Settings.GracePeriod())
 		}
 		if in.Now < at {
-			plan.wakeBy(at)
+			plan.wakeNoLaterThan(at)
 			return
 		}
 	}

@@ -15,27 +15,27 @@ import (
 func planActiveNode(in Input, plan *Plan) {
 	plan.Lease = in.Record.Epoch
 	if in.Record.Phase == cluster.PhaseHandoff {
-		planActiveHandoff(in, plan)
+		planActiveNodeHandoff(in, plan)
 		return
 	}
 	if in.Record.Phase == cluster.PhasePromoting {
 		planPromotionVIPProbe(in, plan)
 	}
-	if planLeasedGate(in, plan) {
+	if planGateOpenDuringLease(in, plan) {
 		planVIPBinding(in, plan)
 	}
 }
 
-// keepsRoleWhileStopped reports whether the active node keeps the VIPs although its service has
+// keepsVIPsWhileServiceStopped reports whether the active node keeps the VIPs although its service has
 // stopped. During a pause no other node would take over, and the service can answer again as soon
 // as it listens.
-func keepsRoleWhileStopped(in Input) bool {
+func keepsVIPsWhileServiceStopped(in Input) bool {
 	return in.Settings.Service && in.Record.Paused != nil && in.Record.Phase == cluster.PhaseSteady
 }
 
-// planActiveHandoff pauses the clients of the active node in a switchover, once the candidate has
+// planActiveNodeHandoff pauses the clients of the active node in a switchover, once the candidate has
 // promised that it is ready.
-func planActiveHandoff(in Input, plan *Plan) {
+func planActiveNodeHandoff(in Input, plan *Plan) {
 	r := in.Record
 	final, ready := in.LocalFact.FinalPosition, in.Peers[r.Candidate].Promise
 	switch {
@@ -78,8 +78,8 @@ func whyNotHealthyStandby(f cluster.Fact) string {
 	return ""
 }
 
-// DescriptionFor describes the step for an operator of the given cluster. Some steps do less for a
-// service.
+// DescriptionFor describes the step for the operator, using the cluster's settings. Some steps have
+// a different description in a service cluster, where they do less.
 func (s Step) DescriptionFor(settings cluster.Settings) string {
 	forService := map[StepKind]string{
 		StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",

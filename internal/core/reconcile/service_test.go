@@ -13,7 +13,7 @@ func asService(in *Input) {
 	in.LocalFact.Server = cluster.ServerFact{State: cluster.ServerUp, ReadOnly: !in.Host.AnswersOnVIPs()}
 }
 
-func TestService_Steps(t *testing.T) {
+func TestServiceCluster_PlansStepsOfEachNode(t *testing.T) {
 	stopped := editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })
 	gate := func(mode GateMode) inputOption { return editHost(func(h *Host) { h.Gate = mode }) }
 	handoff := func(in *Input) { inPhase(cluster.PhaseHandoff, 6, "db1", "")(in); in.Record.Candidate = "db2" }
@@ -52,7 +52,7 @@ func TestService_Steps(t *testing.T) {
 	}
 }
 
-func TestService_WhyNotHealthyReplica(t *testing.T) {
+func TestServiceCluster_ExplainsWhyNodeIsNotHealthyStandby(t *testing.T) {
 	standby := func(s cluster.ServiceFact, state cluster.ServerState) Input {
 		return replicaInput(editHost(func(h *Host) { h.Gate = GateClosed }), asService,
 			editOwnFact(func(f *cluster.Fact) { f.Mode, f.Service, f.Server.State = cluster.ModeActive, s, state }))

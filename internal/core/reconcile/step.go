@@ -40,13 +40,13 @@ const (
 // The steps on the database server.
 const (
 	StepStartServer      StepKind = "start-server"
-	StepElectionPromise  StepKind = "promise"      // block the path to the source, stop receiving, read the position
+	StepElectionPromise  StepKind = "promise"      // vote in an election: block the source, stop receiving, read the GTID position
 	StepReplicate        StepKind = "follow"       // replicate from Step.Node
 	StepApply            StepKind = "apply"        // wait until Step.Position is applied
-	StepBackfill         StepKind = "back-fill"    // fetch transactions from the binary log of Node's failed server
-	StepFetchRelayLog    StepKind = "relay-log"    // fetch the transactions that Node has received but not applied
+	StepBackfill         StepKind = "back-fill"    // fetch transactions from the binary log of the failed server on Step.Node
+	StepFetchRelayLog    StepKind = "relay-log"    // fetch the transactions that Step.Node has received but not applied
 	StepRotateBinlog     StepKind = "begin-log"    // rotate the binary log, so that replicas find their position sooner
-	StepPromote          StepKind = "promote"      // prepare to be a source; first block the path to Node, if set
+	StepPromote          StepKind = "promote"      // prepare the server to be primary; first block traffic to Step.Node, if set
 	StepDetach           StepKind = "detach"       // remove the replication source
 	StepSemiSyncSource   StepKind = "semi-source"  // set whether commits wait for an acknowledgement
 	StepSemiSyncReplica  StepKind = "semi-replica" // set whether this replica acknowledges
@@ -60,9 +60,9 @@ const (
 	StepResendAck        StepKind = "ack-again"        // resend the acknowledgement for all received transactions
 	StepReconnect        StepKind = "reconnect"        // reconnect to the source with the current TLS options and credentials
 	StepRewind           StepKind = "rewind"           // undo the errant transactions
-	StepReclone          StepKind = "reclone"          // replace the data with a copy from Node
+	StepReclone          StepKind = "reclone"          // replace the server's data with a copy from Step.Node
 	StepAcceptHistory    StepKind = "accept-history"   // accept the server's current GTID state as correct
-	StepAlignPosition    StepKind = "align-position"   // set a primary's replica position to the end of its binary log
+	StepAlignPosition    StepKind = "align-position"   // set the primary's gtid_slave_pos to the end of its binary log
 	StepSetServerID      StepKind = "server-id"        // change to a generated server_id, because another node has the same one
 )
 
@@ -102,7 +102,7 @@ type Step struct {
 // Key identifies a step. A running step continues as long as a planned step has the same key.
 func (s Step) Key() string {
 	if s.StepKind == StepPromote {
-		s.Node = "" // the step must not restart once it has blocked the path to that node
+		s.Node = "" // omit the node from the key, so that blocking it does not restart the step
 	}
 	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.StepKind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.RequestID, s.ExtraAcks, s.RelayLog)
 }
@@ -141,7 +141,7 @@ const (
 	GateClosed        GateMode = "closed"
 	GateOpenRead      GateMode = "read-only" // open without a time limit, because the server is read-only
 	GateOpenLeased    GateMode = "leased"    // the firewall gate is open until the lease expires
-	GateClientsPaused GateMode = "held"      // clients are blocked without being refused, during a switchover
+	GateClientsPaused GateMode = "held"      // during a switchover, clients wait at the firewall instead of being refused
 )
 
 // Host is the state of the agent's own host, apart from its server.
@@ -151,7 +151,7 @@ type Host struct {
 	// renewal extends its timeout.
 	InheritedGate   bool
 	BlockedReplicas []cluster.NodeName // the nodes whose replication from this host is blocked
-	Blocked         []cluster.NodeName // the nodes whose servers this host is blocked from reaching
+	Blocked         []cluster.NodeName // the nodes whose database servers the firewall stops this host from reaching
 	AddressCount    int                // the number of VIPs of the cluster
 	BoundCount      int                // the number of VIPs bound on this host
 	ARPSilenced     bool
@@ -191,11 +191,11 @@ type Input struct {
 	AckTimedOut []cluster.NodeName
 	// UnmanagedReplicas is the primary's state of semi-synchronous replicas outside the cluster.
 	UnmanagedReplicas UnmanagedReplicaTracker
-	// PublishedBlocks are the nodes whose replication this node has announced in the store that it
-	// will block.
+	// PublishedBlocks lists the nodes whose replication this node will block, as it has already
+	// announced in the store.
 	PublishedBlocks []cluster.NodeName
-	// AckRemovable are the members that are no longer needed, because enough members at other sites
-	// acknowledge.
+	// AckRemovable lists the members of the ack set that are no longer needed, because enough
+	// members at other sites acknowledge commits.
 	AckRemovable []cluster.NodeName
 	// HandoffPosition is this primary's GTID position at the start of a switchover.
 	// HandoffPositionPending is true until the server has been read after that start.
@@ -205,8 +205,9 @@ type Input struct {
 	// true while it still waits.
 	CatchUp    cluster.CatchUp
 	CatchingUp bool
-	// CommitsStuckSince is the time since which the primary reports stuck commits that this replica
-	// has received, so an acknowledgement may be lost. It is 0 otherwise.
+	// CommitsStuckSince is when the primary began to report stuck commits that this replica has
+	// already received, which suggests a lost semi-sync acknowledgement. It is 0 if there are no
+	// such commits.
 	CommitsStuckSince cluster.Instant
 	// ReconnectTurn is true if this replica may interrupt its replication channel to update the
 	// connection settings.
@@ -227,8 +228,8 @@ type Plan struct {
 	// Lease is the epoch whose lease to take and renew, or 0 for no lease.
 	Lease cluster.Epoch
 	Steps []Step
-	// PendingCuts are the nodes whose replication the firewall gate will block. They are published
-	// first.
+	// PendingCuts lists the nodes whose replication the firewall gate will block. This node
+	// publishes the list before it blocks them.
 	PendingCuts []cluster.NodeName
 	// WaitReason describes what the host is waiting for, if anything.
 	WaitReason string
@@ -241,7 +242,7 @@ func (p *Plan) addStep(lane Lane, s Step) {
 	p.Steps = append(p.Steps, s)
 }
 
-func (p *Plan) wakeBy(at cluster.Instant) {
+func (p *Plan) wakeNoLaterThan(at cluster.Instant) {
 	if p.WakeAt == 0 || at < p.WakeAt {
 		p.WakeAt = at
 	}

@@ -23,8 +23,9 @@ const extraAcksSuspension = time.Minute
 type UnmanagedReplicaTracker struct {
 	// Acks is the summary of the unmanaged replicas that this node publishes.
 	Acks cluster.ForeignAcks
-	// Compensated is true if commits wait for Acks.Count additional acknowledgements. Unprotected
-	// is true if they do not, and no adjustment is pending.
+	// Compensated is true if commits wait for one additional acknowledgement per unmanaged replica
+	// (Acks.Count). Unprotected is true if commits do not wait for these, and no change of the
+	// required number is pending.
 	Compensated, Unprotected bool
 	// Verified is true if the ack set is known to have every commit that was confirmed to a client.
 	// A newly started agent does not know this, nor whether Acks.Uncompensated should be set.
@@ -37,7 +38,8 @@ type UnmanagedReplicaTracker struct {
 	readCount      uint64
 	suspectedCount int  // number of unmanaged replicas according to the last status query alone
 	everDetected   bool // an unmanaged replica has been detected at least once
-	// checkpoint is a position that was read after Acks.Count or waitCount last changed.
+	// checkpoint is the GTID position that was read after the number of unmanaged replicas
+	// (Acks.Count) or of required acknowledgements (waitCount) last changed.
 	checkpoint    gtid.Set
 	hasCheckpoint bool
 	waitCount     int
@@ -113,7 +115,8 @@ func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, foreign int, caug
 	} else if t.stuckSince == 0 {
 		t.stuckSince = in.Now
 	}
-	// If commits still wait although the ack set has them, they wait for an unmanaged replica.
+	// If commits still wait although the ack set has received them, they must be waiting for an
+	// unmanaged replica.
 	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && ackSetHasPosition(in, srv.Executed)
 	if stalled && t.Compensated {
 		t.suspendedUntil = in.Now.Add(extraAcksSuspension)
@@ -160,7 +163,7 @@ func countUnmanagedReplicas(in Input) (count int, names string) {
 	}
 	acknowledging += min(unidentified, len(foreign))
 	if srv.ConnectedKnown && len(foreign) == 0 {
-		return max(0, srv.SemiSyncSource.Clients-len(srv.Connected)), "" // a semi-sync client need not register as a replica
+		return max(0, srv.SemiSyncSource.Clients-len(srv.Connected)), "" // a semi-sync client may be missing from the list of registered replicas
 	}
 	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
 }

@@ -105,7 +105,7 @@ func TestUnmanagedReplicas_LossRiskLastsUntilAckSetCatchesUp(t *testing.T) {
 }
 
 // Lowering the count releases commits that only the foreign replica has acknowledged.
-func TestUnmanagedReplicas_WaitCountDropsAfterAckSetCatchesUp(t *testing.T) {
+func TestUnmanagedReplicas_RequiredAcksDropAfterAckSetCatchesUp(t *testing.T) {
 	for name, leaves := range map[string]bool{"the replica leaves": true, "the replica stalls": false} {
 		t.Run(name, func(t *testing.T) {
 			r := newForeignFixture(1)
@@ -130,7 +130,7 @@ func TestUnmanagedReplicas_WaitCountDropsAfterAckSetCatchesUp(t *testing.T) {
 	}
 }
 
-func TestUnmanagedReplicas_HigherWaitCountStaysUntilCommitsBlock(t *testing.T) {
+func TestUnmanagedReplicas_RequiredAcksStayHighUntilCommitsBlock(t *testing.T) {
 	r := newForeignFixture(2)
 	if got := r.run(time.Minute); got != 2 {
 		t.Fatalf("the count was changed to %d without need", got)
