@@ -14,14 +14,14 @@ import (
 // candidateReader reads the position of a switchover's candidate with the probe account.
 type candidateReader struct{ *probe.PositionReader }
 
-func (a *Agent) openCandidate(n cluster.NodeName) executor.Replica {
+func (a *Agent) openCandidate(n cluster.NodeName) executor.ReplicaPositionReader {
 	now := a.activeConfig()
 	server := now.config.ServerOf(n)
 	target := a.probeTarget(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
 	return candidateReader{probe.NewPositionReader(target, server.Flavor)}
 }
 
-// Executed implements executor.Replica.
+// Executed implements executor.ReplicaPositionReader.
 func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
 	position, r := c.Read(ctx)
 	switch {

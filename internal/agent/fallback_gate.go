@@ -56,13 +56,13 @@ func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error
 	return nil
 }
 
-// Hold only changes the gate's mode. Without a firewall, client traffic is not paused, and clients
+// PauseClientTraffic only changes the gate's mode. Without a firewall, client traffic is not paused, and clients
 // get read_only errors instead.
-func (g *fallbackGate) Hold(context.Context, bool) error {
+func (g *fallbackGate) PauseClientTraffic(context.Context, bool) error {
 	return g.transition(reconcile.GateOpenLeased, reconcile.GateClientsPaused)
 }
 
-func (g *fallbackGate) Resume(context.Context) error {
+func (g *fallbackGate) ResumeClientTraffic(context.Context) error {
 	return g.transition(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
@@ -84,6 +84,10 @@ func (g *fallbackGate) BlockReplicas(context.Context, ...cluster.NodeName) error
 
 func (g *fallbackGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return nil }
 
-func (g *fallbackGate) Block(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+func (g *fallbackGate) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
+	return executor.ErrNoGate
+}
 
-func (g *fallbackGate) Unblock(context.Context, ...cluster.NodeName) error { return nil }
+func (g *fallbackGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
+	return nil
+}

@@ -131,7 +131,7 @@ func newExecutor(a *Agent, h *hostComponents) *executor.Host {
 	c := a.Config
 	return &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
-		Time: executor.RealTime{}, BeginTimelineEvent: a.recorder.TimeStep,
+		Time: executor.RealRuntime{}, BeginTimelineEvent: a.recorder.TimeStep,
 		Sockets:      clientSockets{fenceScope(c)},
 		PendingConns: &clientconn.PendingConns{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall},
 		OnFenced: func(e cluster.Epoch) {
@@ -177,7 +177,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	h.workload.attachToLoop(a, l)
 	if l.clientLedger = h.clientLedger; h.clientLedger != nil && !h.observeOnly {
 		h.clientTakeover = clientconn.NewTakeover(h.clientLedger, func(epoch cluster.Epoch) bool {
-			_, held := l.renewer.Until(epoch)
+			_, held := l.renewer.LeaseExpiry(epoch)
 			return held
 		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)
 	}

@@ -43,11 +43,11 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	return state, nil
 }
 
-func (g firewallGate) Block(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g firewallGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	return g.Gate.Block(ctx, g.serverAddrs(nodes)...)
 }
 
-func (g firewallGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g firewallGate) UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	if len(nodes) == 0 {
 		for n := range g.peerServers {
 			nodes = append(nodes, n)
@@ -76,12 +76,16 @@ func (noGate) State(context.Context) (node.GateState, error) {
 func (noGate) Close(context.Context) error                                { return executor.ErrNoGate }
 func (noGate) OpenReadOnly(context.Context) error                         { return executor.ErrNoGate }
 func (noGate) OpenUntil(context.Context, cluster.Instant) error           { return executor.ErrNoGate }
-func (noGate) Hold(context.Context, bool) error                           { return executor.ErrNoGate }
-func (noGate) Resume(context.Context) error                               { return executor.ErrNoGate }
+func (noGate) PauseClientTraffic(context.Context, bool) error             { return executor.ErrNoGate }
+func (noGate) ResumeClientTraffic(context.Context) error                  { return executor.ErrNoGate }
 func (noGate) BlockReplicas(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
 func (noGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
-func (noGate) Block(context.Context, ...cluster.NodeName) error           { return executor.ErrNoGate }
-func (noGate) Unblock(context.Context, ...cluster.NodeName) error         { return executor.ErrNoGate }
+func (noGate) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
+	return executor.ErrNoGate
+}
+func (noGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
+	return executor.ErrNoGate
+}
 
 // clientSockets destroys client connections, but not the connections between nodes.
 type clientSockets struct{ scope fence.Scope }

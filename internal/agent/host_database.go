@@ -169,7 +169,7 @@ func (h *databaseHost) openServer(a *Agent) error {
 		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
 	h.steps.binlogSender = h.binlogSender
 	h.steps.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
-		InSession: h.executor.InSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
+		InSession: h.executor.WithDBSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
 		OpenStream: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Request) (io.ReadCloser, error) {
 			return a.openPeerStream(ctx, of, binlogfetch.Path, q)
 		}}

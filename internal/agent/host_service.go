@@ -55,7 +55,7 @@ func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 }
 
 func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
-	l.stepQueues.performStep = h.executor.Perform
+	l.stepQueues.performStep = h.executor.ExecuteStep
 	l.UpdateServiceChecks(servicecheck.PendingResults(a.currentConfig().LocalServiceChecks()))
 	if adapter, ok := h.vip.(*vipAdapter); ok {
 		adapter.knownFree = h.vipsOfFencedNode
@@ -162,7 +162,7 @@ func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool,
 	return bound, muted, err
 }
 
-// noSockets implements executor.Sockets for a host whose client connections are left alone.
+// noSockets implements executor.ClientSockets for a host whose client connections are left alone.
 type noSockets struct{}
 
 func (noSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }

@@ -19,7 +19,7 @@ type Gate interface {
 
 // Addresses are the cluster's VIPs on this host.
 type Addresses interface {
-	executor.Addresses
+	executor.VIPSet
 	Extend(ctx context.Context, until cluster.Instant) error
 }
 

@@ -64,12 +64,12 @@ func (g *lazyGate) OpenUntil(ctx context.Context, until cluster.Instant) error {
 	return g.withGate(ctx, fence.Leased, until, func(gate Gate) error { return gate.OpenUntil(ctx, until) })
 }
 
-func (g *lazyGate) Hold(ctx context.Context, allowResponses bool) error {
-	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Hold(ctx, allowResponses) })
+func (g *lazyGate) PauseClientTraffic(ctx context.Context, allowResponses bool) error {
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.PauseClientTraffic(ctx, allowResponses) })
 }
 
-func (g *lazyGate) Resume(ctx context.Context) error {
-	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Resume(ctx) })
+func (g *lazyGate) ResumeClientTraffic(ctx context.Context) error {
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.ResumeClientTraffic(ctx) })
 }
 
 func (g *lazyGate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
@@ -80,10 +80,10 @@ func (g *lazyGate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeNam
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicas(ctx, nodes...) })
 }
 
-func (g *lazyGate) Block(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Block(ctx, nodes...) })
+func (g *lazyGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicationSources(ctx, nodes...) })
 }
 
-func (g *lazyGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Unblock(ctx, nodes...) })
+func (g *lazyGate) UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicationSources(ctx, nodes...) })
 }

@@ -110,8 +110,8 @@ func (k *leaseRenewer) heldLease() lease.Lease {
 	return k.holder.Current
 }
 
-// Until returns when the lease of an epoch expires, and whether it is held now.
-func (k *leaseRenewer) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
+// LeaseExpiry returns when the lease of an epoch expires, and whether it is held now.
+func (k *leaseRenewer) LeaseExpiry(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := k.heldLease()
 	return held.ExpiresAt, held.IsValid(epoch, clock.Now())
 }

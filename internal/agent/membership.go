@@ -60,7 +60,7 @@ func (a membershipAgent) StopReplication(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return h.executor.InSession(ctx, func(s db.Session) error {
+	return h.executor.WithDBSession(ctx, func(s db.Session) error {
 		_, err := s.StopReceiver(ctx)
 		return errors.Join(err, s.SetReplicaSemiSync(ctx, false))
 	})

@@ -231,8 +231,8 @@ func (p *serverProcess) ExitState() (ending, ordered bool) {
 	return p.exiting, p.cleanShutdown
 }
 
-// Stopped implements Process.
-func (p *serverProcess) Stopped() bool {
+// IsSuspended implements Process.
+func (p *serverProcess) IsSuspended() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.alive && p.isSuspended

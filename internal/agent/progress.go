@@ -183,7 +183,7 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.PagesFlushed, FreeWaits: a.FreePageWaits}, tasks
 }
 
-// fenceProgress implements executor.Progress.
+// fenceProgress implements executor.ProgressMonitor.
 type fenceProgress struct {
 	monitor     *progressMonitor
 	hangTimeout func() time.Duration

@@ -59,7 +59,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		e.CloseSession() // the server is about to be restarted with other data
 		detail, err = e.cloner.Run(ctx, s)
 	case reconcile.StepRewind:
-		detail, err = e.errantData.Rewind(ctx, e.InSession)
+		detail, err = e.errantData.Rewind(ctx, e.WithDBSession)
 	}
 
 	rewinding := e.errantData.UnfinishedRewind()

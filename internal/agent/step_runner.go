@@ -59,7 +59,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 	case reconcile.StepReclone, reconcile.StepRewind, reconcile.StepAcceptHistory:
 		return e.rejoin(ctx, s)
 	}
-	return e.Perform(ctx, s)
+	return e.ExecuteStep(ctx, s)
 }
 
 // reportRejoinProgress reports the progress of a rejoin to the main loop, which publishes it.

@@ -26,7 +26,7 @@ type stubProcess struct {
 
 func (p stubProcess) Alive() bool                     { return p.alive }
 func (stubProcess) ExitState() (ending, ordered bool) { return false, false }
-func (stubProcess) Stopped() bool                     { return false }
+func (stubProcess) IsSuspended() bool                 { return false }
 
 type stubSockets struct{}
 
@@ -38,7 +38,7 @@ func newStubStepRunner() *stepRunner {
 	no := func() bool { return false }
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: clock.Now})
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, BeginTimelineEvent: recorder.TimeStep,
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealRuntime{}, BeginTimelineEvent: recorder.TimeStep,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
 		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},

@@ -151,7 +151,7 @@ func (h *databaseHost) recreateBatonSchema(ctx context.Context, a *Agent, epoch 
 	defer cancel()
 	err := h.database.EnsureSchema(ctx)
 	if err == nil {
-		err = h.database.WriteMarker(ctx, epoch, a.Config.Node)
+		err = h.database.WriteEpochMarker(ctx, epoch, a.Config.Node)
 	}
 	if err != nil {
 		return fmt.Sprintf("the schema %s is missing on the primary and could not be recreated: %v", db.Schema, err)

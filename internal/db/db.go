@@ -41,11 +41,11 @@ type Server interface {
 	// returns. If the statement does not end in time, the error wraps ErrSessionBusy.
 	Session(ctx context.Context) (Session, error)
 
-	// WriteMarker commits a row that marks the start of an epoch, so that every later election can
+	// WriteEpochMarker commits a row that marks the start of an epoch, so that every later election can
 	// see it. It returns when the commit has been acknowledged as the server's settings require.
 	// Each call commits a new transaction. It does not use a session, because it can wait for a
 	// long time.
-	WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
+	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
 	// EnsureSchema creates Baton's schema on a writable primary, as a replicated change. Like
 	// WriteMarker, it can wait for an acknowledgement, and does not block a session while it waits.
 	EnsureSchema(ctx context.Context) error

@@ -9,7 +9,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Hold pauses client traffic during a switchover. The clients' packets are dropped, not rejected,
+// PauseClientTraffic pauses client traffic during a switchover. The clients' packets are dropped, not rejected,
 // so their kernels retransmit them and the clients continue normally if the switchover is canceled
 // (see Resume). If passResponses is false, the server's responses are dropped too, so a commit that
 // has not been acknowledged by then is never acknowledged to the client.
@@ -19,7 +19,7 @@ import (
 //
 // The pause lasts as long as the lease, which OpenUntil extends. When the lease expires, the
 // firewall gate closes. Hold does nothing if the gate is not open for a lease.
-func (g *Gate) Hold(ctx context.Context, passResponses bool) error {
+func (g *Gate) PauseClientTraffic(ctx context.Context, passResponses bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.desired.mode != Leased && !g.desired.mode.isPausingClients() {
@@ -31,9 +31,9 @@ func (g *Gate) Hold(ctx context.Context, passResponses bool) error {
 	return g.applyMode(ctx, "hold clients")
 }
 
-// Resume lets the client traffic that Hold paused pass again until the lease expires. It does
+// ResumeClientTraffic lets the client traffic that Hold paused pass again until the lease expires. It does
 // nothing if the firewall gate's mode has changed since.
-func (g *Gate) Resume(ctx context.Context) error {
+func (g *Gate) ResumeClientTraffic(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.desired.mode.isPausingClients() {

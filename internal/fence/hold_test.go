@@ -53,7 +53,7 @@ func wantLine(t *testing.T, c net.Conn, want string) {
 
 func TestClientTrafficPause_ClientsContinueAfterResume(t *testing.T) {
 	_, g, _, clients := newLabWithClients(t)
-	must(t, g.Hold(t.Context(), false))
+	must(t, g.PauseClientTraffic(t.Context(), false))
 	if m := gateMode(t, g); m != AllTrafficPaused {
 		t.Fatalf("the gate is %s, want held", m)
 	}
@@ -64,7 +64,7 @@ func TestClientTrafficPause_ClientsContinueAfterResume(t *testing.T) {
 	for _, c := range clients {
 		wantNoData(t, c)
 	}
-	must(t, g.Resume(t.Context()))
+	must(t, g.ResumeClientTraffic(t.Context()))
 	for _, c := range clients {
 		wantLine(t, c, "insert\n")
 	}
@@ -79,7 +79,7 @@ func TestClientTrafficPause_PassesResponsesOnlyIfEnabled(t *testing.T) {
 		c := l.client.dial(vip4, dbPort)
 		mustWrite(t, c, "hold\n")
 		statement := <-srv.accepted
-		must(t, g.Hold(t.Context(), passResponses))
+		must(t, g.PauseClientTraffic(t.Context(), passResponses))
 		mustWrite(t, statement, "done\n")
 		if passResponses {
 			wantLine(t, c, "done\n")
@@ -92,7 +92,7 @@ func TestClientTrafficPause_PassesResponsesOnlyIfEnabled(t *testing.T) {
 			wantNoData(t, c)
 		}
 
-		must(t, g.Resume(t.Context()))
+		must(t, g.ResumeClientTraffic(t.Context()))
 	}
 }
 
@@ -100,7 +100,7 @@ func TestClientTrafficPause_PassesResponsesOnlyIfEnabled(t *testing.T) {
 // it learns of the switchover by a reset.
 func TestClientTrafficPause_AcceptsNewConnections(t *testing.T) {
 	l, g, _, clients := newLabWithClients(t)
-	must(t, g.Hold(t.Context(), false))
+	must(t, g.PauseClientTraffic(t.Context(), false))
 	for _, to := range clientTargets {
 		before := l.client.synRetransmissions()
 		c, err := l.client.tryDial(to, dbPort)
@@ -131,7 +131,7 @@ func TestClientTrafficPause_EndsWhenLeaseExpires(t *testing.T) {
 		l, g, _, _ := newLabWithClients(t)
 		end := clock.Now().Add(300 * time.Millisecond)
 		must(t, g.OpenUntil(t.Context(), end))
-		must(t, g.Hold(t.Context(), passResponses))
+		must(t, g.PauseClientTraffic(t.Context(), passResponses))
 		waitUntil(t, "the gate is closed", func() bool { return gateMode(t, g) == Closed })
 		if clock.Now() < end.Add(-20*time.Millisecond) { // allow for the kernel's rounding
 			t.Error("the gate closed before the lease expired")
@@ -142,11 +142,11 @@ func TestClientTrafficPause_EndsWhenLeaseExpires(t *testing.T) {
 
 func TestClientTrafficPause_HasNoEffectOnClosedFirewallGate(t *testing.T) {
 	l, g, _, _ := newLabWithClients(t)
-	must(t, g.Hold(t.Context(), false))
+	must(t, g.PauseClientTraffic(t.Context(), false))
 	must(t, g.Close(t.Context()))
-	must(t, g.Resume(t.Context())) // has no effect on a closed gate
+	must(t, g.ResumeClientTraffic(t.Context())) // has no effect on a closed gate
 	l.client.wantRefused(vip4, dbPort)
-	must(t, g.Hold(t.Context(), true))
+	must(t, g.PauseClientTraffic(t.Context(), true))
 	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("the gate is %s, want closed", m)
 	}
@@ -154,7 +154,7 @@ func TestClientTrafficPause_HasNoEffectOnClosedFirewallGate(t *testing.T) {
 
 func TestClientTrafficPause_SurvivesAgentRestart(t *testing.T) {
 	l, g, _, clients := newLabWithClients(t)
-	must(t, g.Hold(t.Context(), false))
+	must(t, g.PauseClientTraffic(t.Context(), false))
 	g.Detach()
 	g = openGate(l.host, testConfig())
 	if m := gateMode(t, g); m != AllTrafficPaused {
@@ -162,7 +162,7 @@ func TestClientTrafficPause_SurvivesAgentRestart(t *testing.T) {
 	}
 	mustWrite(t, clients[0], "insert\n")
 	wantNoData(t, clients[0])
-	must(t, g.Resume(t.Context()))
+	must(t, g.ResumeClientTraffic(t.Context()))
 	wantLine(t, clients[0], "insert\n")
 }
 

@@ -14,7 +14,7 @@ type candidateReader struct {
 	target *host
 }
 
-func (a *agent) openCandidate(n cluster.NodeName) executor.Replica {
+func (a *agent) openCandidate(n cluster.NodeName) executor.ReplicaPositionReader {
 	return candidateReader{a, a.w.hostByName(n)}
 }
 

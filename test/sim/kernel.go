@@ -46,11 +46,11 @@ func (f firewall) OpenReadOnly(context.Context) error {
 	return f.update(func(g *gate) { g.mode = reconcile.GateOpenRead })
 }
 
-func (f firewall) Hold(_ context.Context, answers bool) error {
+func (f firewall) PauseClientTraffic(_ context.Context, answers bool) error {
 	return f.update(func(*gate) { f.a.h.holdClients(answers) })
 }
 
-func (f firewall) Resume(context.Context) error {
+func (f firewall) ResumeClientTraffic(context.Context) error {
 	return f.update(func(*gate) { f.a.h.resumeClients() })
 }
 
@@ -62,14 +62,14 @@ func (f firewall) UnblockReplicas(_ context.Context, nodes ...cluster.NodeName) 
 	return f.update(func(g *gate) { g.cut = removeNodes(g.cut, nodes) })
 }
 
-func (f firewall) Block(ctx context.Context, nodes ...cluster.NodeName) error {
+func (f firewall) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	if d := f.a.w.overrides.firewallDelay; d > 0 {
 		hostTime(f).Sleep(ctx, d)
 	}
 	return f.update(func(g *gate) { g.blocked = addNodes(g.blocked, nodes) })
 }
 
-func (f firewall) Unblock(_ context.Context, nodes ...cluster.NodeName) error {
+func (f firewall) UnblockReplicationSources(_ context.Context, nodes ...cluster.NodeName) error {
 	return f.update(func(g *gate) {
 		if g.blocked = removeNodes(g.blocked, nodes); len(nodes) == 0 {
 			g.blocked = nil
@@ -90,13 +90,13 @@ func removeNodes(list, drop []cluster.NodeName) []cluster.NodeName {
 // leaseAdapter gives the executor access to the agent's lease.
 type leaseAdapter struct{ a *agent }
 
-func (l leaseAdapter) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
+func (l leaseAdapter) LeaseExpiry(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := l.a.leaseHolder.Current
 	return held.ExpiresAt, held.IsValid(epoch, l.a.h.clock())
 }
 
 func (l leaseAdapter) OpenGate(_ context.Context, epoch cluster.Epoch) error {
-	if _, valid := l.Until(epoch); !valid {
+	if _, valid := l.LeaseExpiry(epoch); !valid {
 		return executor.ErrLeaseExpired
 	}
 	l.a.h.extendLease(l.a.leaseHolder.GateDeadline())
@@ -169,9 +169,9 @@ func (v vipAdapter) Observe(context.Context) (bound []string, muted bool, err er
 // serverProcess gives the executor access to the process of a simulated server.
 type serverProcess struct{ a *agent }
 
-func (p serverProcess) Alive() bool   { return p.a.h.srv.isAlive() }
-func (p serverProcess) Stopped() bool { return p.a.h.srv.hung }
-func (serverProcess) MayKill() bool   { return true }
+func (p serverProcess) Alive() bool       { return p.a.h.srv.isAlive() }
+func (p serverProcess) IsSuspended() bool { return p.a.h.srv.hung }
+func (serverProcess) MayKill() bool       { return true }
 
 func (p serverProcess) Kill() error {
 	p.a.w.checkKill(p.a.h.srv)

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// fenceProgress implements executor.Progress. It samples the server while fencing waits for it, and
+// fenceProgress implements executor.ProgressMonitor. It samples the server while fencing waits for it, and
 // package detect evaluates the samples.
 type fenceProgress struct {
 	a        *agent

@@ -21,8 +21,8 @@ func (d simDatabase) Session(ctx context.Context) (db.Session, error) {
 
 func (simDatabase) EnsureSchema(context.Context) error { return nil }
 
-// WriteMarker writes the first transaction of an epoch, and waits until it is acknowledged.
-func (d simDatabase) WriteMarker(ctx context.Context, epoch cluster.Epoch, _ cluster.NodeName) error {
+// WriteEpochMarker writes the first transaction of an epoch, and waits until it is acknowledged.
+func (d simDatabase) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, _ cluster.NodeName) error {
 	srv := d.a.h.srv
 	s := adminSession{a: d.a, incarnation: srv.incarnation}
 	committed, broken := false, false

@@ -77,7 +77,7 @@ func (a *agent) performStep(ctx context.Context, s reconcile.Step) (node.StepRes
 	case reconcile.StepRewind:
 		return a.rewind(ctx, s)
 	}
-	return a.stepExecutor.Perform(ctx, s)
+	return a.stepExecutor.ExecuteStep(ctx, s)
 }
 
 // finishStep passes the result of a step to the main loop.

@@ -39,7 +39,7 @@ func pipeFromSender(send func(context.Context, cluster.NodeName, Request, io.Wri
 func newCandidateReceiver(server db.Server, request func(context.Context, cluster.NodeName, Request) (io.ReadCloser, error),
 	budget, lease time.Duration) *Receiver {
 	host := &executor.Host{Database: server, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
-	return &Receiver{OpenStream: request, InSession: host.InSession, ReportProgress: func(string) {}, Log: slog.New(slog.DiscardHandler),
+	return &Receiver{OpenStream: request, InSession: host.WithDBSession, ReportProgress: func(string) {}, Log: slog.New(slog.DiscardHandler),
 		Settings: func() cluster.Settings {
 			return cluster.Settings{BackFill: budget, Lease: lease, RenewInterval: 10 * time.Millisecond, Durability: cluster.Async}
 		},

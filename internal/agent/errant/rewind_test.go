@@ -196,7 +196,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 
 			// The rewind resumes with a session from the server's previous incarnation.
 			h := &executor.Host{Database: d.driver, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
-			if err := h.InSession(testContext(t), func(db.Session) error { return nil }); err != nil {
+			if err := h.WithDBSession(testContext(t), func(db.Session) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(h.CloseSession)
@@ -213,7 +213,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				}
 			}
 
-			result, err := d.r.Rewind(testContext(t), h.InSession)
+			result, err := d.r.Rewind(testContext(t), h.WithDBSession)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -23,7 +23,7 @@ func (h *Host) probeVIPs(ctx context.Context) (node.StepResult, error) {
 
 // bindVIPs binds the VIPs on this host. It checks the lease once more immediately before.
 func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	until, valid := h.Lease.Until(epoch)
+	until, valid := h.Lease.LeaseExpiry(epoch)
 	if !valid {
 		return node.StepResult{}, ErrLeaseExpired
 	}
@@ -32,7 +32,7 @@ func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResu
 	err := h.Addresses.Bind(ctx, until, cluster.NodesByMAC(peers))
 	addresses := h.ObserveVIPs(ctx)
 	r := node.StepResult{Addresses: &addresses}
-	if ctx.Err() == nil { // a cancelled bind says nothing about the VIPs
+	if ctx.Err() == nil { // if the step was cancelled, its error does not indicate a VIP problem
 		var why string
 		if err != nil {
 			why = err.Error()
@@ -45,9 +45,9 @@ func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResu
 	return r, nil
 }
 
-// silenceVIPs stops the host from answering ARP and neighbour discovery requests for the VIPs.
+// stopARPRepliesForVIPs stops the host from answering ARP and neighbour discovery requests for the VIPs.
 // Existing connections continue.
-func (h *Host) silenceVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+func (h *Host) stopARPRepliesForVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	if err := h.Addresses.SuppressARP(ctx); err != nil {
 		return node.StepResult{}, fmt.Errorf("mute the VIPs: %w", err)
 	}

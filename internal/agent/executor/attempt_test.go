@@ -50,7 +50,7 @@ func TestStopWrites_WaitsUntilCandidateAppliesFinalPosition(t *testing.T) {
 			}
 			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseExpired}
 			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }
-			h.OpenReplica = func(cluster.NodeName) Replica { return tt.replica }
+			h.OpenReplica = func(cluster.NodeName) ReplicaPositionReader { return tt.replica }
 			undoable, err := h.isServing(t.Context())
 			if err != nil {
 				t.Fatal(err)

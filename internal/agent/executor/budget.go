@@ -11,29 +11,29 @@ import (
 // errSwitchoverTooSlow means that an attempt to stop the writes was undone because it took too long.
 var errSwitchoverTooSlow = errors.New("the switchover did not fit into timing.max_block")
 
-// errLockHeld means that read_only waited although no client had a statement under way, so that
-// the cause is a lock which can stay for any time.
+// errLockHeld means that enabling read_only was blocked although no client statement was running.
+// The cause is then a lock that a session can hold indefinitely, such as LOCK TABLES.
 var errLockHeld = errors.New("a session holds a lock, for example from LOCK TABLES")
 
-// blockBudget divides the time for which a switchover may block clients.
-type blockBudget struct {
-	maxCatchUpRound time.Duration // the longest catch-up round after which clients are blocked
+// clientBlockTimeBudget divides the time for which a switchover may block clients.
+type clientBlockTimeBudget struct {
+	maxCatchUpRound time.Duration // the candidate must catch up this fast before clients are blocked
 	loginWait       time.Duration // time allowed for logins in progress, while new connections wait
-	// attemptTimeout is the time allowed for all work on the old primary, until the candidate has
-	// applied the final position. The rest of timing.max_block is for the promotion or, if the
-	// attempt is undone, for the clients' TCP retransmission, which Linux sends after about 200 and
-	// 400 ms.
+	// attemptTimeout limits the time from stopping writes on the old primary until the candidate
+	// has applied the final GTID position. The rest of timing.max_block is reserved for the
+	// promotion or, if the attempt is undone, for the clients' TCP retransmission, which Linux
+	// sends after about 200 and 400 ms.
 	attemptTimeout time.Duration
 }
 
-func blockBudgetOf(s cluster.Settings) blockBudget {
+func newClientBlockTimeBudget(s cluster.Settings) clientBlockTimeBudget {
 	limit := s.MaxClientBlockTime()
-	return blockBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
+	return clientBlockTimeBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 
 // attemptDeadline is the deadline of one attempt to stop the writes.
 type attemptDeadline struct {
-	time       Time
+	time       Runtime
 	end        cluster.Instant
 	minTimeout time.Duration
 }

@@ -50,7 +50,7 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 			if tt.noGate {
 				h.Gate = gateThatCannotCut{h.Gate}
 			}
-			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+			done, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			if err != nil || done.FencedEpoch != 5 {
 				t.Fatalf("fenced %d: %v", done.FencedEpoch, err)
 			}

@@ -18,9 +18,9 @@ import (
 // position.
 var ErrPositionDenied = errors.New("the server does not let this node read its position")
 
-// Replica reads the GTID position directly from another node's server, because that node's
+// ReplicaPositionReader reads the GTID position directly from another node's server, because that node's
 // published state is too old to measure fractions of a second.
-type Replica interface {
+type ReplicaPositionReader interface {
 	// Executed returns the GTIDs of recently applied transactions. It may omit old ones, which the
 	// node's published state contains.
 	Executed(ctx context.Context) (gtid.Set, error)
@@ -42,7 +42,7 @@ const slowPollInterval = 20 * time.Millisecond
 // candidateTracker tracks, on the primary, how far the candidate of a switchover has caught up.
 type candidateTracker struct {
 	host    *Host
-	replica Replica
+	replica ReplicaPositionReader
 	tracker catchup.Tracker
 
 	executed         gtid.Set // the candidate's GTID set when it was last queried
@@ -61,16 +61,16 @@ func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candid
 	return f
 }
 
-// catchUp performs the step that precedes a switchover. It waits for the candidate to catch up, and
+// awaitCandidateCatchUp performs the step that precedes a switchover. It waits for the candidate to catch up, and
 // for long statements on the primary, each of which the candidate then has to apply.
-func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) awaitCandidateCatchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	f := h.newCandidateTracker(s.Node, s.On)
 	defer f.replica.Close()
 	for {
-		refusal, err := f.awaitShortCatchUpRound(ctx, true)
+		refusal, err := f.awaitNearlyCaughtUp(ctx, true)
 		waited := false
 		if err == nil && refusal == "" {
-			waited, refusal, err = f.awaitStatementsWithinLimit(ctx)
+			waited, refusal, err = f.awaitLongStatementsOrTimeout(ctx)
 		}
 		if err != nil {
 			return node.StepResult{}, err
@@ -81,13 +81,14 @@ func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	}
 }
 
-// awaitStatementsWithinLimit waits until no long statement runs, or refuses after timing.catch_up.
-// It holds no session meanwhile, because the primary's other steps go on.
-func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
+// awaitLongStatementsOrTimeout waits until no long statement runs on the primary. After
+// timing.catch_up, it returns a reason to refuse the switchover. It releases the database session
+// between polls, because the primary's other steps need it.
+func (f *candidateTracker) awaitLongStatementsOrTimeout(ctx context.Context) (waited bool, refusal string, err error) {
 	h, limit := f.host, f.tracker.Settings.CatchUpTimeout()
 	for ; ; waited = true {
 		var running string
-		err := h.InSession(ctx, func(session db.Session) (err error) {
+		err := h.WithDBSession(ctx, func(session db.Session) (err error) {
 			running, err = describeLongStatement(ctx, session)
 			return err
 		})
@@ -109,19 +110,20 @@ func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (wait
 	}
 }
 
-// awaitShortCatchUpRound repeats rounds while clients write: read the primary's position, and wait until
-// the candidate has applied it. It returns after a round that took a small part of the time for
-// which clients may be blocked, because the final round will take about as long. With mayRefuse
-// it also returns, with the reason, once the candidate is known not to catch up.
-func (f *candidateTracker) awaitShortCatchUpRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
+// awaitNearlyCaughtUp waits until the switchover candidate is close behind the primary, while
+// clients keep writing. In each round it reads the primary's GTID position and waits until the
+// candidate has applied it. It returns when a round takes only a small part of timing.max_block,
+// because the final round, with clients blocked, will take about as long. If mayRefuse is set and
+// the candidate cannot catch up, it returns the reason to refuse the switchover.
+func (f *candidateTracker) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bool) (refusal string, err error) {
 	h, settings := f.host, f.tracker.Settings
-	short := blockBudgetOf(settings).maxCatchUpRound
-	f.readCandidate(ctx, settings.GracePeriod()) // the first query opens the connection, so it is not timed as a catch-up round
+	short := newClientBlockTimeBudget(settings).maxCatchUpRound
+	f.readCandidatePosition(ctx, settings.GracePeriod()) // the first query opens the connection, so it is not timed as a catch-up round
 	var primary, target gtid.Set
 	var began cluster.Instant
 	for inRound := false; !f.isPositionDenied; {
 		if !inRound {
-			primary, inRound = f.readPrimary(ctx, primary)
+			primary, inRound = f.readPrimaryPosition(ctx, primary)
 			target, began = primary, h.Time.Now()
 		}
 		elapsed := h.Time.Now().Sub(began)
@@ -133,8 +135,8 @@ func (f *candidateTracker) awaitShortCatchUpRound(ctx context.Context, mayRefuse
 		}
 
 		if now := h.Time.Now(); (elapsed > short || !inRound) && f.tracker.IsSampleDue(now) {
-			primary, _ = f.readPrimary(ctx, primary)
-			f.sample(ctx, primary)
+			primary, _ = f.readPrimaryPosition(ctx, primary)
+			f.samplePositions(ctx, primary)
 			if why := f.tracker.RefusalReason(); why != "" && mayRefuse && ctx.Err() == nil {
 				return why + f.errorSuffix(), nil
 			}
@@ -150,8 +152,9 @@ func (f *candidateTracker) awaitShortCatchUpRound(ctx context.Context, mayRefuse
 	return "", nil
 }
 
-// readPrimary returns this server's position, or last if it cannot be read.
-func (f *candidateTracker) readPrimary(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
+// readPrimaryPosition returns the executed GTID set of this server, which is the primary. If the
+// query fails, it returns the argument last and false.
+func (f *candidateTracker) readPrimaryPosition(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
 	server, err := f.host.Observe(ctx)
 	if err != nil {
 		f.readErr = fmt.Errorf("read the position of %s: %w", f.host.Self, err)
@@ -160,15 +163,16 @@ func (f *candidateTracker) readPrimary(ctx context.Context, last gtid.Set) (posi
 	return server.Executed, true
 }
 
-// hasApplied reports whether the candidate has applied target. It reads the server if necessary.
+// hasApplied reports whether the switchover candidate has applied the GTID set target. It queries
+// the candidate's server if necessary.
 func (f *candidateTracker) hasApplied(ctx context.Context, target gtid.Set, timeout time.Duration) bool {
 	if !f.executed.Contains(target) {
-		f.readCandidate(ctx, timeout)
+		f.readCandidatePosition(ctx, timeout)
 	}
 	return f.executed.Contains(target)
 }
 
-func (f *candidateTracker) readCandidate(ctx context.Context, timeout time.Duration) {
+func (f *candidateTracker) readCandidatePosition(ctx context.Context, timeout time.Duration) {
 	name := f.tracker.Candidate
 	call, cancel := f.host.Time.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -184,9 +188,9 @@ func (f *candidateTracker) readCandidate(ctx context.Context, timeout time.Durat
 	f.executed = f.executed.Union(executed).Union(facts[name].Server.Executed)
 }
 
-// sample records the positions of the primary and the candidate, adjusts the commit delay and
+// samplePositions records the positions of the primary and the candidate, adjusts the commit delay and
 // reports the progress.
-func (f *candidateTracker) sample(ctx context.Context, primary gtid.Set) {
+func (f *candidateTracker) samplePositions(ctx context.Context, primary gtid.Set) {
 	_, facts := f.host.ClusterState()
 	f.tracker.Add(catchup.Sample{At: f.host.Time.Now(), Primary: primary, Candidate: f.executed,
 		InLongTransaction: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
@@ -209,17 +213,18 @@ func (f *candidateTracker) errorSuffix() (text string) {
 	return text
 }
 
-// shortenCommitDelay returns just before a delayed group of transactions commits, and sets a short
-// commit delay for the next group. Otherwise read_only would wait for a whole delay while all
-// clients are blocked. Removing the delay instead would allow a burst of writes.
+// shortenCommitDelay reduces the group commit delay before a switchover blocks clients, and returns
+// just before the currently delayed group commits. Otherwise enabling read_only would wait for a
+// full delay while all clients are blocked. The delay is not removed, because that would allow a
+// burst of writes.
 func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
-	clock, delay, short := f.host.Time, f.tracker.CommitDelay, blockBudgetOf(f.tracker.Settings).maxCatchUpRound/2
+	clock, delay, short := f.host.Time, f.tracker.CommitDelay, newClientBlockTimeBudget(f.tracker.Settings).maxCatchUpRound/2
 	if delay <= short {
 		return
 	}
 	end := clock.Now().Add(delay)
-	before, _ := f.readPrimary(ctx, gtid.Set{})
-	for now := before; now.Equal(before) && clock.Now() < end && ctx.Err() == nil; now, _ = f.readPrimary(ctx, before) {
+	before, _ := f.readPrimaryPosition(ctx, gtid.Set{})
+	for now := before; now.Equal(before) && clock.Now() < end && ctx.Err() == nil; now, _ = f.readPrimaryPosition(ctx, before) {
 		clock.Sleep(ctx, slowPollInterval/2)
 	}
 

@@ -15,10 +15,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// drain ends this server's role as primary in a switchover. While clients keep writing, it waits
+// drainPrimary ends this server's role as primary in a switchover. While clients keep writing, it waits
 // for long transactions and for the candidate. Then it stops all writes and reads the final
 // position.
-func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	if err := h.awaitTransactions(ctx, session); err != nil {
 		return none, err
@@ -34,7 +34,7 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 	a := stopWritesAttempt{epoch: s.Epoch, candidate: candidate, canUndo: undoable, isFirst: true}
 	var schedule drainRetrySchedule
 	for {
-		if err := h.awaitSwitchoverWindow(ctx, session, a); err != nil {
+		if err := h.awaitReadyForSwitchover(ctx, session, a); err != nil {
 			return none, err
 		}
 		final, err := h.stopWrites(ctx, session, a)
@@ -45,9 +45,9 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 			return none, err
 		}
 
-		// The attempt to stop writes blocked the clients without success. They now write for a much
-		// longer time before the next attempt. Attempts continue until the switchover is rolled
-		// back.
+		// The attempt to stop writes has failed after blocking the clients. Let the clients write
+		// for much longer than they were blocked before trying again. Attempts can continue until
+		// the switchover is rolled back.
 		pause, again := schedule.next(err, h.Settings())
 		if a.isFirst = false; errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("read_only is blocked by a lock: %w", err)
@@ -70,8 +70,8 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 	}
 }
 
-// initialAttemptBackoff is how long clients write after the first failed attempt. It doubles after
-// each further failure.
+// initialAttemptBackoff is the wait after the first failed attempt to stop the primary's writes.
+// Clients can write meanwhile. The wait doubles after each further failure.
 const initialAttemptBackoff = time.Second
 
 // drainRetrySchedule schedules the attempts to stop the primary's writes during one switchover.
@@ -80,8 +80,9 @@ type drainRetrySchedule struct {
 	sawHeldLock bool
 }
 
-// next returns the pause after an attempt that failed with err. Only an attempt shows whether a
-// held lock is gone, and each one blocks clients, so such a lock gets a single retry.
+// next returns how long to wait after a failed attempt to stop writes, and whether to try again. If
+// a session's lock caused the failure, there is only one retry: every attempt blocks clients, and
+// there is no other way to see whether the lock was released.
 func (r *drainRetrySchedule) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
 	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
@@ -105,13 +106,13 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateClientsPaused, nil
 }
 
-// awaitSwitchoverWindow returns when the candidate is close behind and no long statement is
+// awaitReadyForSwitchover returns when the candidate is close behind and no long statement is
 // running. The candidate starts a statement only after it has committed here, so each long
 // statement is followed by another catch-up.
-func (h *Host) awaitSwitchoverWindow(ctx context.Context, session db.Session, a stopWritesAttempt) error {
+func (h *Host) awaitReadyForSwitchover(ctx context.Context, session db.Session, a stopWritesAttempt) error {
 	for {
-		if a.canUndo { // otherwise clients are blocked already
-			if _, err := a.candidate.awaitShortCatchUpRound(ctx, false); err != nil {
+		if a.canUndo { // if the attempt cannot be undone, clients are already blocked, so do not wait
+			if _, err := a.candidate.awaitNearlyCaughtUp(ctx, false); err != nil {
 				return err
 			}
 		}
@@ -164,7 +165,7 @@ func isLongStatement(s db.Statement) bool {
 	case "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "DROP", "RENAME", "TRUNCATE", "ANALYZE", "COMMIT":
 		return s.Age >= time.Second
 	}
-	return false // a procedure may run indefinitely, but commits periodically
+	return false // do not wait for a stored procedure: it may run indefinitely, but commits periodically
 }
 
 // statementVerb returns the first keyword of a statement, in upper case.
@@ -192,7 +193,7 @@ func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error 
 		if err != nil {
 			return fmt.Errorf("list open transactions: %w", err)
 		}
-		lasting := seen.longRunning(open, h.Time.Now())
+		lasting := seen.longRunningTransactions(open, h.Time.Now())
 		if len(lasting) == 0 {
 			return nil
 		}
@@ -217,9 +218,9 @@ type openTransactionTracker struct {
 	openAtStart map[string]bool // transactions that were open when the drain began; their age is unknown
 }
 
-// longRunning returns the write transactions in open that were already open at the first call, or
+// longRunningTransactions returns the write transactions in open that were already open at the first call, or
 // have been open for longer than longTransactionThreshold.
-func (t *openTransactionTracker) longRunning(open []db.Transaction, now cluster.Instant) []db.Transaction {
+func (t *openTransactionTracker) longRunningTransactions(open []db.Transaction, now cluster.Instant) []db.Transaction {
 	if !t.initialized {
 		t.initialized, t.firstSeen, t.openAtStart = true, map[string]cluster.Instant{}, map[string]bool{}
 		for _, o := range open {

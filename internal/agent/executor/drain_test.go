@@ -38,7 +38,7 @@ func TestDrain_WaitsOnlyForLongTransactions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var seen openTransactionTracker
 			for _, l := range polls {
-				if got := seen.longRunning(l.open, l.at); len(got) != l.want {
+				if got := seen.longRunningTransactions(l.open, l.at); len(got) != l.want {
 					t.Errorf("after %s: waits for %v, want %d", time.Duration(l.at), got, l.want)
 				}
 			}

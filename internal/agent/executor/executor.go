@@ -35,16 +35,16 @@ type Host struct {
 	Self     cluster.NodeName
 	Settings func() cluster.Settings // returns the active settings
 	Log      *slog.Logger
-	Time     Time
+	Time     Runtime
 	// BeginTimelineEvent starts a timeline event for one operation of a step, and returns the
 	// function that ends it.
 	BeginTimelineEvent func(timeline.Step) (end func(error))
 
 	Gate         Gate
 	Lease        Lease
-	Sockets      Sockets
+	Sockets      ClientSockets
 	PendingConns PendingConns
-	Addresses    Addresses
+	Addresses    VIPSet
 
 	// CountActiveConns counts the client connections of a service that were opened or received data
 	// within the last period. If nil, a switchover does not wait for requests in progress.
@@ -56,7 +56,7 @@ type Host struct {
 
 	// OpenReplica prepares to read the candidate of a switchover, and CommitDelay throttles writers
 	// so that it can catch up.
-	OpenReplica func(cluster.NodeName) Replica
+	OpenReplica func(cluster.NodeName) ReplicaPositionReader
 	CommitDelay CommitDelay
 
 	// Observe reads the server and reports the result to the node. Steps call it last, so that the
@@ -66,7 +66,7 @@ type Host struct {
 	// last write probe got no response.
 	IsServerHung, WriteTimedOut func() bool
 	// Progress distinguishes a busy server from a hung one. If nil, no server counts as busy.
-	Progress Progress
+	Progress ProgressMonitor
 	// ClusterState returns the latest cluster record that the node has acted on, and the published
 	// state of all nodes.
 	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
@@ -87,10 +87,10 @@ type Host struct {
 	session                     db.Session // database session shared by the server steps; nil if none is open
 }
 
-// Perform executes one step. A step that fails or is cancelled may already have changed the
+// ExecuteStep executes one step. A step that fails or is cancelled may already have changed the
 // firewall gate, so the gate's state is read back, and the next plan can undo unwanted changes.
-func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	r, err := h.perform(ctx, s)
+func (h *Host) ExecuteStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	r, err := h.performStep(ctx, s)
 	if err != nil && r.Gate == nil {
 		if state, readErr := h.Gate.State(context.WithoutCancel(ctx)); readErr == nil {
 			r.Gate = &state
@@ -99,26 +99,26 @@ func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	return r, err
 }
 
-func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) performStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepGateClose:
 		h.Lease.OnGateClosed()
-		return h.withGateState(ctx, h.Gate.Close(ctx))
+		return h.resultWithGateState(ctx, h.Gate.Close(ctx))
 
 	case reconcile.StepGateLease:
 		err := h.Lease.OpenGate(ctx, s.Epoch)
 		if err == nil {
-			err = h.Gate.Resume(ctx) // resume the clients that a rolled-back switchover had paused
+			err = h.Gate.ResumeClientTraffic(ctx) // resume the clients that a rolled-back switchover had paused
 			h.resumeNewConns(ctx)
 		}
-		return h.withGateState(ctx, err)
+		return h.resultWithGateState(ctx, err)
 
 	case reconcile.StepProbeAddresses:
 		return h.probeVIPs(ctx)
 	case reconcile.StepBindAddresses:
 		return h.bindVIPs(ctx, s.Epoch)
 	case reconcile.StepSilenceARP:
-		return h.silenceVIPs(ctx, s.Epoch)
+		return h.stopARPRepliesForVIPs(ctx, s.Epoch)
 	case reconcile.StepReleaseAddresses:
 		return h.releaseVIPs(ctx)
 	case reconcile.StepVerifyEndpoints:
@@ -126,34 +126,34 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	}
 
 	if h.Settings().Service {
-		return h.performForService(ctx, s)
+		return h.performServiceStep(ctx, s)
 	}
-	return h.performForDatabase(ctx, s)
+	return h.performDatabaseStep(ctx, s)
 }
 
-// performForDatabase executes the steps that depend on the database server.
-func (h *Host) performForDatabase(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+// performDatabaseStep executes the steps that depend on the database server.
+func (h *Host) performDatabaseStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepGateReadOnly:
 		h.Lease.OnGateClosed()
-		return h.withGateState(ctx, h.admitReaders(ctx))
+		return h.resultWithGateState(ctx, h.openGateForReaders(ctx))
 
 	case reconcile.StepBlockReplication:
 		return h.blockReplicationTo(ctx, s.Nodes)
 	case reconcile.StepUnblockReplication:
-		return h.withGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
+		return h.resultWithGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
 	case reconcile.StepUnblockPaths:
-		return h.withGateState(ctx, h.Gate.Unblock(ctx))
+		return h.resultWithGateState(ctx, h.Gate.UnblockReplicationSources(ctx))
 	case reconcile.StepFence:
 		return h.fence(ctx, s.Epoch)
 
 	case reconcile.StepWriteEpochMarker:
 		return h.writeEpochMarker(ctx, s.Epoch)
 	case reconcile.StepCatchUp:
-		return h.catchUp(ctx, s)
+		return h.awaitCandidateCatchUp(ctx, s)
 	}
 
-	return h.performOnServer(ctx, s)
+	return h.performStepOnServer(ctx, s)
 }
 
 // withTimelineEvent runs one operation of a step and records it in the timeline.
@@ -164,8 +164,8 @@ func (h *Host) withTimelineEvent(step timeline.Step, do func() error) error {
 	return err
 }
 
-// admitReaders opens the firewall gate of a read-only server without a time limit.
-func (h *Host) admitReaders(ctx context.Context) error {
+// openGateForReaders opens the firewall gate of a read-only server without a time limit.
+func (h *Host) openGateForReaders(ctx context.Context) error {
 	if err := h.ResetBlockedClients(ctx); err != nil {
 		return err
 	}
@@ -188,9 +188,9 @@ func (h *Host) ResetBlockedClients(ctx context.Context) error {
 	return nil
 }
 
-// withGateState reads the state of the firewall gate after a step that changed it, and returns that
+// resultWithGateState reads the state of the firewall gate after a step that changed it, and returns that
 // state with the step's error.
-func (h *Host) withGateState(ctx context.Context, err error) (node.StepResult, error) {
+func (h *Host) resultWithGateState(ctx context.Context, err error) (node.StepResult, error) {
 	state, readErr := h.Gate.State(ctx)
 	if readErr != nil {
 		return node.StepResult{}, errors.Join(err, fmt.Errorf("read the firewall gate's state: %w", readErr))

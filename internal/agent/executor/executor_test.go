@@ -17,7 +17,7 @@ import (
 func TestPerform_FailedStepReportsFirewallGateState(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{"observe": true}}
 	cut := []cluster.NodeName{"db2"}
-	got, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepBlockReplication, Nodes: cut})
+	got, err := s.host().ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepBlockReplication, Nodes: cut})
 	if err == nil || got.Gate == nil || !slices.Equal(got.Gate.BlockedReplicas, cut) || got.PositionAfterBlock != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -31,7 +31,9 @@ type expiringLeaseSession struct {
 	expired, madeWritable bool
 }
 
-func (s *expiringLeaseSession) Until(cluster.Epoch) (cluster.Instant, bool) { return 0, !s.expired }
+func (s *expiringLeaseSession) LeaseExpiry(cluster.Epoch) (cluster.Instant, bool) {
+	return 0, !s.expired
+}
 
 func (s *expiringLeaseSession) SkipSequenceNumbers(context.Context, cluster.Epoch, cluster.NodeName) (string, error) {
 	s.expired = true

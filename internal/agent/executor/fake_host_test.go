@@ -41,7 +41,7 @@ func (s *fakeHost) record(what string) error {
 func (s *fakeHost) host() *Host {
 	no := func() bool { return false }
 	return &Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: RealTime{}, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: RealRuntime{}, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		BeginTimelineEvent: func(timeline.Step) func(error) { return func(error) {} },
 		Gate:               &fakeGate{fakeHost: s, mode: reconcile.GateClosed}, Lease: fakeLease{},
 		Sockets: fakeSockets{s}, PendingConns: fakePendingConns{s},
@@ -81,7 +81,7 @@ func (g *fakeGate) OpenReadOnly(context.Context) error {
 	return nil
 }
 
-func (g *fakeGate) Hold(_ context.Context, allowResponses bool) error {
+func (g *fakeGate) PauseClientTraffic(_ context.Context, allowResponses bool) error {
 	what := "hold all"
 	if allowResponses {
 		what = "hold requests"
@@ -93,7 +93,7 @@ func (g *fakeGate) Hold(_ context.Context, allowResponses bool) error {
 	return nil
 }
 
-func (g *fakeGate) Resume(context.Context) error {
+func (g *fakeGate) ResumeClientTraffic(context.Context) error {
 	g.mode = reconcile.GateOpenLeased
 	return g.fakeHost.record("resume")
 }
@@ -101,8 +101,8 @@ func (g *fakeGate) Resume(context.Context) error {
 // fakeLease is valid for an hour in every epoch.
 type fakeLease struct{}
 
-func (fakeLease) Until(cluster.Epoch) (cluster.Instant, bool) {
-	return RealTime{}.Now().Add(time.Hour), true
+func (fakeLease) LeaseExpiry(cluster.Epoch) (cluster.Instant, bool) {
+	return RealRuntime{}.Now().Add(time.Hour), true
 }
 func (fakeLease) OpenGate(context.Context, cluster.Epoch) error { return nil }
 func (fakeLease) OnGateClosed()                                 {}
@@ -161,7 +161,7 @@ func (a fakeVIPs) Observe(context.Context) ([]string, bool, error) {
 
 type fakeProcess struct{ *fakeHost }
 
-func (p fakeProcess) Alive() bool   { return p.alive }
-func (p fakeProcess) Stopped() bool { return !p.running }
-func (p fakeProcess) MayKill() bool { return true }
-func (p fakeProcess) Kill() error   { return p.record("kill the server") }
+func (p fakeProcess) Alive() bool       { return p.alive }
+func (p fakeProcess) IsSuspended() bool { return !p.running }
+func (p fakeProcess) MayKill() bool     { return true }
+func (p fakeProcess) Kill() error       { return p.record("kill the server") }

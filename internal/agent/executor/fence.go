@@ -28,7 +28,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	}
 
 	// TCP resets reach the clients only while the VIP is still bound.
-	resetErr := h.resetClients(ctx, epoch)
+	resetErr := h.resetClientConnections(ctx, epoch)
 
 	var withdrawErr error
 	wait := h.Time.Go(func() { withdrawErr = h.withdrawVIPs(ctx) })
@@ -40,8 +40,8 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	return h.readFenceResult(ctx, epoch, resetErr, withdrawErr)
 }
 
-// resetClients resets the client connections during a fence.
-func (h *Host) resetClients(ctx context.Context, epoch cluster.Epoch) error {
+// resetClientConnections resets the client connections during a fence.
+func (h *Host) resetClientConnections(ctx context.Context, epoch cluster.Epoch) error {
 	return h.withTimelineEvent(timeline.StepDestroySockets, func() error {
 		n, err := h.Sockets.DestroyClients(ctx)
 		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)

@@ -19,7 +19,7 @@ func TestFence_SkipsSQLIfWritesHang(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{}, alive: true, running: true}
 	h := s.host()
 	h.WriteTimedOut = func() bool { return true }
-	done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+	done, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestFence_CancelledStepDoesNotKillServer(t *testing.T) {
 			h := s.host()
 			ctx, cancel := context.WithCancelCause(t.Context())
 			h.Database = cancellingServer{cancel: func() { cancel(tt.why) }}
-			_, err := h.Perform(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+			_, err := h.ExecuteStep(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			if killed := slices.Contains(s.calls, "kill the server"); killed != tt.killed || !killed && err == nil {
 				t.Errorf("killed: %t after %v, error: %v", killed, s.calls, err)
 			}
@@ -88,7 +88,7 @@ func TestFence_HandlesFailureOfEachOperation(t *testing.T) {
 			for _, r := range tt.refused {
 				s.fails[r] = true
 			}
-			done, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+			done, err := s.host().ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 
 			// The VIPs and the server are handled concurrently, so normalize the order.
 			i := slices.Index(s.calls, "kill the server")
@@ -109,7 +109,7 @@ func TestFence_HandlesFailureOfEachOperation(t *testing.T) {
 // the rest of the fence.
 func TestFence_DeadServerIsReportedFencedEarly(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{}}
-	if _, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil {
+	if _, err := s.host().ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(s.calls, ", "); got != "close the gate, report fenced, reset the clients, mute" {
@@ -138,7 +138,7 @@ type firstEpochServer struct {
 	acked chan struct{}
 }
 
-func (f *firstEpochServer) WriteMarker(context.Context, cluster.Epoch, cluster.NodeName) error {
+func (f *firstEpochServer) WriteEpochMarker(context.Context, cluster.Epoch, cluster.NodeName) error {
 	select {
 	case <-f.acked:
 		return nil
@@ -168,13 +168,13 @@ func TestWriteEpochMarker_DoesNotBlockOtherSteps(t *testing.T) {
 	h.Database = f
 	marked := make(chan error, 1)
 	go func() {
-		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepWriteEpochMarker, Epoch: 5})
+		_, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepWriteEpochMarker, Epoch: 5})
 		marked <- err
 	}()
 	<-f.waits
 	stepDone := make(chan error, 1)
 	go func() {
-		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepSetReadOnly})
+		_, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepSetReadOnly})
 		stepDone <- err
 	}()
 	select {
@@ -213,7 +213,7 @@ func TestVIPRemoval_ResetsClientsFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := &fakeHost{fails: map[string]bool{tt.refused: true}, bound: []string{"10.0.0.9"}}
 			h := s.host()
-			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: tt.step, Epoch: 5})
+			done, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: tt.step, Epoch: 5})
 			if (err != nil) != (tt.refused == "drop") {
 				t.Errorf("unexpected result: %v", err)
 			}

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// setServerID gives this replica its spare server_id. The receiver is stopped first, so that it
-// registers with the source under the new one.
+// setServerID gives this replica a new server_id, because another node has the same one. It stops
+// the replication receiver first, so that the replica registers with its source under the new ID.
 func (h *Host) setServerID(ctx context.Context, session db.Session) error {
 	setter, ok := session.(db.ServerIDSetter)
 	if !ok {
@@ -22,7 +22,7 @@ func (h *Host) setServerID(ctx context.Context, session db.Session) error {
 	return setter.SetServerID(ctx, id)
 }
 
-func alignReplicaPosition(ctx context.Context, session db.Session) error {
+func alignGTIDSlavePos(ctx context.Context, session db.Session) error {
 	aligner, ok := session.(db.PositionAligner)
 	if !ok {
 		return errors.New("align the replica position: the driver does not support it")

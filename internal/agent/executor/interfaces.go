@@ -22,24 +22,24 @@ type Gate interface {
 	State(ctx context.Context) (node.GateState, error)
 	Close(ctx context.Context) error
 	OpenReadOnly(ctx context.Context) error
-	// Hold pauses client traffic during a switchover without refusing the clients. If answers is
-	// true, the server's responses still pass. Resume lets clients continue. Both have no effect
-	// unless the firewall gate is open for a lease.
-	Hold(ctx context.Context, answers bool) error
-	Resume(ctx context.Context) error
+	// PauseClientTraffic pauses client traffic during a switchover without refusing the clients. If
+	// answers is true, the server's responses still pass. ResumeClientTraffic lets clients
+	// continue. Both have no effect unless the firewall gate is open for a lease.
+	PauseClientTraffic(ctx context.Context, answers bool) error
+	ResumeClientTraffic(ctx context.Context) error
 	BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
 	UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
-	// Block blocks this host's traffic to other nodes' servers. Unblock allows it again for the
-	// given nodes, or for all if none is given.
-	Block(ctx context.Context, nodes ...cluster.NodeName) error
-	Unblock(ctx context.Context, nodes ...cluster.NodeName) error
+	// BlockReplicationSources blocks this host's traffic to other nodes' servers.
+	// UnblockReplicationSources allows it again for the given nodes, or for all if none is given.
+	BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error
+	UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error
 }
 
 // Lease provides this node's lease and opens the firewall gate for its duration.
 type Lease interface {
-	// Until returns when the lease of an epoch expires. valid is false if it has expired or is not
+	// LeaseExpiry returns when the lease of an epoch expires. valid is false if it has expired or is not
 	// held.
-	Until(epoch cluster.Epoch) (until cluster.Instant, valid bool)
+	LeaseExpiry(epoch cluster.Epoch) (until cluster.Instant, valid bool)
 	// OpenGate opens the firewall gate for the remaining time of the lease. From then on, every
 	// renewal extends the gate's timeout.
 	OpenGate(ctx context.Context, epoch cluster.Epoch) error
@@ -51,8 +51,8 @@ type Lease interface {
 	RevokeLease(epoch cluster.Epoch)
 }
 
-// Sockets destroys client connections to the database port.
-type Sockets interface {
+// ClientSockets destroys client connections to the database port.
+type ClientSockets interface {
 	DestroyClients(ctx context.Context) (int, error)
 	// CountUnreadConns counts the client connections with data that the server has not read.
 	CountUnreadConns(ctx context.Context) (int, error)
@@ -70,8 +70,8 @@ type PendingConns interface {
 	Resume(ctx context.Context) (int, error)
 }
 
-// Addresses are the cluster's VIPs on this host.
-type Addresses interface {
+// VIPSet are the cluster's VIPs on this host.
+type VIPSet interface {
 	Probe(ctx context.Context) error
 	// Bind binds and announces the VIPs. members holds the MAC addresses of the cluster's nodes: if
 	// one of them still has a VIP, that does not prevent the bind.
@@ -85,14 +85,14 @@ type Addresses interface {
 // Process is the database server's process on this host.
 type Process interface {
 	Alive() bool
-	Stopped() bool // reports whether a signal has suspended the process
+	IsSuspended() bool // reports whether a signal has suspended the process
 	MayKill() bool
 	Kill() error
 }
 
-// Progress provides the evidence that a server is still working although read_only has not
+// ProgressMonitor provides the evidence that a server is still working although read_only has not
 // completed.
-type Progress interface {
+type ProgressMonitor interface {
 	// Watch starts sampling the server, until stop is called.
 	Watch() (stop func())
 	// IsBusy reports whether the server has made progress within the hang timeout.
@@ -105,13 +105,13 @@ type Progress interface {
 // Database is the database server on this host, as db.Server describes it.
 type Database interface {
 	Session(ctx context.Context) (db.Session, error)
-	WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
+	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
 	EnsureSchema(ctx context.Context) error
 }
 
-// Time provides the clock and concurrency for steps. It is an interface because package sim uses
+// Runtime provides the clock and concurrency for steps. It is an interface because package sim uses
 // virtual time and a single goroutine.
-type Time interface {
+type Runtime interface {
 	Now() cluster.Instant
 	// Sleep returns after d, or when ctx ends.
 	Sleep(ctx context.Context, d time.Duration)

@@ -15,10 +15,10 @@ const (
 	loginQuietPeriod = 20 * time.Millisecond
 )
 
-// awaitLogins pauses new connections and gives logins in progress time to finish, because an
+// pauseNewConnsAndAwaitLogins pauses new connections and gives logins in progress time to finish, because an
 // interrupted connect is an error for the client. Established clients keep writing in the meantime.
 // pending is true if logins were still in progress after limit.
-func (h *Host) awaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
+func (h *Host) pauseNewConnsAndAwaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
 	if err := h.PendingConns.Pause(ctx); err != nil {
 		return false, err
 	}
@@ -42,7 +42,7 @@ func (h *Host) awaitLogins(ctx context.Context, session db.Session, limit time.D
 	return pending, nil
 }
 
-// resumeNewConns resumes the connections that awaitLogins paused.
+// resumeNewConns resumes the connections that pauseNewConnsAndAwaitLogins paused.
 func (h *Host) resumeNewConns(ctx context.Context) {
 	n, err := h.PendingConns.Resume(context.WithoutCancel(ctx))
 	if err != nil {

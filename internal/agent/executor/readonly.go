@@ -28,14 +28,16 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 		return nil
 	}
 
-	// SQL would block behind the commits that hang. It is tried only if the server may not be killed.
+	// If commits hang, enabling read_only would block behind them. In that case it is tried only if
+	// the server must not be killed.
 	stuck := h.IsServerHung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
-	if !h.Process.Stopped() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
+	if !h.Process.IsSuspended() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
 		if failure = h.awaitReadOnly(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}
-		// The main loop cancels a fence once it has seen that no client can write here.
+		// The main loop cancels the fence step as soon as no client can write to this server. That
+		// is no reason to kill the server.
 		if errors.Is(context.Cause(ctx), ErrStepCancelled) && !h.IsServerHung() {
 			return fmt.Errorf("make the server read-only: %w", ErrStepCancelled)
 		}
@@ -59,7 +61,7 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 // read-only, or "" if there is none. The failure of the SQL alone is no evidence.
 func (h *Host) killReason() string {
 	switch {
-	case h.Process.Stopped():
+	case h.Process.IsSuspended():
 		return "its process is stopped"
 	case h.IsServerHung():
 		return "it has not responded to any query for timing.hang"
@@ -95,7 +97,7 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 	err := h.forceReadOnly(ctx)
 	mayWait := func() bool {
 		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoResponse)
-		return blocked && !h.Process.Stopped() && h.killReason() != "" && !h.Progress.IsStalled()
+		return blocked && !h.Process.IsSuspended() && h.killReason() != "" && !h.Progress.IsStalled()
 	}
 	if !mayWait() || errors.Is(context.Cause(ctx), ErrStepCancelled) || ctx.Err() != nil && !h.Progress.IsBusy() {
 		return err
@@ -181,7 +183,8 @@ func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 	return nil
 }
 
-// observeAfterFence reads the server back, so that the node's next decision sees it read-only.
+// observeAfterFence queries the server's state again after a fence, so that the node's next
+// decision knows that the server is read-only.
 func (h *Host) observeAfterFence(ctx context.Context) error {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()

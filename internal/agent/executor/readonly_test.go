@@ -75,7 +75,7 @@ func TestFence_KillsOnlyFormerPrimaryThatStaysWritable(t *testing.T) {
 				return cluster.Record{Epoch: 6, Primary: "db2", Previous: "db1"},
 					map[cluster.NodeName]cluster.Fact{"db1": {Server: tt.server}}
 			}
-			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+			done, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			got := outcome{done.FencedEpoch == 5, slices.Contains(s.calls, "end the sessions"), slices.Contains(s.calls, "kill the server")}
 			if got != tt.want || (err == nil) != tt.want.fenced {
 				t.Errorf("got %+v and error %v, want %+v", got, err, tt.want)
@@ -85,12 +85,12 @@ func TestFence_KillsOnlyFormerPrimaryThatStaysWritable(t *testing.T) {
 }
 
 // A step that a fence has cancelled returns after the fence has opened its own session.
-func TestInSession_CancelledStepKeepsTheFenceSession(t *testing.T) {
+func TestCancelledStep_DoesNotCloseDBSessionOfFenceStep(t *testing.T) {
 	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
 	ctx, cancel := context.WithCancel(t.Context())
 	var fenceSession db.Session
-	err := h.InSession(ctx, func(db.Session) (err error) {
+	err := h.WithDBSession(ctx, func(db.Session) (err error) {
 		cancel()
 		h.CloseSession()
 		fenceSession, err = h.openSession(t.Context())
@@ -99,7 +99,7 @@ func TestInSession_CancelledStepKeepsTheFenceSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := h.InSession(ctx, func(db.Session) error { return nil }); !errors.Is(err, context.Canceled) {
+	if err := h.WithDBSession(ctx, func(db.Session) error { return nil }); !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled step got the session of the fence: %v", err)
 	}
 	if fenceSession.(*failingSession).closed {

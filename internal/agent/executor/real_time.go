@@ -8,22 +8,22 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RealTime implements Time with this machine's clock and goroutines.
-type RealTime struct{}
+// RealRuntime implements Time with this machine's clock and goroutines.
+type RealRuntime struct{}
 
 // Now returns the time of the host's monotonic clock.
-func (RealTime) Now() cluster.Instant { return clock.Now() }
+func (RealRuntime) Now() cluster.Instant { return clock.Now() }
 
 // Sleep returns after d, or when ctx ends.
-func (RealTime) Sleep(ctx context.Context, d time.Duration) { clock.Sleep(ctx, d) }
+func (RealRuntime) Sleep(ctx context.Context, d time.Duration) { clock.Sleep(ctx, d) }
 
 // WithTimeout returns a context that is cancelled after d.
-func (RealTime) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (RealRuntime) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, d)
 }
 
 // Go runs do in a new goroutine. wait blocks until do has returned.
-func (RealTime) Go(do func()) (wait func()) {
+func (RealRuntime) Go(do func()) (wait func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -11,7 +11,7 @@ import (
 )
 
 // The session panics if the step stops the receiver.
-func TestReconnect_BusyApplierKeepsReceiving(t *testing.T) {
+func TestReconnect_DoesNotStopReceiverWhileApplierIsBusy(t *testing.T) {
 	var server cluster.ServerFact
 	executed, err := gtid.Parse("0-1-100")
 	received, err2 := gtid.Parse("0-1-101")
@@ -22,7 +22,7 @@ func TestReconnect_BusyApplierKeepsReceiving(t *testing.T) {
 	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
 	h.Observe = func(context.Context) (cluster.ServerFact, error) { return server, nil }
-	if _, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepReconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
+	if _, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepReconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
 		t.Errorf("got %v, want %v", err, errApplierBusy)
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// performOnServer executes a step on the database server and then queries the server's state again.
+// performStepOnServer executes a step on the database server and then queries the server's state again.
 // If clients are waiting and the step's effect is known, it reports that effect instead, to save
 // the query.
-func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
-	err = h.InSession(ctx, func(session db.Session) (err error) {
-		r, err = h.performInSession(ctx, session, s)
+func (h *Host) performStepOnServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
+	err = h.WithDBSession(ctx, func(session db.Session) (err error) {
+		r, err = h.performStepInSession(ctx, session, s)
 		return err
 	})
 	if err != nil || s.StepKind == reconcile.StepElectionPromise || s.StepKind == reconcile.StepRotateBinlog { // the server's state was already read, or is unchanged
@@ -36,7 +36,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 	return r, nil
 }
 
-func (h *Host) performInSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) performStepInSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	switch s.StepKind {
 	case reconcile.StepElectionPromise:
@@ -63,14 +63,14 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	case reconcile.StepEnableEvents:
 		return h.restoreScheduledEvents(ctx, session)
 	case reconcile.StepDrain:
-		return h.drain(ctx, session, s)
+		return h.drainPrimary(ctx, session, s)
 	case reconcile.StepSetReadOnly:
 		return none, session.SetReadOnly(ctx, true, lockWaitTimeout)
 
 	case reconcile.StepSetServerID:
 		return none, h.setServerID(ctx, session)
 	case reconcile.StepAlignPosition:
-		return none, alignReplicaPosition(ctx, session)
+		return none, alignGTIDSlavePos(ctx, session)
 
 	case reconcile.StepSemiSyncSource:
 		return none, h.setSourceSemiSync(ctx, session, s.On, s.ExtraAcks)
@@ -93,16 +93,16 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
-	err := h.withTimelineEvent(timeline.StepBlockReplication, func() error { return h.Gate.Block(ctx, others...) })
+	err := h.withTimelineEvent(timeline.StepBlockReplication, func() error { return h.Gate.BlockReplicationSources(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return none, fmt.Errorf("block the path to the old source: %w", err)
 	}
 
 	p := cluster.Promise{Epoch: epoch}
 	_, peers := h.ClusterState()
-	incarnation := peers[h.Self].Server.Incarnation // last observed server run; if it is outdated, the step is retried
-	// A default channel from outside the cluster belongs to the operator, and has acknowledged none
-	// of this cluster's transactions.
+	incarnation := peers[h.Self].Server.Incarnation // ID of the server's last observed run; if it is outdated, the step is retried
+	// If the default replication channel has a source outside the cluster, the operator manages it,
+	// so it keeps running. It has acknowledged none of this cluster's transactions.
 	outside, keep := peers[h.Self].Server.ExternalDefaultChannel()
 	err = h.withTimelineEvent(timeline.StepStopReceiver, func() error {
 		if keep {
@@ -141,7 +141,7 @@ func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoc
 }
 
 func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
-	if err := h.Gate.Unblock(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
+	if err := h.Gate.UnblockReplicationSources(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
 		return node.StepResult{}, fmt.Errorf("unblock network traffic to %s: %w", s.Node, err)
 	}
 
@@ -149,7 +149,8 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 	source.SemiSync = s.On
 	source.Lagging = s.RelayLog != ""
 	if _, peers := h.ClusterState(); peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
-		// The relay log is the only copy of what the source has purged and this server has not applied.
+		// Do not count transactions that the source has purged and this server has not applied: the
+		// local relay log is their only copy.
 		sourceFact := peers[s.Node].Server
 		source.KnownGTIDs = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
@@ -180,11 +181,11 @@ func (h *Host) applyRelayLog(ctx context.Context, session db.Session, s reconcil
 func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	if s.Node != "" {
-		if err := h.Gate.Block(ctx, s.Node); err != nil {
+		if err := h.Gate.BlockReplicationSources(ctx, s.Node); err != nil {
 			return none, fmt.Errorf("block the path to %s: %w", s.Node, err)
 		}
 	}
-	if record, _ := h.ClusterState(); !record.Planned { // a switchover has already rotated the log
+	if record, _ := h.ClusterState(); !record.Planned { // a switchover has already rotated the binary log
 		h.rotateBinlog(ctx, session)
 	}
 	if err := session.SetSourceSemiSync(ctx, s.On, h.Settings().Acks); err != nil {
@@ -218,7 +219,7 @@ func (h *Host) detachFromSource(ctx context.Context, session db.Session) error {
 // setWritable makes the server writable. It checks the lease before and after each statement,
 // because any of them may take long.
 func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.Step) error {
-	if _, valid := h.Lease.Until(s.Epoch); !valid {
+	if _, valid := h.Lease.LeaseExpiry(s.Epoch); !valid {
 		return ErrLeaseExpired
 	}
 
@@ -231,7 +232,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 			h.Log.WarnContext(ctx, "skipped GTID sequence numbers without writing the epoch's marker: if this server crashes before it writes the marker, an operator may have to decide the election",
 				"epoch", s.Epoch, "err", unmarked)
 		}
-		if _, valid := h.Lease.Until(s.Epoch); !valid {
+		if _, valid := h.Lease.LeaseExpiry(s.Epoch); !valid {
 			return ErrLeaseExpired
 		}
 	}
@@ -239,7 +240,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	if err := session.SetReadOnly(ctx, false, 0); err != nil {
 		return fmt.Errorf("disable read_only: %w", err)
 	}
-	if _, valid := h.Lease.Until(s.Epoch); !valid {
+	if _, valid := h.Lease.LeaseExpiry(s.Epoch); !valid {
 		return errors.Join(ErrLeaseExpired, session.SetReadOnly(ctx, true, lockWaitTimeout))
 	}
 	return nil
@@ -276,13 +277,13 @@ func (h *Host) writeEpochMarker(ctx context.Context, epoch cluster.Epoch) (node.
 	ctx, cancel := h.Time.WithTimeout(ctx, epochMarkerTimeout)
 	defer cancel()
 
-	err := h.Database.WriteMarker(ctx, epoch, h.Self)
+	err := h.Database.WriteEpochMarker(ctx, epoch, h.Self)
 	if err != nil && ctx.Err() == nil {
 		// In a cluster's first epoch, the schema does not exist yet.
 		if err = h.Database.EnsureSchema(ctx); err != nil {
 			err = fmt.Errorf("create Baton's schema: %w", err)
 		} else {
-			err = h.Database.WriteMarker(ctx, epoch, h.Self)
+			err = h.Database.WriteEpochMarker(ctx, epoch, h.Self)
 		}
 	}
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// performForService executes the steps that differ for a service. A service has no read_only and is
+// performServiceStep executes the steps that differ for a service. A service has no read_only and is
 // never started or killed, so only the firewall gate and the VIPs keep clients away from it.
-func (h *Host) performForService(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) performServiceStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepFence:
 		return h.fenceService(ctx, s.Epoch)
@@ -40,7 +40,7 @@ func (h *Host) fenceService(ctx context.Context, epoch cluster.Epoch) (node.Step
 	// The main loop may cancel the step as soon as it sees the closed gate, but the clients still need
 	// their TCP resets, and those reach them only while the VIP is bound.
 	ctx = context.WithoutCancel(ctx)
-	resetErr := h.resetClients(ctx, epoch)
+	resetErr := h.resetClientConnections(ctx, epoch)
 	if closeErr == nil {
 		return h.readFenceResult(ctx, epoch, resetErr, h.withdrawVIPs(ctx))
 	}
@@ -58,9 +58,9 @@ func (h *Host) fenceService(ctx context.Context, epoch cluster.Epoch) (node.Step
 const serviceDrainTimeout = 30 * time.Millisecond
 
 // drainService ends this node's role as the active node in a switchover. New connections wait for
-// the next active node, requests in progress get a short time to finish, and then the firewall gate
-// pauses all traffic and the VIPs are muted. The connections stay open, so a rollback interrupts no
-// client.
+// the next active node, and requests in progress get a short time to finish. Then the firewall gate
+// pauses all traffic, and the host stops answering ARP for the VIPs. The connections stay open, so
+// a rollback interrupts no client.
 func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	if err := h.PendingConns.Pause(ctx); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
@@ -70,10 +70,10 @@ func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.Step
 		if h.awaitIdleClients(ctx); ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := h.Gate.Hold(ctx, false); err != nil {
+		if err := h.Gate.PauseClientTraffic(ctx, false); err != nil {
 			return fmt.Errorf("pause client traffic at the firewall gate: %w", err)
 		}
-		if r, err = h.withGateState(ctx, nil); err != nil {
+		if r, err = h.resultWithGateState(ctx, nil); err != nil {
 			return err
 		}
 		if mode := r.Gate.Mode; mode != reconcile.GateClientsPaused && mode != reconcile.GateClosed {
@@ -88,7 +88,7 @@ func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.Step
 
 	// The next active node may announce the VIPs before this node has seen the new cluster record.
 	// Unless they are muted by then, this node would see an address conflict and announce them too.
-	if muted, err := h.silenceVIPs(ctx, epoch); err != nil {
+	if muted, err := h.stopARPRepliesForVIPs(ctx, epoch); err != nil {
 		h.Log.Warn("failed to mute the VIPs before the switchover", "err", err)
 	} else {
 		r.Addresses = muted.Addresses

@@ -44,7 +44,7 @@ func TestServiceFence_HandlesFailureOfEachOperation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, h := newServiceHost(tt.failing...)
-			r, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
+			r, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			if !slices.Equal(s.calls, tt.want) {
 				t.Errorf("got the operations %q, want %q", s.calls, tt.want)
 			}
@@ -69,13 +69,13 @@ func TestServiceFence_ResetsClientsAfterCancellation(t *testing.T) {
 	s, h := newServiceHost()
 	ctx, cancel := context.WithCancelCause(t.Context())
 	h.Sockets, h.OnFenced = cancellableSockets{fakeSockets{s}}, func(cluster.Epoch) { cancel(ErrStepCancelled) }
-	if r, err := h.Perform(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil || r.ClientsReset != 5 {
+	if r, err := h.ExecuteStep(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil || r.ClientsReset != 5 {
 		t.Errorf("clients were reset for epoch %d after %q, error %v", r.ClientsReset, s.calls, err)
 	}
 }
 
 // virtualTime reads the clock of package synctest.
-type virtualTime struct{ RealTime }
+type virtualTime struct{ RealRuntime }
 
 func (virtualTime) Now() cluster.Instant { return cluster.Instant(time.Now().UnixNano()) }
 
@@ -99,7 +99,7 @@ func TestServiceDrain_LetsRequestsFinishBeforePausingClients(t *testing.T) {
 					}
 					return 0, nil
 				}
-				r, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepDrain, Epoch: 5})
+				r, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepDrain, Epoch: 5})
 				if err != nil || r.FinalPosition == nil || r.FinalPosition.Epoch != 5 || r.Gate.Mode != reconcile.GateClientsPaused ||
 					!r.Addresses.ARPSilenced {
 					t.Fatalf("got %+v, error %v", r, err)
@@ -115,10 +115,10 @@ func TestServiceDrain_LetsRequestsFinishBeforePausingClients(t *testing.T) {
 // ignoredHoldGate reports success without pausing the clients.
 type ignoredHoldGate struct{ Gate }
 
-func (ignoredHoldGate) Hold(context.Context, bool) error { return nil }
+func (ignoredHoldGate) PauseClientTraffic(context.Context, bool) error { return nil }
 
 // The other node takes over as soon as the final position is reported.
-func TestServiceDrain_ReportsNoFinalPositionWhileClientsPass(t *testing.T) {
+func TestServiceDrain_DoesNotCompleteUnlessClientsAreBlocked(t *testing.T) {
 	for name, breakHost := range map[string]func(*fakeHost, *Host, context.CancelFunc){
 		"the gate fails":        func(s *fakeHost, _ *Host, _ context.CancelFunc) { s.fails["hold all"] = true },
 		"the gate stays open":   func(_ *fakeHost, h *Host, _ context.CancelFunc) { h.Gate = ignoredHoldGate{h.Gate} },
@@ -129,7 +129,7 @@ func TestServiceDrain_ReportsNoFinalPositionWhileClientsPass(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			breakHost(s, h, cancel)
-			r, err := h.Perform(ctx, reconcile.Step{StepKind: reconcile.StepDrain, Epoch: 5})
+			r, err := h.ExecuteStep(ctx, reconcile.Step{StepKind: reconcile.StepDrain, Epoch: 5})
 			if err == nil || r.FinalPosition != nil || !slices.Contains(s.calls, "resume new connections") {
 				t.Errorf("got the final position %v after %q, error %v", r.FinalPosition, s.calls, err)
 			}
@@ -141,7 +141,7 @@ func TestServiceSteps_RefuseDatabaseSteps(t *testing.T) {
 	for _, kind := range []reconcile.StepKind{reconcile.StepGateReadOnly, reconcile.StepStartServer, reconcile.StepSetWritable,
 		reconcile.StepReplicate, reconcile.StepWriteEpochMarker, reconcile.StepCatchUp, reconcile.StepReclone, reconcile.StepBackfill} {
 		s, h := newServiceHost()
-		if r, err := h.Perform(t.Context(), reconcile.Step{StepKind: kind}); err == nil || len(s.calls) > 0 || r.Gate.Mode != reconcile.GateOpenLeased {
+		if r, err := h.ExecuteStep(t.Context(), reconcile.Step{StepKind: kind}); err == nil || len(s.calls) > 0 || r.Gate.Mode != reconcile.GateOpenLeased {
 			t.Errorf("step %s: got error %v after %q, and the gate is %s", kind, err, s.calls, r.Gate.Mode)
 		}
 	}

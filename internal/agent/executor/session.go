@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// InSession calls do with exclusive use of the database session that the server steps share. A
+// WithDBSession calls do with exclusive use of the database session that the server steps share. A
 // broken session is not reused.
-func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
+func (h *Host) WithDBSession(ctx context.Context, do func(db.Session) error) error {
 	h.SessionUseMu.Lock()
 	defer h.SessionUseMu.Unlock()
 
@@ -20,7 +20,7 @@ func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 	}
 	err = do(session)
 	if errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
-		h.closeIfCurrent(session)
+		h.closeSessionIfCurrent(session)
 	}
 	return err
 }
@@ -31,7 +31,7 @@ func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()
 	if err := ctx.Err(); err != nil {
-		return nil, err // a cancelled step would break the session of the fence that cancelled it
+		return nil, err // a cancelled step must not open a session: that would break the fence's session
 	}
 	if h.session != nil {
 		return h.session, nil
@@ -55,8 +55,8 @@ func (h *Host) CloseSession() {
 	}
 }
 
-// closeIfCurrent closes a session, unless a fence has already replaced it with its own.
-func (h *Host) closeIfCurrent(session db.Session) {
+// closeSessionIfCurrent closes a session, unless a fence has already replaced it with its own.
+func (h *Host) closeSessionIfCurrent(session db.Session) {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()
 	if h.session == session {

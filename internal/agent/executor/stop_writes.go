@@ -36,11 +36,11 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return final, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
-	budget := blockBudgetOf(h.Settings())
+	budget := newClientBlockTimeBudget(h.Settings())
 	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attemptTimeout), minTimeout: budget.maxCatchUpRound}
-	if pending, err := h.awaitLogins(ctx, session, budget.loginWait); err != nil {
+	if pending, err := h.pauseNewConnsAndAwaitLogins(ctx, session, budget.loginWait); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
-	} else if pending && a.isFirst && a.canUndo { // later attempts do not wait for a login that hangs
+	} else if pending && a.isFirst && a.canUndo { // only the first attempt gives up for a slow login
 		h.resumeNewConns(ctx)
 		return final, fmt.Errorf("%w: clients were still logging in", errSwitchoverTooSlow)
 	}
@@ -63,10 +63,10 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 		if idle && a.canUndo && errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("%w: %w", errLockHeld, err)
 		}
-		// Clients resume, unless a previous agent had already paused them: in that case the other
-		// nodes may know a final position.
+		// Resume the paused clients, unless a previous agent paused them. In that case the other
+		// nodes may already know a final GTID position, so writes must stay blocked.
 		if before.Mode == reconcile.GateOpenLeased {
-			err = errors.Join(err, h.Gate.Resume(ctx))
+			err = errors.Join(err, h.Gate.ResumeClientTraffic(ctx))
 			h.resumeNewConns(ctx)
 		}
 		return final, fmt.Errorf("enable read_only: %w", err)
@@ -111,23 +111,23 @@ func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stop
 	return server.Executed, nil
 }
 
-// resumeWrites undoes an attempt to stop the writes. It returns the attempt's cause of failure, or
-// else why the attempt could not be undone. The server becomes writable before the firewall gate
-// lets requests in, so that no client sees read_only.
+// resumeWrites undoes a failed attempt to stop the writes. It returns cause, or another error if
+// writes could not be resumed. The server becomes writable before the firewall gate lets requests
+// in, so that no client gets a read_only error.
 func (h *Host) resumeWrites(ctx context.Context, session db.Session, epoch cluster.Epoch, cause error) error {
 	if err := h.setWritable(ctx, session, reconcile.Step{Epoch: epoch}); err != nil {
 		return fmt.Errorf("resume writes after a failed switchover attempt: %w", err)
 	}
-	if err := h.Gate.Resume(ctx); err != nil && !errors.Is(err, ErrNoGate) {
+	if err := h.Gate.ResumeClientTraffic(ctx); err != nil && !errors.Is(err, ErrNoGate) {
 		return fmt.Errorf("resume writes after a failed switchover attempt: %w", err)
 	}
 	h.resumeNewConns(ctx)
-	_, _ = h.Observe(ctx) // this only publishes the server's new state sooner
+	_, _ = h.Observe(ctx) // an error is harmless: the call only publishes the server's state sooner
 	return cause
 }
 
 func (h *Host) pauseClientTraffic(ctx context.Context, allowResponses bool) error {
-	if err := h.Gate.Hold(ctx, allowResponses); err != nil && !errors.Is(err, ErrNoGate) {
+	if err := h.Gate.PauseClientTraffic(ctx, allowResponses); err != nil && !errors.Is(err, ErrNoGate) {
 		return fmt.Errorf("pause client traffic at the firewall gate: %w", err)
 	}
 	return nil
@@ -148,7 +148,7 @@ func (h *Host) awaitInFlightRequests(ctx context.Context, session db.Session) (a
 		running, unread, err := h.listInFlightRequests(ctx, session)
 		running = slices.DeleteFunc(running, func(s db.Statement) bool {
 			return s.Age >= time.Second
-		}) // do not wait for long-running reports
+		}) // do not wait for long-running queries
 		if err != nil || unread == 0 && len(running) == 0 {
 			return err == nil
 		}
@@ -183,7 +183,7 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 // listInFlightRequests returns the running statements of network clients, and the number of connections with
 // requests that the server has not read.
 func (h *Host) listInFlightRequests(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
-	unread, err := h.Sockets.CountUnreadConns(ctx) // check first: a request that is read meanwhile shows as running
+	unread, err := h.Sockets.CountUnreadConns(ctx) // count first: a request read meanwhile is listed as running
 	if err != nil {
 		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
 	}

@@ -110,13 +110,13 @@ func TestStopWrites_RunsOperationsInSafeOrder(t *testing.T) {
 
 // Requests that the gate has blocked would otherwise reach the server when the gate opens for
 // readers.
-func TestAdmitReaders_ResetsBlockedClientsFirst(t *testing.T) {
+func TestOpenGateForReaders_ResetsBlockedClientsFirst(t *testing.T) {
 	for mode, reset := range map[reconcile.GateMode]bool{reconcile.GateClientsPaused: true, reconcile.GateClosed: true,
 		reconcile.GateOpenRead: false} {
 		s := &fakeHost{}
 		h := s.host()
 		h.Gate = &fakeGate{fakeHost: s, mode: mode}
-		if err := h.admitReaders(t.Context()); err != nil || slices.Contains(s.calls, "reset the clients") != reset {
+		if err := h.openGateForReaders(t.Context()); err != nil || slices.Contains(s.calls, "reset the clients") != reset {
 			t.Errorf("from %s: %v, %v", mode, s.calls, err)
 		}
 	}
@@ -149,7 +149,7 @@ func (s *drainSession) SetSourceSemiSync(_ context.Context, on bool, _ int) erro
 
 // Disabling semi-sync returns success for all waiting commits, so a former primary must kill those
 // sessions first.
-func TestDisableSemiSync_KillsWaitersOnFormerPrimary(t *testing.T) {
+func TestDisableSemiSync_KillsSessionsAwaitingAckOnFormerPrimary(t *testing.T) {
 	for name, tt := range map[string]struct {
 		primary cluster.NodeName
 		on      bool

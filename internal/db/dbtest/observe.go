@@ -52,7 +52,7 @@ func testObserver(t *testing.T, d Driver) {
 		"GRANT ALL ON app.* TO app@'127.0.0.1'")
 
 	db1.promote()
-	if err := db1.db.WriteMarker(testContext(t), 7, "db1"); err != nil {
+	if err := db1.db.WriteEpochMarker(testContext(t), 7, "db1"); err != nil {
 		t.Fatal(err)
 	}
 	db2.replicateFrom(db1, true)

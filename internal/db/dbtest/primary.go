@@ -20,7 +20,7 @@ func testPrimaryOps(t *testing.T, d Driver) {
 	t.Run("epoch marker is replicated and cannot be written on a read-only server", func(t *testing.T) {
 		for range 2 { // a repeated WriteMarker must also commit a transaction
 			before := db1.executedGTIDs()
-			if err := db1.db.WriteMarker(testContext(t), 3, "db1"); err != nil {
+			if err := db1.db.WriteEpochMarker(testContext(t), 3, "db1"); err != nil {
 				t.Fatal(err)
 			}
 			if db1.executedGTIDs().Equal(before) {
@@ -33,7 +33,7 @@ func testPrimaryOps(t *testing.T, d Driver) {
 			return o.Server.Marker == 3 && o.Server.Executed.Contains(written)
 		})
 		before := db2.executedGTIDs()
-		if err := db2.db.WriteMarker(testContext(t), 4, "db2"); !errors.Is(err, db.ErrReadOnly) {
+		if err := db2.db.WriteEpochMarker(testContext(t), 4, "db2"); !errors.Is(err, db.ErrReadOnly) {
 			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
 		}
 		if after := db2.executedGTIDs(); !after.Equal(before) || db2.observe().Server.Marker != 3 {

@@ -36,14 +36,14 @@ func testRefusedAccounts(t *testing.T, d Driver) {
 		if !strings.Contains(got.RefusalReason, "baton_probe") || !strings.Contains(got.RefusalReason, cause.wantText) {
 			t.Errorf("%s, but the refusal reason %q does not contain %q", cause.name, got.RefusalReason, cause.wantText)
 		}
-		if err := n.db.WriteMarker(testContext(t), cluster.Epoch(7), n.name); err != nil {
+		if err := n.db.WriteEpochMarker(testContext(t), cluster.Epoch(7), n.name); err != nil {
 			t.Errorf("%s, and WriteMarker did not fall back to the agent's account: %v", cause.name, err)
 		}
 
 		n.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 		before := n.executedGTIDs()
 		n.assertProbeVerdict("writing on a read-only server although "+cause.name, n.runProbe(n.db.WriteProbe), db.VerdictReadOnly)
-		if err := n.db.WriteMarker(testContext(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
+		if err := n.db.WriteEpochMarker(testContext(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
 			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
 		}
 		if after := n.executedGTIDs(); !after.Equal(before) {

@@ -89,8 +89,8 @@ func (s *Server) Close() error {
 	return errors.Join(s.ObserveConn.closeConn(), s.ReadProbeConn.closeConn())
 }
 
-// WriteMarker implements db.Server.
-func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
+// WriteEpochMarker implements db.Server.
+func (s *Server) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
 	err := s.writeEpochMarkerWith(ctx, s.DialWriter, func(l *Connection) error {
 		return wrapAccountRefused(l.user, l.Exec(ctx, InsertEpochMarkerSQL, uint64(epoch), string(node)))
 	})
