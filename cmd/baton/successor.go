@@ -23,7 +23,7 @@ import (
 type successorBinary struct{ program, config string }
 
 // newSuccessor returns the executable for an in-place restart, or nil if its path is unknown.
-func newSuccessor(config string) agent.Successor {
+func newSuccessor(config string) agent.SuccessorBinary {
 	program, err := exec.LookPath(os.Args[0])
 	if err == nil {
 		program, err = filepath.Abs(program)

@@ -46,7 +46,7 @@ type Options struct {
 	CheckPrerequisites func(context.Context) []string
 	// Successor is the program that can replace this process in place. If nil, in-place restarts
 	// are not possible.
-	Successor Successor
+	Successor SuccessorBinary
 	// UpdateAccounts updates database accounts when nodes change. If nil, the operator must do so.
 	UpdateAccounts membership.AccountUpdater
 	// FailpointFile is used by tests: the file names the point at which this agent kills itself. If
@@ -94,7 +94,7 @@ type Agent struct {
 	runningConfig    atomic.Pointer[activeConfig]
 	lateRenewalCount atomic.Int64 // number of late lease renewals
 	statusCache      statusCache
-	lastResponses    lastResponses
+	lastResponses    lastResponseTimes
 	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
 	history          *historyWriter    // set once this node has joined the store
 }
@@ -109,8 +109,8 @@ func Run(ctx context.Context, o Options) error {
 	return a.run(ctx)
 }
 
-// newIncarnation returns a random ID for one run of an agent.
-func newIncarnation() string {
+// newIncarnationID returns a random ID for one run of an agent.
+func newIncarnationID() string {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
@@ -121,10 +121,10 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), liveState: &server.LiveState{},
+	a = &Agent{Options: o, incarnation: newIncarnationID(), settings: c.Settings(), events: make(chan event, 1024), liveState: &server.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
-	a.Log = withClusterTerms(o.Log, a.settings).With("node", string(c.Node), "cluster", c.Cluster)
+	a.Log = withClusterTerminology(o.Log, a.settings).With("node", string(c.Node), "cluster", c.Cluster)
 	if err := membership.CheckNotRemoved(c); err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 		now := clock.Now()
 		a.tryPostEvent(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
 	}}
-	m, err := loadState(c.StateDir())
+	m, err := loadedContentState(c.StateDir())
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.notifier, err = notify.New(c, a.activeConfig().passwords.Notify, a.Wall, a.Log); err != nil {
 		return nil, err
 	}
-	if a.host, err = openHost(ctx, a); err != nil {
+	if a.host, err = initHostComponents(ctx, a); err != nil {
 		return nil, err
 	}
 	if a.listener, err = a.listenAPI(); err != nil {
@@ -191,18 +191,18 @@ func (a *Agent) newLoop(m persistentState) *loop {
 		},
 		storeDowntime: a.storeDowntime, leaseChanged: make(chan struct{}, 1), renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1),
 		onRenewed:     func(now cluster.Instant) { a.storeLiveness.recordResponse(now) },
-		onLateRenewal: a.reportLateRenewal,
+		onLateRenewal: a.reportLateLeaseRenewal,
 	}
 
 	l.statusCache = &a.statusCache
 	a.statusCache.renewer.Store(l.renewer)
-	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swapClusterRecord,
-		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
-	l.factPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
+	l.swapper = &clusterRecordWriter{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.compareAndSwapRecord,
+		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onRecordCASResult}
+	l.factPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordClockSyncPoint(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
-	l.viewPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutProbeView, func(v cluster.View, rev cluster.Revision) {})
+	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeView, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
 		return node.StepResult{}, errors.New("a witness does not execute steps")
 	},
@@ -214,7 +214,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.Hooks.Configured = l.hooks.HasBlockingHooks()
 	a.attachComponents(l)
 	points := failpoints{file: a.FailpointFile, log: a.Log}
-	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapSwap(l.swapper.swap)
+	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapRecordCAS(l.swapper.swap)
 	return l
 }
 
@@ -230,8 +230,8 @@ func (a *Agent) tryPostEvent(e event) {
 	}
 }
 
-// onSwapResult handles the result of a compare-and-swap of the cluster record.
-func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
+// onRecordCASResult handles the result of a compare-and-swap of the cluster record.
+func (a *Agent) onRecordCASResult(s recordCASRequest, rev cluster.Revision, err error) {
 	if err != nil {
 		a.Log.Debug("failed to update the cluster record", "to", s.nextRecord.Phase, "epoch", s.nextRecord.Epoch, "why", s.outcome.Why, "err", err)
 		a.postEvent(func(*loop) {})
@@ -246,12 +246,12 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
 		a.recorder.RecordDataLossCheck(s.outcome.LossRisks)
 	}
-	a.postEvent(func(l *loop) { l.onOwnRecordWrite(s, rev) })
+	a.postEvent(func(l *loop) { l.onRecordWrittenByThisNode(s, rev) })
 }
 
-// onOwnRecordWrite applies this node's own write before the watch reports it. The same transaction
+// onRecordWrittenByThisNode applies this node's own write before the watch reports it. The same transaction
 // has deleted the completed requests; if they stayed in the cache, the node would execute them again.
-func (l *loop) onOwnRecordWrite(s swapRequest, rev cluster.Revision) {
+func (l *loop) onRecordWrittenByThisNode(s recordCASRequest, rev cluster.Revision) {
 	for _, id := range s.completedRequests {
 		delete(l.Cache.Requests, id)
 	}
@@ -282,15 +282,15 @@ func (a *Agent) run(ctx context.Context) error {
 	a.restoreErrantGTIDs(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	a.startGoroutine(func() { a.store.watchMember(work, fail) })
+	a.startGoroutine(func() { a.store.watchLocalMember(work, fail) })
 	a.startGoroutine(func() { a.store.forwardChanges(work, a.postEvent) })
 	a.startGoroutine(func() { a.store.pollLease(work, a.postEvent) })
 	a.startGoroutine(func() { a.loop.renewer.run(work) })
 	for _, p := range a.storeReconnectors() {
 		a.startGoroutine(func() { p.run(work) })
 	}
-	link := a.leaseLink(work)
-	a.peerConns = a.newPeerConns(work, link, func() { signal(a.loop.renewer.requestVotesNow) })
+	link := a.peerLinkForLease(work)
+	a.peerConns = a.newPeerConns(work, link, func() { notifyNonBlocking(a.loop.renewer.requestVotesNow) })
 	if link != nil {
 		a.startGoroutine(func() { a.loop.renewer.renewByQuorum(work) })
 		a.startGoroutine(func() { a.sendHeartbeats(work) })
@@ -326,7 +326,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.goroutines.Wait()
 	end, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	a.history.save(end) // only this node has the timeline of its handover
+	a.history.save(end) // no other node has the timeline events of this node's final switchover
 	err := context.Cause(ctx)
 	if errors.Is(err, context.Canceled) {
 		err = nil // a requested stop is not an error

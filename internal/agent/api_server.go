@@ -35,7 +35,7 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 // network.
 func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: storeNotes{a},
+		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: sharedKVStore{a},
 		Now: a.Wall, Log: a.Log})
 }
 
@@ -45,12 +45,12 @@ type apiAgent struct {
 	*membership.Manager
 }
 
-// storeNotes implements auth.SharedNotes, the small key-value entries that all agents share through
+// sharedKVStore implements auth.SharedNotes, the small key-value entries that all agents share through
 // the store. Its methods fail until this node has joined the store.
-type storeNotes struct{ *Agent }
+type sharedKVStore struct{ *Agent }
 
 // withStore runs a store operation with the timeout for API requests.
-func (n storeNotes) withStore(ctx context.Context, do func(context.Context, *storeClient) error) error {
+func (n sharedKVStore) withStore(ctx context.Context, do func(context.Context, *storeClient) error) error {
 	s, err := n.joinedStore()
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (n storeNotes) withStore(ctx context.Context, do func(context.Context, *sto
 }
 
 // SharedNotes returns all shared authentication entries of one kind from the store, by name.
-func (n storeNotes) SharedNotes(ctx context.Context, kind string) (all map[string][]byte, err error) {
+func (n sharedKVStore) SharedNotes(ctx context.Context, kind string) (all map[string][]byte, err error) {
 	err = n.withStore(ctx, func(ctx context.Context, s *storeClient) error {
 		all, err = s.SharedNotes(ctx, kind)
 		return err
@@ -70,18 +70,18 @@ func (n storeNotes) SharedNotes(ctx context.Context, kind string) (all map[strin
 }
 
 // PutNote writes a shared authentication entry to the store.
-func (n storeNotes) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
+func (n sharedKVStore) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutNote(ctx, kind, name, value, keep) })
 }
 
 // ClaimNote deletes a shared authentication entry from the store. If several callers claim the same
 // entry, only the first succeeds.
-func (n storeNotes) ClaimNote(ctx context.Context, kind, name string) error {
+func (n sharedKVStore) ClaimNote(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.ClaimNote(ctx, kind, name) })
 }
 
 // DeleteNote deletes a shared authentication entry from the store.
-func (n storeNotes) DeleteNote(ctx context.Context, kind, name string) error {
+func (n sharedKVStore) DeleteNote(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteNote(ctx, kind, name) })
 }
 
@@ -147,8 +147,9 @@ func (a *Agent) DeleteRequest(ctx context.Context, id string) error {
 	return s.DeleteRequest(ctx, id)
 }
 
-// Nodes may add to the history for historyUpdateWindow after a failover or switchover. At other
-// times the history is read every historyRefreshInterval.
+// After a failover or switchover, nodes may add timeline events to the history for as long as
+// historyUpdateWindow. Outside that window, the agent reads the history only every
+// historyRefreshInterval.
 const (
 	historyUpdateWindow    = 30 * time.Second
 	historyRefreshInterval = time.Minute
@@ -172,7 +173,7 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 			status, members = a.store.readStatus(call, a.Config.Nodes)
 			polledAt = clock.Now()
 		}
-		status, members := status, members // copies for the main loop, which reads them later
+		status, members := status, members // copy both values, because the main loop reads them later
 		if a.store.member != nil {
 			if _, err := a.store.member.PromoteLearners(call); err != nil {
 				a.Log.Debug("a new store member is not a voter yet", "err", err)
@@ -231,9 +232,9 @@ func storeDegradedDetail(status api.StoreStatus) string {
 // lateRenewalDisplayTime is how long the status shows a warning after a late lease renewal.
 const lateRenewalDisplayTime = time.Minute
 
-// reportLateRenewal sets the LeaseRenewalLate condition after a late lease renewal. It clears the
+// reportLateLeaseRenewal sets the LeaseRenewalLate condition after a late lease renewal. It clears the
 // condition if no renewal is late for lateRenewalDisplayTime.
-func (a *Agent) reportLateRenewal(detail string) {
+func (a *Agent) reportLateLeaseRenewal(detail string) {
 	seq := a.lateRenewalCount.Add(1)
 	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, detail) })
 	time.AfterFunc(lateRenewalDisplayTime, func() {

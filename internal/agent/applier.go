@@ -29,9 +29,9 @@ const (
 	relayScanTimeLimit = 100 * time.Millisecond
 )
 
-// applierWatch connects the observer, which notices that the applier stays in one transaction, with
+// applierMonitor connects the observer, which notices that the applier stays in one transaction, with
 // the goroutine that then samples it. A replica that keeps up is never sampled.
-type applierWatch struct {
+type applierMonitor struct {
 	self cluster.NodeName
 	wake chan struct{}
 
@@ -45,11 +45,11 @@ type applierWatch struct {
 // addApplierState saves the observed server state s and adds to it what is known about the
 // applier's current transaction. If a promotion or a commit is waiting for this server, a
 // transaction that is still being received also counts.
-func (w *applierWatch) addApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
+func (w *applierMonitor) addApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	isAwaited := isApplierAwaited(w.self, r, *s)
-	hasWork := s.Replica.Applier && (isAwaited || isRepointAwaited(w.self, r, s.Replica) ||
+	isAwaited := isPromotionWaitingForApplier(w.self, r, *s)
+	hasWork := s.Replica.Applier && (isAwaited || isAckMemberNotYetRepointed(w.self, r, s.Replica) ||
 		s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
 	switch {
 	case !hasWork:
@@ -58,7 +58,7 @@ func (w *applierWatch) addApplierState(s *cluster.ServerFact, r cluster.Record, 
 		w.transactionSeenAt, w.longTransaction = now, cluster.LongTransaction{}
 	}
 	if w.isLongRunning = hasWork && (isAwaited || now.Sub(w.transactionSeenAt) >= applierSamplingDelay); w.isLongRunning {
-		signal(w.wake)
+		notifyNonBlocking(w.wake)
 	}
 	s.Replica.Backlog.Current = w.longTransaction
 	w.server = *s
@@ -66,7 +66,7 @@ func (w *applierWatch) addApplierState(s *cluster.ServerFact, r cluster.Record, 
 
 // latestServerState returns the latest observed server state and the start time of the long
 // transaction. The time is 0 if there is no long transaction.
-func (w *applierWatch) latestServerState() (cluster.ServerFact, cluster.Instant) {
+func (w *applierMonitor) latestServerState() (cluster.ServerFact, cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.isLongRunning {
@@ -77,7 +77,7 @@ func (w *applierWatch) latestServerState() (cluster.ServerFact, cluster.Instant)
 
 // setLongTransaction stores the description of the transaction that began at since, unless that
 // transaction has ended.
-func (w *applierWatch) setLongTransaction(since cluster.Instant, t cluster.LongTransaction) {
+func (w *applierMonitor) setLongTransaction(since cluster.Instant, t cluster.LongTransaction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.transactionSeenAt == since {
@@ -85,13 +85,13 @@ func (w *applierWatch) setLongTransaction(since cluster.Instant, t cluster.LongT
 	}
 }
 
-// isRepointAwaited reports whether this server is in the ack set and does not replicate from the primary yet.
-func isRepointAwaited(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
+// isAckMemberNotYetRepointed reports whether this server is in the ack set and does not replicate from the primary yet.
+func isAckMemberNotYetRepointed(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
 	return r.HasPrimary() && slices.Contains(r.CurrentAckQuorum().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
 
-// isApplierAwaited reports whether a promotion waits for this server to apply what it has received.
-func isApplierAwaited(self cluster.NodeName, r cluster.Record, s cluster.ServerFact) bool {
+// isPromotionWaitingForApplier reports whether a promotion waits for this server to apply what it has received.
+func isPromotionWaitingForApplier(self cluster.NodeName, r cluster.Record, s cluster.ServerFact) bool {
 	return r.Phase == cluster.PhasePromoting && (r.Primary == self || r.Source == self) && !s.Executed.Contains(r.Required)
 }
 
@@ -113,7 +113,7 @@ func (h *databaseHost) reportApplierProgress(ctx context.Context, a *Agent) {
 func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latestServerState()
 	if since == 0 {
-		return // the wake-up was for the previous transaction
+		return // the long transaction that triggered this call has already ended
 	}
 	tracker := transactionTracker{since: since}
 	var reader transactionReader
@@ -125,13 +125,13 @@ func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 			return
 		}
 		interval := min(a.activeConfig().settings.PromoteStallTimeout/minApplierSamples, applierSampleInterval)
-		if !started { // clients may be waiting for a short transaction: do not compete with it
+		if !started { // delay the first sample: it could slow a short transaction that clients wait for
 			started = true
 			next.Reset(interval / 5)
 			continue
 		}
 		if sample.at == 0 {
-			next.Reset(interval / 2) // progress is visible only from the second sample
+			next.Reset(interval / 2) // sample again soon, because measuring progress needs two samples
 		} else {
 			next.Reset(interval)
 		}
@@ -152,7 +152,7 @@ func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 
 		current, progressed := tracker.addSample(sample, reader.transaction)
 		h.applier.setLongTransaction(since, current)
-		if progressed && isApplierAwaited(a.Config.Node, h.clusterRecord(), server) {
+		if progressed && isPromotionWaitingForApplier(a.Config.Node, h.clusterRecord(), server) {
 			h.executor.ReportProgress(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
 		}
 	}

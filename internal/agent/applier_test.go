@@ -51,7 +51,7 @@ func TestTransactionTracker_DerivesApplierState(t *testing.T) {
 }
 
 func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
-	w, now := applierWatch{wake: make(chan struct{}, 1)}, cluster.Instant(1)
+	w, now := applierMonitor{wake: make(chan struct{}, 1)}, cluster.Instant(1)
 	for _, step := range []struct {
 		name, executed, received string
 		want                     bool
@@ -71,7 +71,7 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 	}
 }
 
-func TestIsClusterWaitingForNode_TrueForCandidatesSource(t *testing.T) {
+func TestIsClusterWaitingForNode_TrueIfCandidateReplicatesFromIt(t *testing.T) {
 	r := cluster.Record{Phase: cluster.PhasePromoting, Primary: "db2", Source: "db3", Required: gtid.MustParse("0-1-9")}
 	for executed, want := range map[string]bool{"0-1-8": true, "0-1-9": false} {
 		if got := isClusterWaitingForNode("db3", r, cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse(executed)}}); got != want {

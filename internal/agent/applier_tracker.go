@@ -53,9 +53,9 @@ func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transact
 	}
 
 	last := t.samples[len(t.samples)-1]
-	progressed = s.Rows != last.Rows || t.usedResources(s, logged)
+	progressed = s.Rows != last.Rows || t.hasApplierUsedResources(s, logged)
 	switch {
-	case progressed && logged.RebuildsTable: // the changed rows belong to the data dictionary
+	case progressed && logged.RebuildsTable: // during a table rebuild, only data dictionary rows are counted
 		t.state = cluster.ApplierStatement
 	case s.Rows < last.Rows && s.Rows > 0:
 		t.state = cluster.ApplierRollback
@@ -87,15 +87,16 @@ func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transact
 	return current, progressed
 }
 
-// usedResources reports whether the applier did work that changes no row count, such as DDL, a
+// hasApplierUsedResources reports whether the applier did work that changes no row count, such as DDL, a
 // table scan or a commit.
-func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Transaction) bool {
+func (t *transactionTracker) hasApplierUsedResources(s applierSample, logged relaylog.Transaction) bool {
 	base := t.samples[len(t.samples)-1]
 	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.lastProgressAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
 		base = t.samples[i]
 	}
 	cpu, io, serverWrites := s.usage.IncreaseSince(base.usage)
-	// DDL ends by waiting until background threads have written its pages.
+	// At its end, a DDL statement waits for background threads to flush its pages, so the disk
+	// writes of the whole server count as its progress.
 	flushes := logged.IsStatement && !s.WaitsForLock && serverWrites >= ddlMinimumWrites
 	return cpu >= applierMinimumCPU || io >= applierMinimumIO || flushes
 }

@@ -18,11 +18,11 @@ const (
 	logSearchNetTimeout = time.Minute
 )
 
-// watchBinlogSearch handles the period in which a primary reads its binary log up to a reconnected
+// watchBinlogPositionSearch handles the period in which a primary reads its binary log up to a reconnected
 // replica's position and sends nothing. The primary reports its progress, so that the replica stays
 // in the ack set. The replica extends its network timeout, because a timeout would restart the
 // search.
-func (h *databaseHost) watchBinlogSearch(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchBinlogPositionSearch(ctx context.Context, a *Agent) {
 	self := a.Config.Node
 	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant
@@ -42,7 +42,7 @@ func (h *databaseHost) watchBinlogSearch(ctx context.Context, a *Agent) {
 		own := facts[self].Server.Replica
 		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ScanningBinlog && (extended || !own.Receiving)
 		if server, can := h.database.(db.NetTimeoutSetter); can && extend != extended {
-			var netTimeout time.Duration // 0 selects the default
+			var netTimeout time.Duration // 0 selects the default network timeout
 			if extend {
 				netTimeout = logSearchNetTimeout
 			}

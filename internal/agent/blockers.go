@@ -14,23 +14,23 @@ import (
 // blockerPollInterval is how often the server of the next primary is checked for blocking sessions.
 const blockerPollInterval = 200 * time.Millisecond
 
-// blockerKiller kills the sessions that prevent this host's server from accepting writes while the
+// blockingSessionKiller kills the sessions that prevent this host's server from accepting writes while the
 // cluster waits for it. Examples are a backup's lock, a report, or a client that hangs in a
 // transaction. Such sessions are acceptable on a replica, but must not leave the cluster without a
 // primary.
-type blockerKiller struct {
+type blockingSessionKiller struct {
 	isClusterWaiting  func() bool
 	killAfter         func() time.Duration // wait before sessions are killed; 0 disables killing
 	findBlockers      func(ctx context.Context, all bool) (db.Blockers, error)
 	killSession       func(ctx context.Context, thread uint64) error
 	recordEvent       func(timeline.Step, timeline.Outcome, string)
 	log               *slog.Logger
-	blockedSince      cluster.Instant // first of consecutive polls that found a blocker; 0 if the last found none
+	blockedSince      cluster.Instant // since when sessions have blocked the server; 0 if none does
 	hasKilledSessions bool            // sessions were killed, but the server is still blocked
 }
 
-func newBlockerKiller(h *databaseHost, a *Agent) *blockerKiller {
-	return &blockerKiller{
+func newBlockingSessionKiller(h *databaseHost, a *Agent) *blockingSessionKiller {
+	return &blockingSessionKiller{
 		isClusterWaiting: func() bool {
 			r, peers := h.executor.ClusterState()
 			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
@@ -46,14 +46,14 @@ func newBlockerKiller(h *databaseHost, a *Agent) *blockerKiller {
 func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
 	switch r.Phase {
 	case cluster.PhasePromoting:
-		return r.Primary == self && own.MarkerAckedEpoch != r.Epoch || isApplierAwaited(self, r, own.Server)
+		return r.Primary == self && own.MarkerAckedEpoch != r.Epoch || isPromotionWaitingForApplier(self, r, own.Server)
 	case cluster.PhaseElecting:
 		return own.Promise == nil || own.Promise.Epoch != r.Epoch
 	}
 	return false
 }
 
-func (c *blockerKiller) run(ctx context.Context) {
+func (c *blockingSessionKiller) run(ctx context.Context) {
 	clock.RunEvery(ctx, blockerPollInterval, func() {
 		if limit := c.killAfter(); limit > 0 && c.isClusterWaiting() {
 			c.poll(ctx, clock.Now(), limit)
@@ -64,7 +64,7 @@ func (c *blockerKiller) run(ctx context.Context) {
 }
 
 // poll checks once for blocking sessions, and kills them if the server has been blocked for limit.
-func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit time.Duration) {
+func (c *blockingSessionKiller) poll(ctx context.Context, now cluster.Instant, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	found, err := c.findBlockers(ctx, c.hasKilledSessions)

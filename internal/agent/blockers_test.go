@@ -18,7 +18,7 @@ func TestBlockerKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	sessions := []db.Client{backup, reader}
 	var killed []uint64
 	var reported []string
-	c := &blockerKiller{
+	c := &blockingSessionKiller{
 		log: slog.New(slog.DiscardHandler),
 		findBlockers: func(_ context.Context, all bool) (db.Blockers, error) {
 			switch {

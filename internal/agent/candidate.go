@@ -11,18 +11,18 @@ import (
 	"github.com/baton-db/baton/internal/monitor/probe"
 )
 
-// candidateReader reads the position of a switchover's candidate with the probe account.
-type candidateReader struct{ *probe.PositionReader }
+// candidatePositionReader reads the position of a switchover's candidate with the probe account.
+type candidatePositionReader struct{ *probe.PositionReader }
 
-func (a *Agent) openCandidate(n cluster.NodeName) executor.ReplicaPositionReader {
+func (a *Agent) newCandidatePositionReader(n cluster.NodeName) executor.ReplicaPositionReader {
 	now := a.activeConfig()
 	server := now.config.ServerOf(n)
 	target := a.probeTarget(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
-	return candidateReader{probe.NewPositionReader(target, server.Flavor)}
+	return candidatePositionReader{probe.NewPositionReader(target, server.Flavor)}
 }
 
 // Executed implements executor.ReplicaPositionReader.
-func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
+func (c candidatePositionReader) Executed(ctx context.Context) (gtid.Set, error) {
 	position, r := c.Read(ctx)
 	switch {
 	case r.Class == probe.ClassOK:

@@ -131,7 +131,7 @@ func (m *channelManager) wasEncrypted() bool {
 func (m *channelManager) recordCertHostnames(facts map[cluster.NodeName]cluster.Fact) {
 	for n, f := range facts {
 		if name := f.Server.Connection.CertHostname; name != "" && m.state.Names[name] != n {
-			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map
+			names := map[string]cluster.NodeName{} // copy the map, because saveState may be reading it
 			maps.Copy(names, m.state.Names)
 			names[name] = n
 			m.state.Names = names
@@ -170,11 +170,11 @@ func (m *channelManager) prepareSource(n cluster.NodeName) db.Source {
 func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
 	c := m.agent.Config
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
-	if !m.observedServer.Replica.Denied { // if access is denied, only the source's TLS support counts
+	if !m.observedServer.Replica.Denied { // if the source denies the login, check only its TLS support
 		for _, node := range c.Nodes {
 			support := facts[node.Name].Server.Connection.Support
 			if support == cluster.TLSUnknown && m.observedServer.Replica.Receiver {
-				support = cluster.TLSNone // an upgrade is permanent, so check every server first
+				support = cluster.TLSNone // enabling TLS is permanent, so wait until every server's support is known
 			}
 			if node.Role == cluster.DataRole && !node.Never {
 				supports = append(supports, support)
@@ -203,7 +203,7 @@ func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) clu
 		return found
 	}
 	found = channel.StrictestPeerTLS(m.peerConnections(facts))
-	found.BaselineTLS = withLocalFiles(found.BaselineTLS, m.ownCert.files)
+	found.BaselineTLS = withLocalTLSFiles(found.BaselineTLS, m.ownCert.files)
 	return found
 }
 
@@ -214,10 +214,10 @@ func (m *channelManager) peerConnections(facts map[cluster.NodeName]cluster.Fact
 	return all
 }
 
-// withLocalFiles adapts another node's TLS options to this host: files that are missing here are
+// withLocalTLSFiles adapts another node's TLS options to this host: files that are missing here are
 // replaced by those of the local server. A missing CA without a replacement is kept, so that the
 // channel fails instead of skipping verification.
-func withLocalFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
+func withLocalTLSFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 	isMissing := func(path string) bool {
 		if !filepath.IsAbs(path) {
 			return false
@@ -251,7 +251,7 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 
 	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,
 		Support: m.ownCert.support, CertHostname: m.ownCert.name}
-	if want, drifted := m.detectDrift(facts); drifted {
+	if want, drifted := m.detectSettingsDrift(facts); drifted {
 		f.Drifted = sameLogin(want, m.acceptedLogin)
 	}
 	f.Problem, f.UnfitReason = m.tlsProblems(facts)
@@ -262,9 +262,9 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 // source still rejects.
 const deniedRetryInterval = 5 * time.Second
 
-// detectDrift returns the desired settings of the replication channel, and whether the running
+// detectSettingsDrift returns the desired settings of the replication channel, and whether the running
 // channel differs from them.
-func (m *channelManager) detectDrift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
+func (m *channelManager) detectSettingsDrift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
 	r := m.observedServer.Replica
 	if r.Source == "" || !r.Started {
 		return want, false

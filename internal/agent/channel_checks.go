@@ -42,7 +42,7 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 		start, ca := m.observedServer.Incarnation, m.tlsPolicy().CA
 		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeerTLS(m.peerConnections(facts))} {
 			if f.BaselineTLS.Verify {
-				ca = cmp.Or(ca, withLocalFiles(f.BaselineTLS, m.ownCert.files).CA)
+				ca = cmp.Or(ca, withLocalTLSFiles(f.BaselineTLS, m.ownCert.files).CA)
 			}
 		}
 		m.mu.Unlock()
@@ -85,11 +85,11 @@ func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certi
 	return c, nil
 }
 
-// watchDrift tries to log in to the source with the desired settings whenever the channel differs
+// watchSettingsDrift tries to log in to the source with the desired settings whenever the channel differs
 // from them. The channel is repaired only after a successful login: during a password rotation the
 // source may still have the old password, which the channel must keep. It runs until ctx is
 // cancelled.
-func (m *channelManager) watchDrift(ctx context.Context) {
+func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 	var tried db.Source
 	var fingerprint, refusal string
 	var due cluster.Instant
@@ -106,11 +106,11 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 		}
 		facts, now := m.nodeFacts(), clock.Now()
 		m.mu.Lock()
-		if current := m.retryFingerprint(facts); current != fingerprint {
+		if current := m.loginRetryKey(facts); current != fingerprint {
 			fingerprint, due, pause = current, 0, 0
 			clear(m.tlsFailures)
 		}
-		want, drifted := m.detectDrift(facts)
+		want, drifted := m.detectSettingsDrift(facts)
 		isAccepted, r := sameLogin(want, m.acceptedLogin), m.observedServer.Replica
 		if !drifted {
 			m.acceptedLogin, tried = db.Source{}, db.Source{}
@@ -128,7 +128,7 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 
 		tried, pause = want, min(max(time.Second, 2*pause), maxLoginRetryDelay)
 		if !r.Receiver {
-			pause = time.Second // the server's own retry interval
+			pause = time.Second // retry as often as the server itself would reconnect
 		}
 		due = now.Add(pause)
 		report(m.tryLogin(ctx, want))
@@ -136,9 +136,9 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 	m.saveState()
 }
 
-// retryFingerprint returns a string that changes whenever a failed login or failed TLS options
+// loginRetryKey returns a string that changes whenever a failed login or failed TLS options
 // should be tried again.
-func (m *channelManager) retryFingerprint(facts map[cluster.NodeName]cluster.Fact) string {
+func (m *channelManager) loginRetryKey(facts map[cluster.NodeName]cluster.Fact) string {
 	r := m.observedServer.Replica
 	text := fmt.Sprintf("%p %s %t", m.agent.activeConfig(), facts[r.Source].Agent, r.Denied)
 	for _, f := range m.peerConnections(facts) {
@@ -161,7 +161,7 @@ func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal 
 		m.acceptedLogin = want
 	case dbtls.IsError(err):
 		if r := m.observedServer.Replica; r.Denied && r.TLS == want.TLS {
-			m.acceptedLogin = want // the server can complete a handshake that the agent cannot
+			m.acceptedLogin = want // TLS fails only for the agent; the server's own handshake works
 		} else {
 			m.tlsFailures[want.TLS] = tlsFailure{clock.Now(), err.Error()}
 		}

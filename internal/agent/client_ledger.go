@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// openClientLedger creates the ledger of client connections, or returns nil if no connections are
+// newClientConnectionLedger creates the ledger of client connections, or returns nil if no connections are
 // tracked.
-func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
+func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 	services := serviceAddresses(c)
 	if len(services) == 0 || c.Conns.Limit == 0 {
 		return nil
@@ -37,7 +37,7 @@ func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 func serviceAddresses(c *config.Config) []netip.AddrPort {
 	var all []netip.AddrPort
 	for _, a := range c.Addresses {
-		for _, port := range fenceScope(c).Ports {
+		for _, port := range fencedTrafficScope(c).Ports {
 			all = append(all, netip.AddrPortFrom(a.Address, port))
 		}
 	}

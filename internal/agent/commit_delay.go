@@ -37,11 +37,11 @@ type commitDelay struct {
 	wake      chan struct{}
 
 	mu            sync.Mutex
-	savedSettings *savedGroupCommit // nil if no original settings need to be restored
+	savedSettings *savedGroupCommitSettings // nil if no original settings need to be restored
 	currentDelay  time.Duration
 }
 
-type savedGroupCommit struct {
+type savedGroupCommitSettings struct {
 	Original db.GroupCommit `json:"original"`
 	// Waits are the group commit delays that Baton has set. Any other delay comes from the operator
 	// or a server restart, and is kept.
@@ -50,7 +50,7 @@ type savedGroupCommit struct {
 
 // operatorSettings returns the group commit settings that the operator chose, given the server's
 // current settings.
-func (s *savedGroupCommit) operatorSettings(now db.GroupCommit) db.GroupCommit {
+func (s *savedGroupCommitSettings) operatorSettings(now db.GroupCommit) db.GroupCommit {
 	if slices.Contains(s.Waits, now.Wait) {
 		now.Wait = s.Original.Wait
 	}
@@ -60,9 +60,9 @@ func (s *savedGroupCommit) operatorSettings(now db.GroupCommit) db.GroupCommit {
 	return now
 }
 
-func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger) *commitDelay {
+func loadCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger) *commitDelay {
 	c := &commitDelay{server: server, path: filepath.Join(stateDir, commitDelayFile), log: log, wake: make(chan struct{}, 1)}
-	var saved savedGroupCommit
+	var saved savedGroupCommitSettings
 	if err := atomicfile.ReadJSON(c.path, &saved); err == nil {
 		c.savedSettings = &saved
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -79,7 +79,7 @@ func (c *commitDelay) OnTick(_ context.Context, n *node.Node, tick node.TickResu
 // setAllowed sets whether a switchover may delay commits now. It does not block.
 func (c *commitDelay) setAllowed(allowed bool) {
 	if c.isAllowed.Swap(allowed) && !allowed {
-		signal(c.wake)
+		notifyNonBlocking(c.wake)
 	}
 }
 
@@ -125,9 +125,9 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("change the commit delay: %w", err)
 	}
-	saved := savedGroupCommit{Original: now}
+	saved := savedGroupCommitSettings{Original: now}
 	if c.savedSettings != nil {
-		saved = savedGroupCommit{Original: c.savedSettings.operatorSettings(now), Waits: c.savedSettings.Waits}
+		saved = savedGroupCommitSettings{Original: c.savedSettings.operatorSettings(now), Waits: c.savedSettings.Waits}
 	}
 
 	want := saved.Original

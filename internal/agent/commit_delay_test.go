@@ -31,7 +31,7 @@ func TestCommitDelay_OriginalIsRestoredAfterAgentRestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			server, dir, log := &groupCommitServer{own}, t.TempDir(), slog.New(slog.DiscardHandler)
-			killed := openCommitDelay(server, dir, log)
+			killed := loadCommitDelay(server, dir, log)
 			killed.setAllowed(true)
 			for _, d := range []time.Duration{4 * time.Millisecond, 8 * time.Millisecond} {
 				if err := killed.Set(t.Context(), d); err != nil || server.now.Wait != d {
@@ -42,11 +42,11 @@ func TestCommitDelay_OriginalIsRestoredAfterAgentRestart(t *testing.T) {
 
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
-			openCommitDelay(server, dir, log).run(ended)
+			loadCommitDelay(server, dir, log).run(ended)
 			if server.now != tt.want {
 				t.Errorf("the server has %+v, want %+v", server.now, tt.want)
 			}
-			if next := openCommitDelay(server, dir, log); next.savedSettings != nil {
+			if next := loadCommitDelay(server, dir, log); next.savedSettings != nil {
 				t.Errorf("%+v is still saved", next.savedSettings)
 			}
 		})

@@ -35,7 +35,7 @@ func (a *Agent) attachComponents(l *loop) {
 
 	addComponent(l, afterSteps, h.clientTakeover)
 	addComponent(l, afterSteps, h.vipVerifier)
-	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // before updating the local endpoints, which takes time
+	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // announce first, because updating endpoints takes time
 	addComponent(l, afterSteps, h.endpoints)
 
 	addComponent(l, afterStoreContact, a.dnsZone)

@@ -56,7 +56,7 @@ func TestMainLoop_RunsEveryStageOnceInOrder(t *testing.T) {
 	l := newPrimaryLoop()
 	l.liveState = &server.LiveState{}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
-	l.factPublisher, l.viewPublisher = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
+	l.factPublisher, l.viewPublisher = &storeValuePublisher[cluster.Fact]{}, &storeValuePublisher[cluster.View]{}
 	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
 	var ran []loopStage
 	for s := range stageCount {

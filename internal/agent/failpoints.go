@@ -33,7 +33,7 @@ func (i failpoints) trigger(point string) {
 		return
 	}
 	if err := os.Remove(i.file); err != nil {
-		return // otherwise the failpoint would trigger after every restart
+		return // do not kill the agent: the file would trigger the failpoint after every restart
 	}
 	i.log.Warn("test failpoint reached: killing this agent", "point", point)
 	_ = unix.Kill(os.Getpid(), unix.SIGKILL)
@@ -56,13 +56,13 @@ func (i failpoints) wrapStep(perform func(context.Context, reconcile.Step) (node
 	}
 }
 
-// wrapSwap adds a failpoint before and after every compare-and-swap of the cluster record.
-func (i failpoints) wrapSwap(swap func(context.Context, swapRequest) (cluster.Revision, error)) func(context.Context,
-	swapRequest) (cluster.Revision, error) {
+// wrapRecordCAS adds a failpoint before and after every compare-and-swap of the cluster record.
+func (i failpoints) wrapRecordCAS(swap func(context.Context, recordCASRequest) (cluster.Revision, error)) func(context.Context,
+	recordCASRequest) (cluster.Revision, error) {
 	if i.file == "" {
 		return swap
 	}
-	return func(ctx context.Context, s swapRequest) (cluster.Revision, error) {
+	return func(ctx context.Context, s recordCASRequest) (cluster.Revision, error) {
 		i.trigger("before swap " + string(s.nextRecord.Phase))
 		rev, err := swap(ctx, s)
 		if err == nil {

@@ -10,13 +10,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// lastResponses holds the time at which each other server last responded to this node.
-type lastResponses struct {
+// lastResponseTimes holds the time at which each other server last responded to this node.
+type lastResponseTimes struct {
 	mu sync.Mutex
 	at map[cluster.NodeName]cluster.Instant
 }
 
-func (a *lastResponses) set(n cluster.NodeName, at cluster.Instant) {
+func (a *lastResponseTimes) set(n cluster.NodeName, at cluster.Instant) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.at == nil {
@@ -25,7 +25,7 @@ func (a *lastResponses) set(n cluster.NodeName, at cluster.Instant) {
 	a.at[n] = at
 }
 
-func (a *lastResponses) get(n cluster.NodeName) cluster.Instant {
+func (a *lastResponseTimes) get(n cluster.NodeName) cluster.Instant {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.at[n]
@@ -39,7 +39,7 @@ func (l *loop) recordMissedRenewals() {
 	seen := l.voter.currentVote().LastContact(lease)
 	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
 	if len(r.Voters) > 0 && !late {
-		l.clearSuspicion()
+		l.clearSuspectedPrimaryFailure()
 	}
 	if r.Primary == "" || r.Primary == l.Self || l.missedRenewalsEvent != nil || lease.Holder != r.Primary ||
 		r.Phase == cluster.PhasePromoting && lease.Epoch != r.Epoch {
@@ -50,8 +50,8 @@ func (l *loop) recordMissedRenewals() {
 	}
 }
 
-// clearSuspicion ends the timeline event that reports the primary's missing lease renewals.
-func (l *loop) clearSuspicion() {
+// clearSuspectedPrimaryFailure ends the timeline event that reports the primary's missing lease renewals.
+func (l *loop) clearSuspectedPrimaryFailure() {
 	l.missedRenewalsEvent.End(timeline.OutcomeFalseAlarm, "the lease was renewed")
 	l.missedRenewalsEvent = nil
 }

@@ -36,7 +36,7 @@ func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPrimaryLoop()
-			l.Self, l.timeline, l.lastResponses = "db2", newRecorderInSwitch(5), &lastResponses{}
+			l.Self, l.timeline, l.lastResponses = "db2", newRecorderInSwitch(5), &lastResponseTimes{}
 			l.Cache.Lease.Holder, l.Cache.Lease.SeenAt = "db1", renewed
 			l.lastResponses.set("db1", tt.answered)
 			l.recordMissedRenewals()
@@ -56,12 +56,12 @@ func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 	}
 }
 
-func TestFailoverTimeline_StartsWhenServiceListenerWasFirstMissed(t *testing.T) {
+func TestFailoverTimeline_StartsWhenServiceStopsListening(t *testing.T) {
 	l := newPrimaryLoop()
 	l.Settings.Service, l.timeline = true, newRecorderInSwitch(5)
 	ports, missed := []uint16{80, 443}, clock.Now().Add(-time.Second)
-	l.onServicePorts(ports, ports, 0)
-	l.onServicePorts(ports, []uint16{80}, missed)
+	l.onListeningPortsChange(ports, ports, 0)
+	l.onListeningPortsChange(ports, []uint16{80}, missed)
 	p, _ := l.timeline.EpochTimeline(5)
 	i := slices.IndexFunc(p.Events, func(e timeline.Event) bool { return e.Step == timeline.StepDetectFailure })
 	if i < 0 || p.Events[i].At != missed || p.Events[i].Detail != "nothing listens on port 443" {

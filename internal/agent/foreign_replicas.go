@@ -45,13 +45,13 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 		if acks.Count > 0 {
 			streams, err = h.listUnmanagedReplicaConns(call, now.config)
 		}
-		if hosts := hostsOf(streams); err == nil && hosts != shown {
+		if hosts := formatReplicaHosts(streams); err == nil && hosts != shown {
 			shown = hosts
 			a.postEvent(func(l *loop) { l.UnmanagedReplicaHosts = hosts })
 		}
-		// The server does not show which connections acknowledge, so they are disconnected only if
-		// all of them do.
-		if now.config.Durability.DisconnectForeignReplicas && len(streams) > 0 && len(streams) == acks.Count && a.canUnmanagedAckCommit(call) {
+		// The server does not show which replication connections send semi-sync acknowledgements.
+		// Unmanaged replicas are therefore disconnected only if all of them send acknowledgements.
+		if now.config.Durability.DisconnectForeignReplicas && len(streams) > 0 && len(streams) == acks.Count && a.canUnmanagedReplicaAckCommit(call) {
 			if err := h.disconnectReplicas(call, a, streams, dropped); err != nil {
 				a.Log.Error("failed to disconnect an unmanaged semi-synchronous replica", "err", err)
 				next.Reset(unmanagedReplicaBlockTime / 4)
@@ -69,10 +69,10 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	}
 }
 
-// canUnmanagedAckCommit reports whether the acknowledgement of an unmanaged replica alone can
+// canUnmanagedReplicaAckCommit reports whether the acknowledgement of an unmanaged replica alone can
 // currently complete a commit.
-func (a *Agent) canUnmanagedAckCommit(ctx context.Context) bool {
-	unprotected, err := queryLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
+func (a *Agent) canUnmanagedReplicaAckCommit(ctx context.Context) bool {
+	unprotected, err := callInMainLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
 	return err == nil && unprotected
 }
 
@@ -109,7 +109,7 @@ func resolveClientAddr(ctx context.Context, client string) (netip.AddrPort, erro
 	return netip.AddrPortFrom(addrs[0].Unmap(), uint16(port)), nil
 }
 
-func hostsOf(streams []unmanagedReplicaConn) string {
+func formatReplicaHosts(streams []unmanagedReplicaConn) string {
 	var hosts []string
 	for _, s := range streams {
 		hosts = append(hosts, s.remote.Addr().String())

@@ -25,18 +25,18 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 	ctx, cancel := context.WithTimeout(ctx, a.handoverTimeout())
 	defer cancel()
 	for requestID := ""; ; {
-		s, err := queryLoop(ctx, a, func(l *loop) handoverState { return handoverStateOf(l, requestID, why) })
+		s, err := callInMainLoop(ctx, a, func(l *loop) handoverState { return handoverStateOf(l, requestID, why) })
 		switch {
 		case err != nil:
 			a.Log.Warn("timed out handing over the primary role", "err", err)
-			a.withdrawRequest(ctx, requestID)
+			a.cancelSwitchoverRequest(ctx, requestID)
 			return
 		case s.done:
 			if s.refusalReason != "" {
 				a.Log.Warn("no node can take over the primary role", "why", s.refusalReason)
 			}
 			if s.refusalReason != "" && requestID != "" {
-				_ = a.DeleteRequest(ctx, requestID) // on failure, the request only stays in the store
+				_ = a.DeleteRequest(ctx, requestID) // an error is harmless: the refused request stays in the store
 			}
 			a.store.transferLeadership(ctx, s.storeLeaders) // transfer store leadership now, to avoid more elections when this member stops
 			return
@@ -56,15 +56,15 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 	}
 }
 
-// withdrawRequest deletes a switchover request that is still waiting for its candidate. It works
+// cancelSwitchoverRequest deletes a switchover request that is still waiting for its candidate. It works
 // even if ctx is cancelled.
-func (a *Agent) withdrawRequest(ctx context.Context, id string) {
+func (a *Agent) cancelSwitchoverRequest(ctx context.Context, id string) {
 	if id == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.GracePeriod())
 	defer cancel()
-	_ = a.DeleteRequest(ctx, id) // on failure, the request is refused in the next epoch
+	_ = a.DeleteRequest(ctx, id) // if the deletion fails, the request is refused in the next epoch
 }
 
 // handoverTimeout returns how long handOverPrimaryRole waits, based on the active configuration.
@@ -104,7 +104,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		return handoverState{request: &cluster.Request{
 			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
 			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wallClock().UTC().Format(time.RFC3339Nano),
-			SlowWriters: !l.Settings.Service, // the alternative is a failover, which blocks clients until the backlog is applied
+			SlowWriters: !l.Settings.Service, // throttle writers, because a failover would block them until the backlog is applied
 		}}
 	}
 

@@ -72,12 +72,12 @@ type workload interface {
 	close() error
 }
 
-// openHost opens the host resources that the agent needs. Only the firewall gate changes the host,
+// initHostComponents opens the host resources that the agent needs. Only the firewall gate changes the host,
 // and only if Baton manages the host or has managed it before.
-func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
+func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	c := a.Config
 	h = &hostComponents{isWitness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
-		gate: noGate{}, vip: noVIPs{}}
+		gate: noopGate{}, vip: noopVIPs{}}
 	if h.lockFile, err = lockHost(c); err != nil {
 		return nil, err
 	}
@@ -94,36 +94,36 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	if err != nil {
 		return nil, err
 	}
-	h.openLinkProber(a)
+	h.initLinkProber(a)
 	if h.isWitness {
 		return h, nil
 	}
 	h.executor = newExecutor(a, h)
-	if h.workload, err = openWorkload(a, h); err != nil {
+	if h.workload, err = initWorkload(a, h); err != nil {
 		return nil, err
 	}
-	h.clientLedger = openClientLedger(a, c)
+	h.clientLedger = newClientConnectionLedger(a, c)
 	if h.observeOnly {
-		h.vip = observedVIPs{configuredVIPs: writerIPs(c)}
+		h.vip = observedVIPs{configuredVIPs: listWriterVIPs(c)}
 		return h, nil
 	}
 
 	if h.gate, err = h.workload.openGate(ctx, a); err != nil {
 		return nil, err
 	}
-	h.executor.Gate = h.gate // close needs the firewall gate even if the agent fails to join the store
-	if err := h.openVIPs(a); err != nil {
+	h.executor.Gate = h.gate // the cleanup at exit needs the firewall gate, even if joining the store fails
+	if err := h.initVIPSet(a); err != nil {
 		return nil, err
 	}
-	return h, h.openReaderVIPs(a)
+	return h, h.initReaderVIPs(a)
 }
 
-// openWorkload opens the database server or the service of a data node.
-func openWorkload(a *Agent, h *hostComponents) (workload, error) {
+// initWorkload opens the database server or the service of a data node.
+func initWorkload(a *Agent, h *hostComponents) (workload, error) {
 	if a.Config.IsService() {
-		return openServiceHost(a, h), nil
+		return newServiceHost(a, h), nil
 	}
-	return openDatabaseHost(a, h)
+	return newDatabaseHost(a, h)
 }
 
 // newExecutor returns the executor with the parts that every workload needs.
@@ -132,8 +132,8 @@ func newExecutor(a *Agent, h *hostComponents) *executor.Host {
 	return &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
 		Time: executor.RealRuntime{}, BeginTimelineEvent: a.recorder.TimeStep,
-		Sockets:      clientSockets{fenceScope(c)},
-		PendingConns: &clientconn.PendingConns{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall},
+		Sockets:      clientSockets{fencedTrafficScope(c)},
+		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: serviceAddresses(c), Gate: h.firewall},
 		OnFenced: func(e cluster.Epoch) {
 			a.postEvent(func(l *loop) {
 				l.MarkFenced(e)
@@ -183,10 +183,10 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	}
 
 	if h.writerVIPs != nil {
-		l.addMACs(h.writerVIPs.MACs())
+		l.addLocalMACs(h.writerVIPs.MACs())
 	}
 	h.attachVIPChecks(a, l)
-	h.attachReaderVIPs(l)
+	h.attachReaderVIPsToLoop(l)
 }
 
 // startWorkers starts the goroutines of the host components.
@@ -196,7 +196,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	if h.isWitness {
 		return
 	}
-	h.startReaderVIPs(ctx, a)
+	h.startReaderVIPWorkers(ctx, a)
 	h.workload.startWorkers(ctx, a)
 	a.startGoroutine(func() { h.pollKernelState(ctx, a) })
 	if h.clientLedger != nil {
@@ -231,7 +231,7 @@ func (h *hostComponents) close(ctx context.Context) error {
 	f := h.firewall()
 	removeGate := f != nil && h.workload.prepareGateRemoval(ctx)
 	if removeGate && h.executor != nil {
-		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // send the resets before the VIP is removed
+		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // reset the clients before the VIP is removed
 	}
 	if h.writerVIPs != nil {
 		errs = append(errs, h.writerVIPs.Drop(ctx), h.writerVIPs.Close())
@@ -244,7 +244,7 @@ func (h *hostComponents) close(ctx context.Context) error {
 	}
 	if removeGate {
 		if h.executor != nil {
-			errs = append(errs, h.executor.ResetBlockedClients(ctx)) // clients that connected in the meantime
+			errs = append(errs, h.executor.ResetBlockedClients(ctx)) // also reset clients that connected during the cleanup
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {

@@ -66,24 +66,26 @@ func (g firewallGate) serverAddrs(nodes []cluster.NodeName) []netip.AddrPort {
 	return all
 }
 
-// noGate is the placeholder for a host without a firewall gate. Every operation that would change
+// noopGate is the placeholder for a host without a firewall gate. Every operation that would change
 // the gate returns ErrNoGate.
-type noGate struct{}
+type noopGate struct{}
 
-func (noGate) State(context.Context) (node.GateState, error) {
+func (noopGate) State(context.Context) (node.GateState, error) {
 	return node.GateState{Mode: reconcile.GateMissing}, nil
 }
-func (noGate) Close(context.Context) error                                { return executor.ErrNoGate }
-func (noGate) OpenReadOnly(context.Context) error                         { return executor.ErrNoGate }
-func (noGate) OpenUntil(context.Context, cluster.Instant) error           { return executor.ErrNoGate }
-func (noGate) PauseClientTraffic(context.Context, bool) error             { return executor.ErrNoGate }
-func (noGate) ResumeClientTraffic(context.Context) error                  { return executor.ErrNoGate }
-func (noGate) BlockReplicas(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
-func (noGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
-func (noGate) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
+func (noopGate) Close(context.Context) error                              { return executor.ErrNoGate }
+func (noopGate) OpenReadOnly(context.Context) error                       { return executor.ErrNoGate }
+func (noopGate) OpenUntil(context.Context, cluster.Instant) error         { return executor.ErrNoGate }
+func (noopGate) PauseClientTraffic(context.Context, bool) error           { return executor.ErrNoGate }
+func (noopGate) ResumeClientTraffic(context.Context) error                { return executor.ErrNoGate }
+func (noopGate) BlockReplicas(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+func (noopGate) UnblockReplicas(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }
-func (noGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
+func (noopGate) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
+	return executor.ErrNoGate
+}
+func (noopGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }
 
@@ -98,9 +100,9 @@ func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
 	return fence.CountUnreadConns(ctx, s.scope)
 }
 
-// fenceScope returns the ports and addresses that define the traffic to be fenced. For a service,
+// fencedTrafficScope returns the ports and addresses that define the traffic to be fenced. For a service,
 // that is only the traffic to the VIPs.
-func fenceScope(c *config.Config) fence.Scope {
+func fencedTrafficScope(c *config.Config) fence.Scope {
 	self := c.Self()
 	scope := fence.Scope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
 	for _, port := range c.ClientPorts(self.Name) {
@@ -110,7 +112,7 @@ func fenceScope(c *config.Config) fence.Scope {
 		scope.Ports = append(scope.Ports, uint16(extra))
 	}
 	if c.IsService() {
-		scope.Only = writerIPs(c)
+		scope.Only = listWriterVIPs(c)
 	}
 	for _, n := range c.Nodes {
 		if n.Name != self.Name {
@@ -169,14 +171,14 @@ type vipAdapter struct {
 }
 
 func (v *vipAdapter) Probe(ctx context.Context) error {
-	found, err := v.probeUnlessKnownFree(ctx)
+	found, err := v.probePossiblyUsedVIPs(ctx)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.probeResults = found
 	return err
 }
 
-func (v *vipAdapter) probeUnlessKnownFree(ctx context.Context) (vip.ProbeResults, error) {
+func (v *vipAdapter) probePossiblyUsedVIPs(ctx context.Context) (vip.ProbeResults, error) {
 	found := vip.ProbeResults{}
 	if v.knownFree != nil {
 		for _, ip := range v.knownFree() {
@@ -224,7 +226,7 @@ func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
 // observedVIPs implements Addresses in observe mode. It reports the VIPs that any program has bound
 // on this host, and binds none itself.
 type observedVIPs struct {
-	noVIPs
+	noopVIPs
 	configuredVIPs []netip.Addr
 }
 
@@ -244,15 +246,15 @@ func (l observedVIPs) Observe(context.Context) (bound []string, muted bool, err 
 	return bound, false, nil
 }
 
-// noVIPs implements Addresses for a cluster without VIPs.
-type noVIPs struct{}
+// noopVIPs implements Addresses for a cluster without VIPs.
+type noopVIPs struct{}
 
-func (noVIPs) Probe(context.Context) error { return nil }
-func (noVIPs) Bind(context.Context, cluster.Instant, map[string]cluster.NodeName) error {
+func (noopVIPs) Probe(context.Context) error { return nil }
+func (noopVIPs) Bind(context.Context, cluster.Instant, map[string]cluster.NodeName) error {
 	return nil
 }
-func (noVIPs) Extend(context.Context, cluster.Instant) error   { return nil }
-func (noVIPs) SuppressARP(context.Context) error               { return nil }
-func (noVIPs) ResumeARP(context.Context) error                 { return nil }
-func (noVIPs) Drop(context.Context) error                      { return nil }
-func (noVIPs) Observe(context.Context) ([]string, bool, error) { return nil, false, nil }
+func (noopVIPs) Extend(context.Context, cluster.Instant) error   { return nil }
+func (noopVIPs) SuppressARP(context.Context) error               { return nil }
+func (noopVIPs) ResumeARP(context.Context) error                 { return nil }
+func (noopVIPs) Drop(context.Context) error                      { return nil }
+func (noopVIPs) Observe(context.Context) ([]string, bool, error) { return nil, false, nil }

@@ -41,7 +41,7 @@ type databaseHost struct {
 	observer   *serverObserver
 	channel    *channelManager
 	steps      *stepRunner
-	applier    applierWatch
+	applier    applierMonitor
 	emptyCheck *emptyServerCheck // detects a server without user data
 
 	cloner           *reclone.Cloner
@@ -57,13 +57,13 @@ type databaseHost struct {
 	cpuQueue          hoststat.RunQueue
 	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
 	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
-	isScanningBinlog  atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
+	isScanningBinlog  atomic.Bool                 // the primary searches its binary log for a replica's position
 	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
 }
 
-func openDatabaseHost(a *Agent, host *hostComponents) (*databaseHost, error) {
+func newDatabaseHost(a *Agent, host *hostComponents) (*databaseHost, error) {
 	h := &databaseHost{hostComponents: host}
-	return h, h.openServer(a)
+	return h, h.initDatabaseServer(a)
 }
 
 // localDatabase returns this node's database workload, or an error if the node has none.
@@ -78,7 +78,7 @@ func (a *Agent) localDatabase() (*databaseHost, error) {
 	return nil, &api.Error{Status: http.StatusConflict, Message: "this node is a witness and has no database server", Hint: "use a data node"}
 }
 
-func (h *databaseHost) openServer(a *Agent) error {
+func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	c := a.Config
 	own := c.ServerOf(c.Node)
 	passwords := a.activeConfig().passwords
@@ -115,7 +115,7 @@ func (h *databaseHost) openServer(a *Agent) error {
 		return err
 	}
 	h.database, h.channel.server = server, server
-	h.process = &serverProcess{socket: own.Socket, ports: fenceScope(c).Ports, configuredDataDir: own.DataDir,
+	h.process = &serverProcess{socket: own.Socket, ports: fencedTrafficScope(c).Ports, configuredDataDir: own.DataDir,
 		startCommand: func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
 		stopCommand:  func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
 		mayKill:      func() bool { return a.activeConfig().config.ServerOf(c.Node).KillHung },
@@ -131,10 +131,10 @@ func (h *databaseHost) openServer(a *Agent) error {
 		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
 		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
 
-	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
+	h.commitDelay = loadCommitDelay(server, c.StateDir(), a.Log)
 	e := h.executor
 	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
-	e.Database, e.Process, e.OpenReplica, e.CommitDelay = server, h.process, a.openCandidate, h.commitDelay
+	e.Database, e.Process, e.OpenReplica, e.CommitDelay = server, h.process, a.newCandidatePositionReader, h.commitDelay
 	e.Observe, e.IsServerHung, e.WriteTimedOut = h.observer.observe, h.observer.isServerHung, h.writeTimedOut.Load
 	e.Progress = fenceProgress{&h.progress, h.observer.hangTimeout}
 	e.ReplicationUser, e.Source = own.Replication.User, h.channel.prepareSource
@@ -143,12 +143,12 @@ func (h *databaseHost) openServer(a *Agent) error {
 		onRejoinProgress: func(p string) { a.postEvent(func(l *loop) { l.RejoinProgress = p }) },
 	}
 
-	h.openCloner(a, own)
-	h.openPreheater(a)
+	h.initCloner(a, own)
+	h.initBufferPoolPreheater(a)
 	h.emptyCheck = &emptyServerCheck{log: a.Log,
 		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
 		query:      func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
-	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
+	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fencedTrafficScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		BinlogProgram: own.Binlog, AuditDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
 		MaxSavedLogBytes: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
@@ -179,7 +179,7 @@ func (h *databaseHost) openServer(a *Agent) error {
 
 // openGate returns the firewall gate. A host without nftables relies on read_only instead.
 func (h *databaseHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
-	gate, err := h.openFirewallGate(ctx, a)
+	gate, err := h.initFirewallGate(ctx, a)
 	if errors.Is(err, fence.ErrUnavailable) {
 		a.Log.Error("THIS HOST HAS NO GATE: only read_only and socket destruction block clients, and only while this agent is running", "err", err)
 		return &fallbackGate{}, nil
@@ -201,25 +201,25 @@ func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
 	a.startGoroutine(func() { h.process.run(ctx) })
 	a.startGoroutine(func() { h.observer.run(ctx) })
 	a.startGoroutine(func() { h.channel.watchCertificate(ctx) })
-	a.startGoroutine(func() { h.channel.watchDrift(ctx) })
+	a.startGoroutine(func() { h.channel.watchSettingsDrift(ctx) })
 	a.startGoroutine(func() { h.errantData.Run(ctx, h.observeOnly) })
 	a.startGoroutine(func() { h.steps.gtidHistory.Run(ctx) })
 	a.startGoroutine(func() { h.monitorProgress(ctx, a) })
 	if h.preheater != nil {
 		a.startGoroutine(func() { h.preheater.Run(ctx) })
 	}
-	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
-	if !h.observeOnly {                                 // these workers change the server
+	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in observe mode, this only undoes an earlier agent's commit delay
+	if !h.observeOnly {                                 // observe mode skips the workers that change the server
 		a.startGoroutine(func() { h.runWriteProbes(ctx, a) })
 		a.startGoroutine(func() { h.flushHostCacheForBlockedNodes(ctx, a) })
 		a.startGoroutine(func() { h.watchUnmanagedReplicas(ctx, a) })
-		a.startGoroutine(func() { h.watchBinlogSearch(ctx, a) })
-		a.startGoroutine(func() { newBlockerKiller(h, a).run(ctx) })
+		a.startGoroutine(func() { h.watchBinlogPositionSearch(ctx, a) })
+		a.startGoroutine(func() { newBlockingSessionKiller(h, a).run(ctx) })
 	}
 
 	a.startGoroutine(func() { h.reportApplierProgress(ctx, a) })
 	a.startGoroutine(func() { h.watchDisk(ctx, a) })
-	a.startGoroutine(func() { h.watchPrimaryFitness(ctx, a) })
+	a.startGoroutine(func() { h.watchSuitabilityAsPrimary(ctx, a) })
 	a.startGoroutine(func() { runHealthChecks(ctx, a, healthCheckHost{h, a.Config.Node}) })
 	a.startGoroutine(func() { h.keepaliveMonitor.Run(ctx) })
 }
@@ -250,9 +250,9 @@ func (h *databaseHost) addHostInfo(ctx context.Context, info *convergence.Host) 
 
 func (h *databaseHost) close() error { return h.database.Close() }
 
-// openPreheater sets up the component that keeps this server's buffer pool similar to the
+// initBufferPoolPreheater sets up the component that keeps this server's buffer pool similar to the
 // primary's.
-func (h *databaseHost) openPreheater(a *Agent) {
+func (h *databaseHost) initBufferPoolPreheater(a *Agent) {
 	server, can := h.database.(preheat.Server)
 	if !can || h.observeOnly {
 		return

@@ -12,29 +12,30 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// openFirewallGate takes control of the firewall gate. The gate is closed unless it is still open
+// initFirewallGate takes control of the firewall gate. The gate is closed unless it is still open
 // for a valid lease. The error is fence.ErrUnavailable on a host without nftables.
-func (h *hostComponents) openFirewallGate(ctx context.Context, a *Agent) (Gate, error) {
+func (h *hostComponents) initFirewallGate(ctx context.Context, a *Agent) (Gate, error) {
 	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
-		// A firewall gate that is installed later has no fallback, so check kernel support now.
-		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
+		// Check now that the kernel supports the firewall gate. If the gate is installed later and
+		// that fails, there is no fallback.
+		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fencedTrafficScope(a.Config)})
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !present && a.state.Epoch == 0 {
 		return &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
-			return h.openFirewallTable(ctx, a, initial, until)
+			return h.adoptOrInstallFirewallTable(ctx, a, initial, until)
 		}}, nil
 	}
-	return h.openFirewallTable(ctx, a, fence.Closed, 0)
+	return h.adoptOrInstallFirewallTable(ctx, a, fence.Closed, 0)
 }
 
-// openFirewallTable adopts the cluster's existing firewall table, or installs it.
-func (h *hostComponents) openFirewallTable(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
+// adoptOrInstallFirewallTable adopts the cluster's existing firewall table, or installs it.
+func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	c := a.Config
-	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fenceScope(c), InitialMode: initial, InitialLeaseEnd: until},
+	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fencedTrafficScope(c), InitialMode: initial, InitialLeaseEnd: until},
 		a.Log)
 	if err != nil {
 		return nil, err
@@ -52,7 +53,7 @@ func (h *hostComponents) firewall() *fence.Gate {
 	return h.fence
 }
 
-func (h *hostComponents) openVIPs(a *Agent) error {
+func (h *hostComponents) initVIPSet(a *Agent) error {
 	cfg, err := writerVIPConfig(a.Config)
 	if err != nil {
 		return err

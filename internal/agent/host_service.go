@@ -26,10 +26,10 @@ type serviceHost struct {
 	scope fence.Scope
 }
 
-func openServiceHost(a *Agent, host *hostComponents) *serviceHost {
-	h := &serviceHost{hostComponents: host, scope: fenceScope(a.Config)}
+func newServiceHost(a *Agent, host *hostComponents) *serviceHost {
+	h := &serviceHost{hostComponents: host, scope: fencedTrafficScope(a.Config)}
 	if !h.hasVIPs() {
-		h.executor.Sockets = noSockets{} // an empty scope would cover all local addresses
+		h.executor.Sockets = noopSockets{} // an empty scope would cover all local addresses
 		return h
 	}
 	h.executor.CountActiveConns = func(ctx context.Context, period time.Duration) (int, error) {
@@ -46,7 +46,7 @@ func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 	if !h.hasVIPs() {
 		return &fallbackGate{}, nil
 	}
-	gate, err := h.openFirewallGate(ctx, a)
+	gate, err := h.initFirewallGate(ctx, a)
 	if errors.Is(err, fence.ErrUnavailable) {
 		return nil, fmt.Errorf("a service with a VIP needs nftables, or two nodes could answer on the VIP; "+
 			"load the kernel module nf_tables, and give the agent CAP_NET_ADMIN: %w", err)
@@ -62,16 +62,18 @@ func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
 	}
 
 	// The first state that this node publishes must show whether it has the VIPs.
-	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isAdopted}
+	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isManagedByBaton}
 	h.executor.Addresses = h.vip
 	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
 		l.UpdateBoundVIPs(bound, muted)
 	}
 }
 
-// isAdopted reports whether there is a cluster record, and a firewall gate that stops this node when
-// its lease expires.
-func (h *serviceHost) isAdopted() bool { return h.clusterRecord().Epoch != 0 && h.firewall() != nil }
+// isManagedByBaton reports whether Baton manages this host: a cluster record exists, and a firewall
+// gate blocks clients when this node's lease expires.
+func (h *serviceHost) isManagedByBaton() bool {
+	return h.clusterRecord().Epoch != 0 && h.firewall() != nil
+}
 
 // vipsOfFencedNode returns the VIPs if the previous active node of the current failover is fenced
 // and still has all of them. That node no longer answers ARP, so a probe for another owner would
@@ -109,13 +111,13 @@ func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
 	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: addresses, Log: a.Log,
 		IsActive: func() bool { return h.clusterRecord().Primary == a.Config.Node },
 		Report: func(listening []uint16, missingSince cluster.Instant) {
-			a.postEvent(func(l *loop) { l.onServicePorts(h.scope.Ports, listening, missingSince) })
+			a.postEvent(func(l *loop) { l.onListeningPortsChange(h.scope.Ports, listening, missingSince) })
 		}})
 }
 
-// onServicePorts handles a change of the ports on which the service listens. In the timeline, an
+// onListeningPortsChange handles a change of the ports on which the service listens. In the timeline, an
 // outage begins when the listener was first missed, which is before its absence is confirmed.
-func (l *loop) onServicePorts(ports, listening []uint16, missingSince cluster.Instant) {
+func (l *loop) onListeningPortsChange(ports, listening []uint16, missingSince cluster.Instant) {
 	wasUp := l.Server.State == cluster.ServerUp
 	l.UpdateServicePorts(ports, listening)
 	if wasUp && l.Server.State != cluster.ServerUp && l.Cache.Record.Primary == l.Self {
@@ -145,9 +147,9 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 
 func (h *serviceHost) close() error { return nil }
 
-// adoptableVIPs also reports the VIPs that another program, such as keepalived, has bound on this
-// host, until the host is adopted. The node that has them becomes the first active node, and the
-// other nodes do not replace it while it has them without a firewall gate.
+// adoptableVIPs extends Addresses: until Baton manages this host, it also reports the VIPs that
+// another program, such as keepalived, has bound here. The node that has the VIPs becomes the first
+// active node. The other nodes do not replace that node while it has the VIPs but no firewall gate.
 type adoptableVIPs struct {
 	Addresses
 	onHost    Addresses
@@ -162,8 +164,8 @@ func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool,
 	return bound, muted, err
 }
 
-// noSockets implements executor.ClientSockets for a host whose client connections are left alone.
-type noSockets struct{}
+// noopSockets implements executor.ClientSockets for a host whose client connections are left alone.
+type noopSockets struct{}
 
-func (noSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }
-func (noSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
+func (noopSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }
+func (noopSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }

@@ -56,7 +56,7 @@ func openTestServiceHost(t *testing.T, extra string) (*Agent, *hostComponents) {
 	a := newServiceAgent(t, extra)
 	a.state.Epoch = 1 // a host that Baton has managed gets its firewall gate at once
 	var err error
-	if a.host, err = openHost(t.Context(), a); err != nil {
+	if a.host, err = initHostComponents(t.Context(), a); err != nil {
 		t.Fatal(err)
 	}
 	return a, a.host
@@ -71,9 +71,9 @@ func hasGate(t *testing.T) bool {
 	return present
 }
 
-func TestServiceScope_CoversAllPortsOfVIPs(t *testing.T) {
+func TestServiceFirewallGate_CoversAllPortsOfVIPs(t *testing.T) {
 	c := newServiceAgent(t, serviceVIP).Config
-	scope := fenceScope(c)
+	scope := fencedTrafficScope(c)
 	if !slices.Equal(scope.Ports, []uint16{80, 443}) || !slices.Equal(scope.Only, []netip.Addr{netip.MustParseAddr("10.9.0.50")}) {
 		t.Errorf("the gate covers the ports %v on %v", scope.Ports, scope.Only)
 	}
@@ -83,7 +83,7 @@ func TestServiceScope_CoversAllPortsOfVIPs(t *testing.T) {
 	}
 }
 
-func TestServiceWithoutVIP_LeavesClientsAlone(t *testing.T) {
+func TestServiceWithoutVIP_DoesNotAffectClientConnections(t *testing.T) {
 	setupTwoNamespaces(t)
 	_, h := openTestServiceHost(t, "")
 	defer h.close(t.Context())
@@ -105,7 +105,7 @@ func TestServiceWithoutVIP_LeavesClientsAlone(t *testing.T) {
 func TestServiceWithVIP_NeedsNftables(t *testing.T) {
 	setupTwoNamespaces(t)
 	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.FilterChain))
-	if _, err := openHost(t.Context(), newServiceAgent(t, serviceVIP)); !errors.Is(err, fence.ErrUnavailable) {
+	if _, err := initHostComponents(t.Context(), newServiceAgent(t, serviceVIP)); !errors.Is(err, fence.ErrUnavailable) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
@@ -138,7 +138,7 @@ func TestStoppedServiceAgent_KeepsGateWhileVIPIsOnHost(t *testing.T) {
 			if err := h.close(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			left, _, err := observedVIPs{configuredVIPs: writerIPs(a.Config)}.Observe(t.Context())
+			left, _, err := observedVIPs{configuredVIPs: listWriterVIPs(a.Config)}.Observe(t.Context())
 			if err != nil || hasGate(t) != tt.keepsGate || (len(left) > 0) != tt.keepsGate {
 				t.Errorf("the host has a gate: %t, and the VIPs %v, error %v", hasGate(t), left, err)
 			}
@@ -148,7 +148,7 @@ func TestStoppedServiceAgent_KeepsGateWhileVIPIsOnHost(t *testing.T) {
 
 // The node that has the VIP of keepalived must say so in its first published state. Once there is a
 // cluster record, only a VIP that expires with the lease counts.
-func TestServiceHost_ReportsForeignVIPUntilFirstRecord(t *testing.T) {
+func TestServiceHost_ReportsUnmanagedVIPUntilClusterRecordExists(t *testing.T) {
 	setupTwoNamespaces(t)
 	runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0")
 	a, h := openTestServiceHost(t, serviceVIP)
@@ -165,11 +165,11 @@ func TestServiceHost_ReportsForeignVIPUntilFirstRecord(t *testing.T) {
 }
 
 // Nothing stops an adopted node before it has a gate, so the other nodes must see its VIP until then.
-func TestServiceHost_ReportsForeignVIPUntilGateIsInstalled(t *testing.T) {
+func TestServiceHost_ReportsUnmanagedVIPUntilGateIsInstalled(t *testing.T) {
 	setupTwoNamespaces(t)
 	runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0")
 	a := newServiceAgent(t, serviceVIP)
-	h, err := openHost(t.Context(), a)
+	h, err := initHostComponents(t.Context(), a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,18 +227,18 @@ func TestServiceAgent_RefusesDatabaseRequests(t *testing.T) {
 			t.Errorf("%s: got %v, want a refusal", name, err)
 		}
 	}
-	if got := a.localLogins(t.Context()); !strings.Contains(got.ReadError, "runs a service") {
+	if got := a.listLocalClientLogins(t.Context()); !strings.Contains(got.ReadError, "runs a service") {
 		t.Errorf("logins: got %+v, want a refusal", got)
 	}
 }
 
-func TestLog_UsesTermsOfCluster(t *testing.T) {
+func TestLog_UsesDatabaseOrServiceTerminology(t *testing.T) {
 	for service, want := range map[bool]string{
 		false: `msg="no node can take over the primary role" node=db1 why="the server of the user"`,
 		true:  `msg="no node can take over the active role" node=db1 why="the server of the user"`,
 	} {
 		var out bytes.Buffer
-		log := withClusterTerms(slog.New(slog.NewTextHandler(&out, nil)), cluster.Settings{Service: service})
+		log := withClusterTerminology(slog.New(slog.NewTextHandler(&out, nil)), cluster.Settings{Service: service})
 		log.With("node", "db1").Warn("no node can take over the primary role", "why", "the server of the user")
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %s, want %s", &out, want)

@@ -43,9 +43,9 @@ type leaseRenewer struct {
 	publishedState atomic.Pointer[public.LeaseState]
 }
 
-// publishAndUnlock publishes the state of the lease and of the firewall gate for readers that must
+// publishStateAndUnlock publishes the state of the lease and of the firewall gate for readers that must
 // not wait for the lock, and then releases the lock. Use it after any change to either state.
-func (k *leaseRenewer) publishAndUnlock() {
+func (k *leaseRenewer) publishStateAndUnlock() {
 	k.publishedState.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
 		LowestRemaining: k.holder.MinTimeLeftAtRenewal(clock.Now())})
 	k.mu.Unlock()
@@ -61,7 +61,7 @@ func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache
 	changed := k.holder.SetDesiredLease(epoch, b.RecordRev, b.Record.Voters)
 	k.mu.Unlock()
 	if changed {
-		signal(k.renewNow)
+		notifyNonBlocking(k.renewNow)
 	}
 }
 
@@ -69,7 +69,7 @@ func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache
 // gate's timeout is being extended, it waits until that has finished.
 func (k *leaseRenewer) RevokeLease(epoch cluster.Epoch) {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	k.holder.Revoke(epoch)
 }
 
@@ -77,7 +77,7 @@ func (k *leaseRenewer) RevokeLease(epoch cluster.Epoch) {
 // renewal extends the gate's timeout.
 func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	if !k.holder.Current.IsValid(epoch, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
@@ -92,12 +92,12 @@ func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error 
 // extending its timeout.
 func (k *leaseRenewer) OnGateClosed() {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	k.holder.GateOpen = false
 }
 
-// isExtendingGate reports whether lease renewals currently keep the firewall gate open.
-func (k *leaseRenewer) isExtendingGate() bool {
+// isKeepingGateOpen reports whether lease renewals currently keep the firewall gate open.
+func (k *leaseRenewer) isKeepingGateOpen() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.holder.GateOpen
@@ -162,8 +162,8 @@ func (k *leaseRenewer) nextRenewal() node.Renewal {
 	return k.holder.NextRenewal(clock.Now())
 }
 
-// renewOnce sends one renewal. The lease time that it grants is counted from before the request was
-// sent.
+// renewOnce sends one lease renewal to the store. The new lease period starts just before the
+// request is sent, not when the response arrives.
 func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
 	sent := clock.Now()
 	call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
@@ -171,20 +171,19 @@ func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
 	cancel()
 	if err != nil {
 		k.log.Debug("failed to renew the lease", "epoch", r.Epoch, "seq", r.Lease.Seq, "err", err)
-		signal(k.leaseChanged)
+		notifyNonBlocking(k.leaseChanged)
 		return
 	}
 
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	now := clock.Now()
 	k.onRenewed(now)
 	k.applyRenewResult(ctx, r.Epoch, k.holder.RecordRenewal(r.Epoch, sent, now, rev))
-	signal(k.requestVotesNow)
+	notifyNonBlocking(k.requestVotesNow)
 }
 
-// applyRenewResult performs the actions that follow from a response to a renewal. The caller must
-// hold the lock.
+// applyRenewResult acts on the response to a lease renewal. The caller must hold the lock.
 func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, kept node.RenewResult) {
 	if kept.LateInterval > 0 {
 		k.log.Warn("lease renewal was late", "epoch", epoch, "after", kept.LateInterval, "lease", kept.LeaseLength)
@@ -199,10 +198,10 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 	}
 
 	if kept.Changed {
-		signal(k.leaseChanged)
+		notifyNonBlocking(k.leaseChanged)
 	}
 	if kept.RenewNow {
-		signal(k.renewNow)
+		notifyNonBlocking(k.renewNow)
 	}
 }
 
@@ -213,7 +212,7 @@ func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.
 	defer k.mu.Unlock()
 	value, ok = k.holder.PrepareVoterChange(to, record, clock.Now())
 	if !ok {
-		signal(k.requestVotesNow)
+		notifyNonBlocking(k.requestVotesNow)
 	}
 	return value, ok
 }
@@ -221,7 +220,7 @@ func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.
 // finishVoterChange records the result of the compare-and-swap that changes the lease voters.
 func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error) {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	switch {
 	case err == nil:
 		k.applyRenewResult(ctx, epoch, k.holder.CommitVoterChange(rev, sent, clock.Now()))
@@ -230,8 +229,8 @@ func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoc
 	}
 }
 
-// signal wakes a receiver without blocking. Several pending signals are merged into one.
-func signal(c chan struct{}) {
+// notifyNonBlocking wakes a receiver without blocking. Several pending signals are merged into one.
+func notifyNonBlocking(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

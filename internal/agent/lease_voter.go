@@ -103,7 +103,7 @@ func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
 	case m.Heartbeat != nil:
 		v.onHeartbeat(from, *m.Heartbeat)
 	}
-	b, _ := json.Marshal(r) // cannot fail for these types
+	b, _ := json.Marshal(r) // encoding the reply as JSON cannot fail
 	return b
 }
 
@@ -151,7 +151,7 @@ func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerRep
 	}
 	text, err := json.Marshal(m)
 	if err != nil {
-		return // cannot happen for these types
+		return // unreachable: encoding this message as JSON cannot fail
 	}
 	line.Send(text, func(b []byte) {
 		var r peerReply
@@ -202,8 +202,8 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// renewByQuorum repeatedly requests the lease from the voters, for as long as they are the ones
-// that grant it. It runs until ctx is cancelled.
+// renewByQuorum repeatedly requests lease renewals from the voting nodes, whenever they grant the
+// lease instead of the store. It runs until ctx is cancelled.
 func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()
@@ -225,7 +225,7 @@ func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
 // onVote handles a voter's response to the request that was sent at sent.
 func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	k.applyRenewResult(ctx, q.Epoch, k.holder.RecordVote(voter, q, sent, clock.Now(), a))
 }
 

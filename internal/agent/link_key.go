@@ -18,15 +18,15 @@ import (
 
 const linkKeyFile = "link.pem"
 
-// leaseLink returns the peer link for lease requests and heartbeats, or nil if there is none.
-func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
+// peerLinkForLease returns the peer link for lease requests and heartbeats, or nil if there is none.
+func (a *Agent) peerLinkForLease(ctx context.Context) *peer.Link {
 	if a.peerLink != nil {
 		return a.peerLink
 	}
 
 	// A configuration without certificates does not require the peer port, so the agent also runs
 	// without it.
-	link, err := a.listenWithLinkKey(ctx)
+	link, err := a.listenForPeersWithoutCA(ctx)
 	if err != nil {
 		a.Log.Warn("no direct link to the other agents: the store keeps the lease", "err", err)
 		return nil
@@ -35,16 +35,16 @@ func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
 	return link
 }
 
-// listenWithLinkKey opens the peer link of a cluster without certificates. Each agent publishes its
+// listenForPeersWithoutCA opens the peer link of a cluster without certificates. Each agent publishes its
 // key's fingerprint in the store, as part of its node state. An attacker who can forge that state
 // can also write the cluster record, but cannot read the databases, so neither data nor passwords
 // are sent over this link.
-func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
+func (a *Agent) listenForPeersWithoutCA(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
-	if slices.Contains(fenceScope(c).Ports, uint16(c.PeerLink.Port)) {
+	if slices.Contains(fencedTrafficScope(c).Ports, uint16(c.PeerLink.Port)) {
 		return nil, errors.New(a.settings.Terminology().Text("peer.port is also a port of the database server"))
 	}
-	key, err := loadOrCreateLinkKey(c.StateDir(), c.Node, a.Wall())
+	key, err := loadOrCreatePeerTLSKey(c.StateDir(), c.Node, a.Wall())
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +63,9 @@ func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 	return link, nil
 }
 
-// loadOrCreateLinkKey returns the previous agent's key, so that the other nodes recognize this
+// loadOrCreatePeerTLSKey returns the previous agent's key, so that the other nodes recognize this
 // agent immediately. An unusable key is replaced by a new one, because nothing else depends on it.
-func loadOrCreateLinkKey(dir string, node cluster.NodeName, now time.Time) (pki.SelfSigned, error) {
+func loadOrCreatePeerTLSKey(dir string, node cluster.NodeName, now time.Time) (pki.SelfSigned, error) {
 	file := filepath.Join(dir, linkKeyFile)
 	if text, err := os.ReadFile(file); err == nil {
 		if key, err := pki.ParseSelfSigned(text, string(node)); err == nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestPeerLinkKey_IsReusedWhileValid(t *testing.T) {
+func TestSelfSignedPeerKey_IsReusedWhileValid(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, linkKeyFile)
 	fingerprint := func(n cluster.NodeName) string {
-		key, err := loadOrCreateLinkKey(dir, n, time.Now())
+		key, err := loadOrCreatePeerTLSKey(dir, n, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

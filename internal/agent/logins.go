@@ -18,19 +18,19 @@ const loginsPath = "logins"
 func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
 	servers := slices.DeleteFunc(slices.Clone(a.activeConfig().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })
-	return queryAllAgents(ctx, a, servers, loginsPath, a.localLogins, func(n cluster.NodeName, err error) convergence.NodeLogins {
+	return queryAllAgents(ctx, a, servers, loginsPath, a.listLocalClientLogins, func(n cluster.NodeName, err error) convergence.NodeLogins {
 		return convergence.NodeLogins{Node: n, ReadError: err.Error()}
 	})
 }
 
 func (a *Agent) registerLoginsHandler(link *peer.Link) {
 	if !a.Config.IsWitness() {
-		registerQueryHandler(link, loginsPath, a.localLogins)
+		registerQueryHandler(link, loginsPath, a.listLocalClientLogins)
 	}
 }
 
-// localLogins lists the clients connected to this host's server.
-func (a *Agent) localLogins(ctx context.Context) convergence.NodeLogins {
+// listLocalClientLogins lists the clients connected to this host's server.
+func (a *Agent) listLocalClientLogins(ctx context.Context) convergence.NodeLogins {
 	var all []convergence.Login
 	h, err := a.localDatabase()
 	if err == nil {

@@ -36,9 +36,9 @@ type loop struct {
 	voter            *leaseVoter
 	stepQueues       *stepQueueRunner
 	timeline         *timeline.Recorder
-	swapper          *recordSwapper
-	factPublisher    *publisher[cluster.Fact]
-	viewPublisher    *publisher[cluster.View]
+	swapper          *clusterRecordWriter
+	factPublisher    *storeValuePublisher[cluster.Fact]
+	viewPublisher    *storeValuePublisher[cluster.View]
 	observeNow       func() // triggers an immediate observation of the server
 	queryLeaseExpiry func(node.ExpiryQuery)
 	setHeartbeat     func(*node.Heartbeat)
@@ -61,7 +61,7 @@ type loop struct {
 	endpointSettings        []api.EndpointSetting   // all configured endpoints, for display
 	addresses               api.ConfiguredAddresses // host addresses and VIPs, for display
 	missedRenewalsEvent     *timeline.RunningStep   // timeline event that is open while the primary seems to have failed
-	lastResponses           *lastResponses          // when each other node's server last responded
+	lastResponses           *lastResponseTimes      // when each other node's server last responded
 	storeStatus             api.StoreStatus
 	lastPrimaryChange       *api.SwitchSummary
 	lastPrimaryChangeReadAt cluster.Instant // when lastPrimaryChange was read from the store
@@ -152,7 +152,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	l.runComponents(ctx, beforeSteps, result)
 	if l.Mode == cluster.ModeActive {
 		l.hooks.StartPreSwitchover(result.World, now)
-		l.swapper.startSwap(ctx, result.Outcome, result.World)
+		l.swapper.startCompareAndSwap(ctx, result.Outcome, result.World)
 		l.renewer.setDesiredEpoch(result.Plan.Lease, &l.Cache)
 		if at := l.stepQueues.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
 			wake = min(wake, at)
@@ -178,7 +178,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 func (l *loop) tickInput(now cluster.Instant) node.TickInput {
 	held := l.renewer.heldLease()
 	unreachable, recoveredAt := l.storeLiveness.state(now)
-	return node.TickInput{Now: now, WallTime: l.wallClock(), Lease: held, RenewalsExtendGate: l.renewer.isExtendingGate(), Vote: l.voter.currentVote(),
+	return node.TickInput{Now: now, WallTime: l.wallClock(), Lease: held, RenewalsExtendGate: l.renewer.isKeepingGateOpen(), Vote: l.voter.currentVote(),
 		StoreUnavailable: unreachable, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: recoveredAt, Running: l.stepQueues.RunningSteps()}
 }
 

@@ -19,8 +19,8 @@ func TestMainLoop_StepSeesLatestClusterRecord(t *testing.T) {
 	l := newPrimaryLoop()
 	l.Mode, l.liveState, l.observeNow = cluster.ModeActive, &server.LiveState{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
-	l.factPublisher, l.viewPublisher = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
-	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{isBusy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.factPublisher, l.viewPublisher = &storeValuePublisher[cluster.Fact]{}, &storeValuePublisher[cluster.View]{}
+	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &clusterRecordWriter{isBusy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
 	l.clusterState.set(l.Cache.Record, nil)
 
 	seen := make(chan cluster.Record, 1)

@@ -57,13 +57,13 @@ func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
 	}
 	all := []api.LostReport{}
 	for _, one := range found {
-		all = append(all, auditToAPI(one))
+		all = append(all, errantAuditToAPI(one))
 	}
 	return all, nil
 }
 
-// auditToAPI converts an audit of errant transactions to its API representation.
-func auditToAPI(a errant.Audit) api.LostReport {
+// errantAuditToAPI converts an audit of errant transactions to its API representation.
+func errantAuditToAPI(a errant.Audit) api.LostReport {
 	s := a.Summary
 	one := api.LostReport{
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
@@ -110,7 +110,7 @@ func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostRepor
 	if _, err := h.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
 		return api.LostReport{}, err
 	}
-	return auditToAPI(found[i]), nil
+	return errantAuditToAPI(found[i]), nil
 }
 
 func errAuditNotFound(name string) error {

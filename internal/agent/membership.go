@@ -14,7 +14,7 @@ import (
 // newMembershipManager connects package membership to this agent.
 func (a *Agent) newMembershipManager() *membership.Manager {
 	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.currentConfig, Build: a.Build,
-		Agent: membershipAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Notes: storeNotes{a}, Wall: a.Wall, Log: a.Log,
+		Agent: membershipAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,
 		JoinedStore: func() (membership.Store, error) {
 			s, err := a.joinedStore()
 			if err != nil {
@@ -40,11 +40,11 @@ func (s membershipStore) EmbeddedMember() membership.Member {
 type membershipAgent struct{ *Agent }
 
 func (a membershipAgent) Primary(ctx context.Context) (cluster.NodeName, error) {
-	return queryLoop(ctx, a.Agent, func(l *loop) cluster.NodeName { return l.Cache.Record.Primary })
+	return callInMainLoop(ctx, a.Agent, func(l *loop) cluster.NodeName { return l.Cache.Record.Primary })
 }
 
 func (a membershipAgent) IsStoreUnreachable(ctx context.Context) (bool, error) {
-	return queryLoop(ctx, a.Agent, func(l *loop) bool {
+	return callInMainLoop(ctx, a.Agent, func(l *loop) bool {
 		unreachable, _ := l.storeLiveness.state(clock.Now())
 		return unreachable
 	})

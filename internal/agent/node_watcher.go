@@ -18,7 +18,7 @@ import (
 // nodeProber runs the probes of one other node: probe.Prober for a database server, serviceProber
 // for a service.
 type nodeProber interface {
-	Layers() []detect.ProbeKind
+	ProbeKinds() []detect.ProbeKind
 	Probe(ctx context.Context, layer detect.ProbeKind) probe.Result
 	ResetConnectErrors(ctx context.Context)
 	Close()
@@ -34,8 +34,8 @@ type nodeWatcher struct {
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// onReadResult receives the error of the user-defined read statement, or "" on success.
 	onReadResult  func(of cluster.NodeName, problem string)
-	lastResponses *lastResponses
-	clientLayer   detect.ProbeKind // the probe whose response shows that clients are served
+	lastResponses *lastResponseTimes
+	clientLayer   detect.ProbeKind // the kind of probe that shows whether the node serves clients
 	isResponding  atomic.Bool      // the server responded to the last probe
 	// onAccountRefused receives the reason why a responding server rejects the probe account, or "" if it
 	// accepts it.
@@ -113,7 +113,7 @@ func runWatchers(ctx context.Context, all []*nodeWatcher) {
 // run runs the host, port, server and user query probes until ctx is cancelled.
 func (w *nodeWatcher) run(ctx context.Context) {
 	var probes sync.WaitGroup
-	for _, kind := range w.prober.Layers() {
+	for _, kind := range w.prober.ProbeKinds() {
 		probes.Go(func() { w.runProbeLoop(ctx, kind) })
 	}
 	for clock.Sleep(ctx, time.Minute) {
@@ -158,7 +158,7 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 				w.onHostBlocked(is)
 			}
 		}
-		if why := probeRefusal(kind, response); why != refused && response.Responded() {
+		if why := probeLoginRefusalReason(kind, response); why != refused && response.Responded() {
 			refused = why
 			w.onAccountRefused(why)
 		}
@@ -169,14 +169,14 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 		}
 
 		wait := track.NextInterval()
-		if wait == w.limits.Normal && response.Responded() { // failures are counted at full intervals
+		if wait == w.limits.Normal && response.Responded() { // after a failure, wait a full interval
 			wait = clock.UntilTick(wait)
 		}
 		next.Reset(wait)
 	}
 
 	if readError != "" {
-		w.onReadResult(w.node, "") // the next watcher may run a different statement
+		w.onReadResult(w.node, "") // clear the error, because a reload may change the read statement
 	}
 	if refused != "" {
 		w.onAccountRefused("")
@@ -186,9 +186,9 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 	}
 }
 
-// probeRefusal returns why the server rejected the probe account, or "". Errors of the user-defined
+// probeLoginRefusalReason returns why the server rejected the probe account, or "". Errors of the user-defined
 // statement do not count.
-func probeRefusal(kind detect.ProbeKind, r probe.Result) string {
+func probeLoginRefusalReason(kind detect.ProbeKind, r probe.Result) string {
 	if kind == detect.ServerProbe && r.Class == probe.ClassAccessDenied {
 		return r.Detail
 	}

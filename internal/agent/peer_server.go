@@ -14,7 +14,7 @@ import (
 )
 
 // listenPeers opens the port for the other agents and registers its handlers. Without cluster
-// certificates it returns nil, and only leaseLink is available.
+// certificates it returns nil, and only peerLinkForLease is available.
 func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if !c.HasPeerTLS() {

@@ -15,9 +15,9 @@ import (
 // restart, which triggers an immediate check.
 const fitnessCheckInterval = 10 * time.Second
 
-// watchPrimaryFitness periodically checks whether the server is fit to be the primary, until ctx is
+// watchSuitabilityAsPrimary periodically checks whether the server is fit to be the primary, until ctx is
 // cancelled. A failed check keeps the previous result.
-func (h *databaseHost) watchPrimaryFitness(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) {
 	c := a.Config
 	var reported, start string
 	var checkedAt cluster.Instant

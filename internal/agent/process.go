@@ -178,7 +178,8 @@ func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}
 	}
 }
 
-// A server closes its ports and removes its socket at the same time.
+// A server that shuts down closes its TCP ports at the same time as it removes its unix socket, so
+// a short wait for the ports is enough.
 const (
 	portPollInterval = 5 * time.Millisecond
 	portCloseTimeout = time.Second
@@ -272,7 +273,7 @@ func (p *serverProcess) Kill() error {
 	}
 
 	p.mu.Lock()
-	changed := p.alive && p.id == id // otherwise the watch has already reported the exit
+	changed := p.alive && p.id == id // false if the process watcher has already reported the exit
 	if changed {
 		p.alive, p.exiting, p.isSuspended, p.isUnidentified = false, true, false, false
 	}
@@ -292,7 +293,7 @@ const (
 
 // Stop shuts the server down cleanly and waits until it has exited.
 func (p *serverProcess) Stop(ctx context.Context) error {
-	ctx, cancel := clock.WithIdleTimeout(ctx, serverStopTimeout, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, serverStopTimeout, p.startupOrShutdownIOCount)
 	defer cancel()
 	if err := p.runCommand(ctx, "stop", p.stopCommand()); err != nil {
 		return err
@@ -309,7 +310,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 
 // Start implements Process.
 func (p *serverProcess) Start(ctx context.Context) error {
-	ctx, cancel := clock.WithIdleTimeout(ctx, serverStartTimeout, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, serverStartTimeout, p.startupOrShutdownIOCount)
 	defer cancel()
 	if err := p.runCommand(ctx, "start", p.startCommand()); err != nil {
 		return err

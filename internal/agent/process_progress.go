@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// offlineIO returns the I/O counter of a server that accepts no connections because it is
+// startupOrShutdownIOCount returns the I/O counter of a server that accepts no connections because it is
 // recovering or shutting down. It returns 0 for a running server, whose I/O is not progress of a
 // start or stop.
-func (p *serverProcess) offlineIO() uint64 {
+func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	if p.Alive() {
 		return 0
 	}

@@ -23,16 +23,16 @@ const (
 	activityQueryTimeout = time.Minute
 )
 
-// pendingWait records when the agent started to wait for the server. The zero value means that it
+// serverWaitTimer records when the agent started to wait for the server. The zero value means that it
 // is not waiting.
-type pendingWait struct{ since atomic.Int64 }
+type serverWaitTimer struct{ since atomic.Int64 }
 
 // begin records the start of a wait for the server, unless a wait is already in progress.
-func (w *pendingWait) begin() { w.since.CompareAndSwap(0, int64(clock.Now())) }
+func (w *serverWaitTimer) begin() { w.since.CompareAndSwap(0, int64(clock.Now())) }
 
-func (w *pendingWait) end() { w.since.Store(0) }
+func (w *serverWaitTimer) end() { w.since.Store(0) }
 
-func (w *pendingWait) hasLasted(d time.Duration) bool {
+func (w *serverWaitTimer) hasLasted(d time.Duration) bool {
 	since := cluster.Instant(w.since.Load())
 	return since != 0 && clock.Now().Sub(since) >= d
 }
@@ -40,7 +40,7 @@ func (w *pendingWait) hasLasted(d time.Duration) bool {
 // progressMonitor holds the evidence that a slow server is busy, not hung. The server is sampled
 // only while the agent waits for it, so a server that responds in time causes no overhead.
 type progressMonitor struct {
-	write, businessWrite, statusQuery, fence, promotion pendingWait
+	write, businessWrite, statusQuery, fence, promotion serverWaitTimer
 
 	awaitsAck atomic.Bool // the last write probe waited for an acknowledgement
 	latest    atomic.Pointer[detect.ProgressTracker]
@@ -91,7 +91,7 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	running.Go(func() { reader.run(ctx, h.database, period) })
-	var queued pendingWait
+	var queued serverWaitTimer
 	running.Go(func() {
 		for next := range clock.Wakeups(ctx, nil) {
 			next.Reset(period)
@@ -119,7 +119,7 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WasWrittenSince(before), LogSent: m.awaitsAck.Load() && logs.WasReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
-			answered, _ := fence.CountAnsweredConns(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
+			answered, _ := fence.CountAnsweredConns(ctx, fencedTrafficScope(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0
 		}
 		progress = progress.Observe(s, hang)
@@ -159,15 +159,16 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 			r.activity, r.at = activity, clock.Now()
 			r.mu.Unlock()
 		}
-		// InnoDB refreshes its list of transactions only after 100 ms without a reader.
+		// Wait at least 150 ms: InnoDB refreshes its transaction list only if the list has not been
+		// read for 100 ms.
 		if !clock.Sleep(ctx, max(period, 150*time.Millisecond)) {
 			return
 		}
 	}
 }
 
-// latestActivity returns the last sample of the server's activity. The threads' tasks are left out
-// once the sample is older than maxAge.
+// latestActivity returns the last sample of InnoDB's activity, and what each busy thread was doing,
+// such as a commit. The thread information is omitted if the sample is older than maxAge.
 func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.ThreadTask) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// publisher writes the latest version of one value to the store. It sends one write at a time and
+// storeValuePublisher writes the latest version of one value to the store. It sends one write at a time and
 // retries until it succeeds.
-type publisher[T any] struct {
+type storeValuePublisher[T any] struct {
 	write     func(ctx context.Context, v T) (cluster.Revision, error)
 	onWritten func(v T, rev cluster.Revision) // called after each successful write to the store
 	timeout   time.Duration                   // timeout for one write to the store
@@ -21,20 +21,20 @@ type publisher[T any] struct {
 	wake         chan struct{}
 }
 
-func newPublisher[T any](call time.Duration, write func(context.Context, T) (cluster.Revision, error),
-	wrote func(T, cluster.Revision)) *publisher[T] {
-	return &publisher[T]{write: write, onWritten: wrote, timeout: call, wake: make(chan struct{}, 1)}
+func newStoreValuePublisher[T any](call time.Duration, write func(context.Context, T) (cluster.Revision, error),
+	wrote func(T, cluster.Revision)) *storeValuePublisher[T] {
+	return &storeValuePublisher[T]{write: write, onWritten: wrote, timeout: call, wake: make(chan struct{}, 1)}
 }
 
 // put schedules v to be written as soon as any write in progress has finished.
-func (p *publisher[T]) put(v T) {
+func (p *storeValuePublisher[T]) put(v T) {
 	p.mu.Lock()
 	p.pendingValue = &v
 	p.mu.Unlock()
-	signal(p.wake)
+	notifyNonBlocking(p.wake)
 }
 
-func (p *publisher[T]) run(ctx context.Context) {
+func (p *storeValuePublisher[T]) run(ctx context.Context) {
 	for retry := range clock.Wakeups(ctx, p.wake) {
 		p.mu.Lock()
 		v := p.pendingValue

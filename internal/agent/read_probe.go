@@ -17,8 +17,9 @@ func (l *loop) onReadProbeResult(n cluster.NodeName, failure string) {
 }
 
 // reportReadProbeErrors raises a condition if the user-defined read statement fails on another
-// node's server. Every node runs the statement, but only the first of the other data nodes reports
-// each server. A server that does not respond at all has its own condition.
+// node's server. Every node probes every server, but to avoid duplicates only one node reports a
+// server's error: the first data node other than the probed one. A server that does not respond at
+// all has its own condition.
 func (l *loop) reportReadProbeErrors() {
 	var all []string
 	for _, n := range l.Settings.DataNodes() {

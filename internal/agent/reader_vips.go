@@ -22,8 +22,8 @@ const readerVIPPath = "readers"
 // readerVIPGroup is the name of the group of reader VIPs on the host.
 const readerVIPGroup = "readers"
 
-// openReaderVIPs sets up the management of reader VIPs on this host.
-func (h *hostComponents) openReaderVIPs(a *Agent) error {
+// initReaderVIPs sets up the management of reader VIPs on this host.
+func (h *hostComponents) initReaderVIPs(a *Agent) error {
 	c := a.Config
 	cfg, err := vipGroupConfig(c, readerVIPGroup, c.Readers.Addresses)
 	if err != nil {
@@ -36,7 +36,7 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 	if h.readerVIPs, err = vip.New(cfg, a.Log); err != nil {
 		return err
 	}
-	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fenceScope(c).Ports, MaxLag: c.Readers.MaxLag,
+	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fencedTrafficScope(c).Ports, MaxLag: c.Readers.MaxLag,
 		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, AssignmentTTL: c.ReaderVIPHoldTime(), Settings: a.settings,
 		VIPs: h.readerVIPs, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
@@ -78,16 +78,16 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	link.Handle(readerVIPPath, peer.JSONHandler(response))
 }
 
-// attachReaderVIPs passes the MAC addresses of the reader VIPs to the main loop.
-func (h *hostComponents) attachReaderVIPs(l *loop) {
+// attachReaderVIPsToLoop passes the MAC addresses of the reader VIPs to the main loop.
+func (h *hostComponents) attachReaderVIPsToLoop(l *loop) {
 	if h.readerVIPHolder == nil {
 		return
 	}
-	l.addMACs(h.readerVIPs.MACs())
+	l.addLocalMACs(h.readerVIPs.MACs())
 }
 
-// startReaderVIPs starts the goroutines that manage the reader VIPs.
-func (h *hostComponents) startReaderVIPs(ctx context.Context, a *Agent) {
+// startReaderVIPWorkers starts the goroutines that manage the reader VIPs.
+func (h *hostComponents) startReaderVIPWorkers(ctx context.Context, a *Agent) {
 	if h.readerVIPHolder == nil {
 		return
 	}

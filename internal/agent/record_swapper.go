@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// swapRequest is one attempt to replace the cluster record by compare-and-swap.
-type swapRequest struct {
+// recordCASRequest is one attempt to replace the cluster record by compare-and-swap.
+type recordCASRequest struct {
 	prevRev           cluster.Revision
-	leaseRev          *cluster.Revision // required revision of the lease key; nil if any
+	leaseRev          *cluster.Revision // required revision of the lease key; nil accepts every revision
 	nextRecord        cluster.Record
 	newLease          *cluster.Lease // value to write to the lease key; nil if none
 	completedRequests []string       // IDs of the operator requests that this update completes
@@ -23,29 +23,29 @@ type swapRequest struct {
 	outcome    decide.Outcome
 }
 
-// recordSwapper writes new cluster records to the store, one compare-and-swap at a time. A conflict
+// clusterRecordWriter writes new cluster records to the store, one compare-and-swap at a time. A conflict
 // is normal: another node made the same decision first.
-type recordSwapper struct {
+type clusterRecordWriter struct {
 	self          cluster.NodeName
 	timeout       time.Duration // timeout for one compare-and-swap
 	wall          func() time.Time
-	swap          func(ctx context.Context, s swapRequest) (cluster.Revision, error)
+	swap          func(ctx context.Context, s recordCASRequest) (cluster.Revision, error)
 	refuseRequest func(ctx context.Context, q cluster.Request) error
-	// The lease's voters may change only if the leaseRenewer agrees, and the leaseRenewer must
-	// learn the result.
+	// prepareVoterChange asks the leaseRenewer whether the lease voters may change, and
+	// finishVoterChange reports the result of that change to it.
 	prepareVoterChange func(to []cluster.NodeName, record cluster.Revision) (cluster.Lease, bool)
 	finishVoterChange  func(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error)
 	// onResult is called after each compare-and-swap of the cluster record. err is nil if it
 	// succeeded.
-	onResult func(s swapRequest, rev cluster.Revision, err error)
+	onResult func(s recordCASRequest, rev cluster.Revision, err error)
 
 	mu     sync.Mutex
 	isBusy bool
 }
 
-// startSwap starts to write the decided cluster record and request refusals to the store, unless a
+// startCompareAndSwap starts to write the decided cluster record and request refusals to the store, unless a
 // write is already in progress.
-func (p *recordSwapper) startSwap(ctx context.Context, out decide.Outcome, w decide.World) {
+func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decide.Outcome, w decide.World) {
 	if out.Next == nil && len(out.Refused) == 0 {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *recordSwapper) startSwap(ctx context.Context, out decide.Outcome, w dec
 		if out.Next == nil {
 			return
 		}
-		s := swapRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
+		s := recordCASRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
 			requestRev: handoffRequestRevision(out, w)}
 		s.nextRecord.By, s.nextRecord.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
 		if out.ChangesVoters {

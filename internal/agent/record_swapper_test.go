@@ -11,17 +11,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-func TestRecordSwapper_SwitchoverRequiresUnchangedRequest(t *testing.T) {
+func TestRecordUpdate_StartsSwitchoverOnlyIfRequestIsUnchanged(t *testing.T) {
 	w := decide.World{Record: cluster.Record{Phase: cluster.PhaseSteady}, Requests: []decide.ObservedValue[cluster.Request]{
 		{Value: cluster.Request{ID: "other"}, Rev: 5},
 		{Value: cluster.Request{ID: "switchover"}, Rev: 7},
 	}}
 	for phase, want := range map[cluster.Phase]cluster.Revision{cluster.PhaseHandoff: 7, cluster.PhaseFencing: 0} {
-		sent := make(chan swapRequest)
-		p := recordSwapper{timeout: time.Minute, wall: time.Now,
-			swap:     func(context.Context, swapRequest) (cluster.Revision, error) { return 8, nil },
-			onResult: func(s swapRequest, _ cluster.Revision, _ error) { sent <- s }}
-		p.startSwap(t.Context(), decide.Outcome{Next: &cluster.Record{Phase: phase, Request: "switchover"}}, w)
+		sent := make(chan recordCASRequest)
+		p := clusterRecordWriter{timeout: time.Minute, wall: time.Now,
+			swap:     func(context.Context, recordCASRequest) (cluster.Revision, error) { return 8, nil },
+			onResult: func(s recordCASRequest, _ cluster.Revision, _ error) { sent <- s }}
+		p.startCompareAndSwap(t.Context(), decide.Outcome{Next: &cluster.Record{Phase: phase, Request: "switchover"}}, w)
 		if got := (<-sent).requestRev; got != want {
 			t.Errorf("the swap to phase %s requires revision %d of the request, want %d", phase, got, want)
 		}
@@ -29,7 +29,7 @@ func TestRecordSwapper_SwitchoverRequiresUnchangedRequest(t *testing.T) {
 }
 
 // The result of a swap usually arrives before the watch reports the deletion of the request.
-func TestSwapResult_CompletedRequestIsNotExecutedAgain(t *testing.T) {
+func TestRecordUpdate_CompletedRequestIsNotExecutedAgain(t *testing.T) {
 	l := newPrimaryLoop()
 	l.timeline, l.observeNow = newRecorderInSwitch(5), func() {}
 	l.saveState = func(persistentState) error { return nil }
@@ -40,7 +40,7 @@ func TestSwapResult_CompletedRequestIsNotExecutedAgain(t *testing.T) {
 
 	a := &Agent{events: make(chan event, 1), recorder: l.timeline}
 	a.Log = slog.New(slog.DiscardHandler)
-	a.onSwapResult(swapRequest{nextRecord: paused, completedRequests: []string{"pause"}}, 54, nil)
+	a.onRecordCASResult(recordCASRequest{nextRecord: paused, completedRequests: []string{"pause"}}, 54, nil)
 	(<-a.events)(l)
 
 	if pending := l.Cache.SortedRequests(); l.Cache.RecordRev != 54 || len(pending) != 1 || pending[0].Value.ID != "resume" {

@@ -16,8 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/db/datadir"
 )
 
-// openCloner sets up the component that sends and receives copies of the data.
-func (h *databaseHost) openCloner(a *Agent, own config.Server) {
+// initCloner sets up the component that sends and receives copies of the data.
+func (h *databaseHost) initCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
 		Login: func() datadir.BackupLogin {
@@ -34,7 +34,7 @@ func (h *databaseHost) openCloner(a *Agent, own config.Server) {
 
 // InspectRejoin implements server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
-	var cloner *reclone.Cloner // a witness only asks the other nodes
+	var cloner *reclone.Cloner // stays nil on a witness, which only queries the other nodes
 	if h, err := a.localDatabase(); err == nil {
 		cloner = h.cloner
 	} else if a.Config.IsService() {

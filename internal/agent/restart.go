@@ -19,8 +19,8 @@ import (
 // the host fails at that moment, the failover waits this long.
 const restartLeaseDuration = 5 * time.Second
 
-// Successor is the program that replaces an agent in place.
-type Successor interface {
+// SuccessorBinary is the program that replaces an agent in place.
+type SuccessorBinary interface {
 	// Check returns an error if the program could not run with the current configuration.
 	Check(ctx context.Context) error
 	// Exec replaces this process. It returns only if that fails.
@@ -66,12 +66,12 @@ func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 
 // checkRestartAllowed returns an error if this agent must not be replaced now.
 func (a *Agent) checkRestartAllowed(ctx context.Context) error {
-	refusal, err := queryLoop(ctx, a, (*loop).checkRestartAllowed)
+	refusal, err := callInMainLoop(ctx, a, (*loop).checkRestartAllowed)
 	return errors.Join(err, refusal)
 }
 
-// queryLoop runs a function in the main loop and returns its result.
-func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (result T, err error) {
+// callInMainLoop runs a function in the main loop and returns its result.
+func callInMainLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (result T, err error) {
 	reply := make(chan T, 1)
 	select {
 	case a.events <- func(l *loop) { reply <- query(l) }:
@@ -131,18 +131,18 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 		return nil
 	}
 	if !k.isRenewing(now) {
-		return nil // the node has just handed over the role and lets its lease expire
+		return nil // this node has just given up the primary role, so its lease may expire
 	}
 	until := now.Add(max(a.settings.AdjustedForLeaseInStore().Lease, restartLeaseDuration))
 	if k.requestLeaseUntil(until) {
-		return k.awaitLeaseUntil(ctx, held.Epoch, until) // voters wait for the duration that was requested
+		return k.awaitLeaseUntil(ctx, held.Epoch, until) // the voters honour the longer lease duration
 	}
 
 	type version struct {
 		record cluster.Record
 		rev    cluster.Revision
 	}
-	current, err := queryLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
+	current, err := callInMainLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 		return err
 	}
 	a.postEvent(func(l *loop) { l.onClusterRecord(current.record, rev) })
-	return k.extendInStore(ctx, rev, until)
+	return k.extendLeaseInStore(ctx, rev, until)
 }
 
 // isRenewing reports whether the lease is still being renewed, through the store or the voters.
@@ -167,7 +167,7 @@ func (k *leaseRenewer) requestLeaseUntil(until cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.holder.RequireLeaseUntil(until)
-	signal(k.renewNow)
+	notifyNonBlocking(k.renewNow)
 	return k.holder.UsesVoters()
 }
 
@@ -186,9 +186,9 @@ func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch,
 	}
 }
 
-// extendInStore renews the lease in the store under the given revision of the cluster record. It
+// extendLeaseInStore renews the lease in the store under the given revision of the cluster record. It
 // extends the lease and the corresponding kernel timeouts until the given instant.
-func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
+func (k *leaseRenewer) extendLeaseInStore(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
 	retry := time.NewTicker(k.holder.RetryInterval())
 	defer retry.Stop()
 	for {
@@ -218,7 +218,7 @@ func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revisio
 // applyExtendedLease records the extended lease and passes it to the kernel.
 func (k *leaseRenewer) applyExtendedLease(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
-	defer k.publishAndUnlock()
+	defer k.publishStateAndUnlock()
 	if !k.holder.ExtendTo(epoch, until, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}

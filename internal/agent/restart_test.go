@@ -81,7 +81,7 @@ func TestCheckRestartAllowed_RefusesUnsafeRestart(t *testing.T) {
 
 // If the service has moved to another port, the election ends only after the agents have restarted
 // with the corrected service.ports.
-func TestCheckRestartAllowed_ServiceWithoutCandidate(t *testing.T) {
+func TestAgentRestart_IsAllowedIfNoServiceNodeCanTakeOver(t *testing.T) {
 	for name, tt := range map[string]struct {
 		isService bool
 		waitsFor  cluster.Reason

@@ -65,7 +65,7 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	call, cancel := context.WithTimeout(ctx, o.monitor.NextReadTimeout(clock.Now(), o.hangTimeout()))
 	defer cancel()
 	began := clock.Now()
-	fact, tick, err := o.readWithProgress(call)
+	fact, tick, err := o.readStateAndMonitorProgress(call)
 	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
@@ -89,9 +89,9 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	return fact, err
 }
 
-// readWithProgress queries the server's state. While the server does not respond, the progress
+// readStateAndMonitorProgress queries the server's state. While the server does not respond, the progress
 // monitor samples its activity.
-func (o *serverObserver) readWithProgress(ctx context.Context) (cluster.ServerFact, string, error) {
+func (o *serverObserver) readStateAndMonitorProgress(ctx context.Context) (cluster.ServerFact, string, error) {
 	if o.progress == nil {
 		return o.read(ctx)
 	}
@@ -105,7 +105,7 @@ func (o *serverObserver) readWithProgress(ctx context.Context) (cluster.ServerFa
 }
 
 // observeNow triggers an immediate observation of the server.
-func (o *serverObserver) observeNow() { signal(o.wake) }
+func (o *serverObserver) observeNow() { notifyNonBlocking(o.wake) }
 
 // isServerHung reports whether the server was last found to be hung.
 func (o *serverObserver) isServerHung() bool { return o.isHung.Load() }

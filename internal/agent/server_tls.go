@@ -42,7 +42,7 @@ func tlsMode(configured, lacksCA bool, self, server cluster.NodeName, facts map[
 		return dbtls.OnDemand
 	}
 	if lacksCA || facts[server].Server.Connection.Support != cluster.TLSUsable ||
-		facts[self].Server.Connection.Support == cluster.TLSUnverified { // this host's CA file may be the wrong one
+		facts[self].Server.Connection.Support == cluster.TLSUnverified { // do not require TLS: this host's CA file may be wrong
 		return dbtls.Preferred
 	}
 	return dbtls.Required

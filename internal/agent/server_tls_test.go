@@ -46,7 +46,7 @@ func TestWithLocalFiles_ReplacesMissingTLSFiles(t *testing.T) {
 		{{CA: gone, Cert: here, Key: gone}, own, own},
 		{{Verify: true, CA: gone}, {}, {Verify: true, CA: gone}},
 	} {
-		if got := withLocalFiles(tt[0], tt[1]); got != tt[2] {
+		if got := withLocalTLSFiles(tt[0], tt[1]); got != tt[2] {
 			t.Errorf("%+v: got %+v, want %+v", tt[0], got, tt[2])
 		}
 	}

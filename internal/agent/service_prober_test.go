@@ -37,7 +37,7 @@ func activeRecord(epoch cluster.Epoch, active cluster.NodeName) cluster.Record {
 	return cluster.Record{Epoch: epoch, Phase: cluster.PhaseSteady, Primary: active}
 }
 
-func TestServiceProber_FailureCountsOnlyAfterResponseInEpoch(t *testing.T) {
+func TestServiceProber_IgnoresFailuresUntilActiveNodeHasResponded(t *testing.T) {
 	var record cluster.Record
 	p, service := newTestServiceProber(t, func() cluster.Record { return record })
 	expect := func(situation string, r cluster.Record, want probe.Class) {
@@ -62,7 +62,7 @@ func TestNodeWatcher_ForgetsPortFailureOfEarlierEpoch(t *testing.T) {
 	p, service := newTestServiceProber(t, func() cluster.Record { return activeRecord(cluster.Epoch(epoch.Load()), "lb2") })
 	verdicts := make(chan cluster.HealthState, 64)
 	const interval = 5 * time.Millisecond
-	w := &nodeWatcher{node: "lb2", prober: p, log: slog.New(slog.DiscardHandler), lastResponses: &lastResponses{}, clientLayer: detect.PortProbe,
+	w := &nodeWatcher{node: "lb2", prober: p, log: slog.New(slog.DiscardHandler), lastResponses: &lastResponseTimes{}, clientLayer: detect.PortProbe,
 		limits:  detect.Limits{Normal: interval, Suspect: interval, Critical: interval, Failures: 2, RecoverAfter: 1, HangTimeout: time.Hour},
 		timeout: func(detect.ProbeKind) time.Duration { return time.Minute },
 		report:  func(_ cluster.NodeName, _ detect.ProbeKind, v cluster.HealthResult) { verdicts <- v.State }}

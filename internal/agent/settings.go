@@ -34,7 +34,7 @@ func (a settingsAgent) ActiveConfig() *config.Config { return a.currentConfig() 
 func (a settingsAgent) ActivateConfig(c *config.Config) (func(), error) { return a.replaceConfig(c) }
 
 func (a settingsAgent) RestartEndsBGPSessions(ctx context.Context) (bool, error) {
-	return queryLoop(ctx, a.Agent, (*loop).restartEndsBGPSessions)
+	return callInMainLoop(ctx, a.Agent, (*loop).restartEndsBGPSessions)
 }
 
 func (a settingsAgent) HandOverPrimaryRole(ctx context.Context, why string) {
@@ -47,7 +47,7 @@ type settingsLoop struct{ agent *Agent }
 func (s settingsLoop) Post(f func(*node.Node)) { s.agent.postEvent(func(l *loop) { f(&l.Node) }) }
 
 func (s settingsLoop) Call(ctx context.Context, f func(*node.Node)) error {
-	_, err := queryLoop(ctx, s.agent, func(l *loop) struct{} {
+	_, err := callInMainLoop(ctx, s.agent, func(l *loop) struct{} {
 		f(&l.Node)
 		return struct{}{}
 	})

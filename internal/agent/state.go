@@ -23,15 +23,16 @@ type persistentState struct {
 	Errant gtid.Set `json:"errant,omitzero"`
 	// HasErrant means that Errant is valid even if empty. Earlier versions did not store Errant.
 	HasErrant bool `json:"has_errant,omitempty"`
-	// OutsideSource is the persisted value of node.Node.OutsideSource.
+	// OutsideSource is the source of the default replication channel, if the operator and not Baton
+	// manages that channel. See node.Node.OutsideSource.
 	OutsideSource string `json:"outside_source,omitempty"`
 }
 
 const stateFileName = "agent.json"
 
-// loadState reads the state saved by the previous agent on this host. It returns the zero value if
+// loadedContentState reads the state saved by the previous agent on this host. It returns the zero value if
 // there is none.
-func loadState(dir string) (persistentState, error) {
+func loadedContentState(dir string) (persistentState, error) {
 	var m persistentState
 	err := atomicfile.ReadJSON(filepath.Join(dir, stateFileName), &m)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -42,7 +42,7 @@ func newStubStepRunner() *stepRunner {
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
 		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},
-		Addresses:    noVIPs{}, Process: stubProcess{},
+		Addresses:    noopVIPs{}, Process: stubProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, IsServerHung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},
 		Observe: func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, nil },

@@ -126,12 +126,12 @@ func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
 // pollNow triggers an immediate poll of the store.
 func (s *storeClient) pollNow() {
 	s.forcePoll.Store(true)
-	signal(s.wakePoller)
+	notifyNonBlocking(s.wakePoller)
 }
 
-// watchMember stops the agent when this node's store member has stopped, for example because the
+// watchLocalMember stops the agent when this node's store member has stopped, for example because the
 // disk is full or the member was removed.
-func (s *storeClient) watchMember(ctx context.Context, fail context.CancelCauseFunc) {
+func (s *storeClient) watchLocalMember(ctx context.Context, fail context.CancelCauseFunc) {
 	if s.member == nil {
 		return
 	}
@@ -163,7 +163,7 @@ func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.
 	for _, a := range status.Alarms {
 		summary.Detail = strings.TrimSpace(summary.Detail + " " + a.Member + " raises " + a.Kind)
 	}
-	return summary, storeFactOf(status, nodes)
+	return summary, summarizeStoreMembers(status, nodes)
 }
 
 // slowDiskReason describes how slow the disk of this node's store member is, or returns "" if it is not
@@ -175,7 +175,7 @@ func (s *storeClient) slowDiskReason() string {
 	return s.member.SlowDiskReason()
 }
 
-func (s *storeClient) swapClusterRecord(ctx context.Context, w swapRequest) (cluster.Revision, error) {
+func (s *storeClient) compareAndSwapRecord(ctx context.Context, w recordCASRequest) (cluster.Revision, error) {
 	if w.newLease != nil {
 		return s.SwapRecordAndLease(ctx, w.prevRev, *w.leaseRev, w.nextRecord, *w.newLease)
 	}

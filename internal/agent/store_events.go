@@ -115,6 +115,6 @@ func (l *loop) onLease(lease cluster.Lease, rev cluster.Revision, now cluster.In
 	if l.Cache.UpdateLease(lease, rev, now) {
 		l.voter.update(l.Cache.Record, l.Cache.Lease)
 		l.timeline.RecordClockSyncPoint(rev, false)
-		l.clearSuspicion()
+		l.clearSuspectedPrimaryFailure()
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// storeFactOf summarizes the store's members for the failover readiness check.
-func storeFactOf(status store.Status, nodes []config.Node) cluster.StoreFact {
+// summarizeStoreMembers summarizes the store's members for the failover readiness check.
+func summarizeStoreMembers(status store.Status, nodes []config.Node) cluster.StoreFact {
 	var f cluster.StoreFact
 	for _, m := range status.Members {
 		if m.Learner {

@@ -15,7 +15,7 @@ import (
 func TestStoreFactOf_SummarizesStoreMembers(t *testing.T) {
 	nodes := []config.Node{{Name: "db1", Address: netip.MustParseAddr("10.0.0.1")},
 		{Name: "db2", Address: netip.MustParseAddr("10.0.0.2")}}
-	got := storeFactOf(store.Status{
+	got := summarizeStoreMembers(store.Status{
 		Members: []store.Member{
 			{Name: "db1"},
 			{Name: "colocated", PeerURLs: []string{"https://10.0.0.2:2380"}, Err: errors.New("refused")},

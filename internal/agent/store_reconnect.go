@@ -69,7 +69,7 @@ func (p *storeReconnector) probeUntilReachable(ctx context.Context) {
 	results := make(chan error)
 	next := time.NewTimer(0)
 	defer next.Stop()
-	pending, failed := 0, false // attempts without a result; whether any attempt failed
+	pending, failed := 0, false // the number of unfinished connection attempts, and whether any has failed
 	for {
 		select {
 		case <-ctx.Done():

@@ -24,8 +24,8 @@ const (
 	strayVIPPath = "stray" // another node reports that it removed a stray VIP
 )
 
-// writerIPs returns the VIPs that point to the primary.
-func writerIPs(c *config.Config) []netip.Addr {
+// listWriterVIPs returns the VIPs that point to the primary.
+func listWriterVIPs(c *config.Config) []netip.Addr {
 	var ips []netip.Addr
 	for _, v := range c.Addresses {
 		ips = append(ips, v.Address)
@@ -33,9 +33,9 @@ func writerIPs(c *config.Config) []netip.Addr {
 	return ips
 }
 
-// openLinkProber opens the network prober with which this host checks VIPs on other hosts.
+// initLinkProber opens the network prober with which this host checks VIPs on other hosts.
 // Witnesses check them too. A host without the required privileges keeps working without a prober.
-func (h *hostComponents) openLinkProber(a *Agent) {
+func (h *hostComponents) initLinkProber(a *Agent) {
 	if len(a.Config.Addresses) == 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			return netcheck.CheckResponse{}, err
 		}
 		prober, _ := a.Config.NodeByName(from)
-		return netcheck.CheckVIPs(ctx, h.linkProber, q, writerIPs(a.Config), prober.Address, a.vipProbeTarget(from)), nil
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, listWriterVIPs(a.Config), prober.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSONHandler(check))
@@ -90,8 +90,8 @@ func (a *Agent) netcheckNode(l *loop) netcheck.Node {
 	return netcheck.Node{Self: a.Config.Node, ClusterState: l.clusterState.get, HeldLease: l.renewer.heldLease}
 }
 
-// addMACs records MAC addresses of this host, by which the other nodes recognize it.
-func (l *loop) addMACs(macs []string, err error) {
+// addLocalMACs records MAC addresses of this host, by which the other nodes recognize it.
+func (l *loop) addLocalMACs(macs []string, err error) {
 	if err != nil {
 		l.log.Warn("failed to read the MAC addresses", "err", err)
 	}
@@ -105,13 +105,13 @@ func (l *loop) addMACs(macs []string, err error) {
 // attachVIPChecks connects the main loop to the component that asks other nodes to check the VIPs.
 func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	if h.linkProber != nil && len(l.MACs) == 0 {
-		l.addMACs(h.linkProber.MACs(writerIPs(a.Config)))
+		l.addLocalMACs(h.linkProber.MACs(listWriterVIPs(a.Config)))
 	}
 	if h.writerVIPs == nil || a.peerLink == nil || h.observeOnly {
 		return
 	}
 
-	o := netcheck.Options{Node: a.netcheckNode(l), IPs: writerIPs(a.Config), HostAddr: a.Config.Self().Address,
+	o := netcheck.Options{Node: a.netcheckNode(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.Self().Address,
 		VIPPlacements: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
@@ -140,11 +140,11 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: writerIPs(a.Config),
+	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: listWriterVIPs(a.Config),
 		HasFence: h.writerVIPs != nil, Terms: a.settings.Terminology(), Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {
-				return // the primary announces the VIPs every few seconds anyway
+				return // no notification is needed: the primary announces the VIPs every few seconds
 			}
 			call, cancel := context.WithTimeout(ctx, netcheck.RequestTimeout)
 			defer cancel()

@@ -46,13 +46,13 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 			h.recordScheduledEvents(ctx, a)
 			recorded = at
 		}
-		// Each probe is limited to the hang timeout, so that the host is inspected for a cause
-		// after each one.
+		// Limit each write probe to the hang timeout, so that the agent inspects the host for the
+		// cause of a stall at least that often.
 		hang := now.settings.HangTimeout
 		timeout := min(hang, own.NextTimeout(clock.Now(), h.hangTimeout(now.settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
 		h.progress.write.begin()
-		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyBuiltinWrite)
+		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyBuiltinWriteProbe)
 		if starved() {
 			hang = h.hangTimeout(now.settings)
 		}
@@ -74,7 +74,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		if statement := now.config.ServerOf(a.Config.Node).BusinessQueries.Write; statement == "" {
 			business = detect.WriteProbeTracker{}
 		} else {
-			business = h.probeBusinessWrite(ctx, business, statement, now.config.Detection.Timeout.Business)
+			business = h.runCustomWriteProbe(ctx, business, statement, now.config.Detection.Timeout.Business)
 			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.failureDetail == "" && why != cluster.NoReason {
 				p.failureReason, p.failureDetail = why, "server.business.write: "+stuck
 			}
@@ -95,14 +95,14 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 	}
 }
 
-// probeBusinessWrite runs the user-defined write statement. If it gets no response while the server
+// runCustomWriteProbe runs the user-defined write statement. If it gets no response while the server
 // makes progress, Baton's own write probe decides whether all commits are queued or only this
 // statement is stuck.
-func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
+func (h *databaseHost) runCustomWriteProbe(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
 	h.progress.businessWrite.begin()
 	defer h.progress.businessWrite.end()
 	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
-	result, _ := h.probeWrite(ctx, limit, probe, classifyBusinessWrite)
+	result, _ := h.probeWrite(ctx, limit, probe, classifyCustomWriteProbe)
 	writes = writes.Observe(result)
 	if result.Outcome != detect.WriteTimedOut {
 		return writes
@@ -110,10 +110,10 @@ func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.Wri
 	if h.progress.lastProgress().ProgressExplainingSlowCommit().At < result.StartedAt {
 		return writes
 	}
-	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyBuiltinWrite); own.Outcome != detect.WriteDone {
+	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyBuiltinWriteProbe); own.Outcome != detect.WriteDone {
 		return writes.WithServerProgress(h.progress.lastProgress().ProgressExplainingSlowCommit().At)
 	}
-	result, _ = h.probeWrite(ctx, limit/5, probe, classifyBusinessWrite) // retry, because the commit queue may have cleared just now
+	result, _ = h.probeWrite(ctx, limit/5, probe, classifyCustomWriteProbe) // retry, because the commit queue may have cleared just now
 	return writes.Observe(result)
 }
 
@@ -181,8 +181,8 @@ func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, pr
 	return w, response
 }
 
-// classifyBuiltinWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.
-func classifyBuiltinWrite(v db.Verdict) detect.WriteOutcome {
+// classifyBuiltinWriteProbe converts the verdict of Baton's own write probe to a detect.WriteOutcome.
+func classifyBuiltinWriteProbe(v db.Verdict) detect.WriteOutcome {
 	switch v {
 	case db.VerdictOK:
 		return detect.WriteDone
@@ -206,13 +206,13 @@ func classifyBuiltinWrite(v db.Verdict) detect.WriteOutcome {
 	return detect.WriteFailed
 }
 
-// classifyBusinessWrite is like classifyBuiltinWrite, for the user-defined statement. A missing table
+// classifyCustomWriteProbe is like classifyBuiltinWriteProbe, for the user-defined statement. A missing table
 // counts as a refusal: nothing was written, and the table is missing on the replicas too.
-func classifyBusinessWrite(v db.Verdict) detect.WriteOutcome {
+func classifyCustomWriteProbe(v db.Verdict) detect.WriteOutcome {
 	if v == db.VerdictNoSchema {
 		return detect.WriteRefused
 	}
-	return classifyBuiltinWrite(v)
+	return classifyBuiltinWriteProbe(v)
 }
 
 // writeProbeResult summarizes the results of the write probes.

@@ -26,7 +26,7 @@ func TestClassifyWrite_MapsEveryProbeResultToOutcome(t *testing.T) {
 		db.VerdictConnectionLost:     {detect.WriteFailed, detect.WriteFailed},
 		db.VerdictFailed:             {detect.WriteFailed, detect.WriteFailed},
 	} {
-		if got := [2]detect.WriteOutcome{classifyBuiltinWrite(verdict), classifyBusinessWrite(verdict)}; got != want {
+		if got := [2]detect.WriteOutcome{classifyBuiltinWriteProbe(verdict), classifyCustomWriteProbe(verdict)}; got != want {
 			t.Errorf("%s: %v, want %v", verdict, got, want)
 		}
 	}

@@ -34,7 +34,8 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 
 	case detect.WriteExpectedError, detect.WriteLocked, detect.WriteNoConnection:
 
-		// An operator or a client caused this result, or it says nothing about writes.
+		// These probe results are not a write stall: an operator or a client caused them, or they
+		// do not show whether the server can write.
 	default:
 		if s.stallEvent == nil && s.lastSuccess != 0 {
 			why := w.Message

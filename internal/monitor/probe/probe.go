@@ -136,9 +136,9 @@ func New(t Target) (*Prober, error) {
 	return p, nil
 }
 
-// Layers returns the kinds of probe that apply to this target: host, port, server and, if it is
+// ProbeKinds returns the kinds of probe that apply to this target: host, port, server and, if it is
 // configured, the custom query.
-func (p *Prober) Layers() []detect.ProbeKind {
+func (p *Prober) ProbeKinds() []detect.ProbeKind {
 	if p.target.TCPOnly {
 		return []detect.ProbeKind{detect.HostProbe, detect.PortProbe}
 	}

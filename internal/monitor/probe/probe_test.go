@@ -83,7 +83,7 @@ func TestProbe_HealthyServerPassesAllProbeKinds(t *testing.T) {
 	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), CustomQuery: "SELECT @@global.read_only"})
 	requireRawSocket(t, p)
 	for round := range 2 {
-		layers := p.Layers()
+		layers := p.ProbeKinds()
 		if len(layers) != 4 {
 			t.Fatalf("%d layers", len(layers))
 		}
