@@ -298,5 +298,5 @@ func (h *databaseHost) prepareGateRemoval(ctx context.Context) bool {
 		return o.Server.ReadOnly
 	}
 	_, listens := h.process.find(ctx)
-	return !listens && h.process.Gone()
+	return !listens && h.process.HasExited()
 }

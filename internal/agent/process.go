@@ -215,8 +215,8 @@ func (p *serverProcess) Alive() bool {
 	return p.alive || p.isUnidentified
 }
 
-// Gone reports whether the server process has exited completely, so that it can no longer write.
-func (p *serverProcess) Gone() bool {
+// HasExited reports whether the server process has exited completely, so that it can no longer write.
+func (p *serverProcess) HasExited() bool {
 	if p.Alive() {
 		return false
 	}
@@ -299,7 +299,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 		return err
 	}
 	for {
-		if _, listens := p.find(ctx); !listens && p.Gone() {
+		if _, listens := p.find(ctx); !listens && p.HasExited() {
 			return nil
 		}
 		if !clock.Sleep(ctx, processSearchInterval) {

@@ -39,7 +39,7 @@ func TestKill_ServerCountsAsExitingImmediately(t *testing.T) {
 	if p.Alive() || !slices.Equal(*events, []proc.Kind{proc.Exiting}) {
 		t.Errorf("alive: %t, events: %v", p.Alive(), *events)
 	}
-	if p.Gone() {
+	if p.HasExited() {
 		t.Error("the process counts as gone before the kernel reported its exit: its data could be modified")
 	}
 	if err := cmd.Wait(); err == nil || err.Error() != "signal: killed" {
@@ -51,8 +51,8 @@ func TestKill_ExitedServerIsStillReportedAsDead(t *testing.T) {
 	p, _, events := startKillableProcess(t)
 	p.setState(proc.Gone)
 
-	if err := p.Kill(); err != nil || !p.Gone() || len(*events) > 0 {
-		t.Errorf("error: %v; gone: %t, events: %v", err, p.Gone(), *events)
+	if err := p.Kill(); err != nil || !p.HasExited() || len(*events) > 0 {
+		t.Errorf("error: %v; gone: %t, events: %v", err, p.HasExited(), *events)
 	}
 }
 

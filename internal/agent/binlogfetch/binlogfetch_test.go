@@ -164,8 +164,8 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 // fakeProcess is a server process that is alive if true, and gone if false.
 type fakeProcess bool
 
-func (p fakeProcess) Alive() bool { return bool(p) }
-func (p fakeProcess) Gone() bool  { return !bool(p) }
+func (p fakeProcess) Alive() bool     { return bool(p) }
+func (p fakeProcess) HasExited() bool { return !bool(p) }
 
 // The log is sent only to the chosen candidate, and never while the server could write to it.
 func TestBinlogSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {

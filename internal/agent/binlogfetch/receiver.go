@@ -19,9 +19,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Timeouts of a back-fill in addition to durability.back_fill.
+// Timeouts for copying transactions from a crashed primary's binary log (a back-fill). They apply
+// in addition to the total time limit, durability.back_fill.
 const (
-	backFillIdleTimeout = time.Second     // longest pause of the sender, unless the lease is longer
+	backFillIdleTimeout = time.Second     // how long the sender may send nothing, unless the lease is longer
 	stopReceiverTimeout = 5 * time.Second // time limit for stopping replication after a back-fill
 )
 
@@ -80,16 +81,16 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	})()
 	own, err := t.Observe(limited)
 	if err != nil {
-		return f, causeOr(limited, fmt.Errorf("read this server's position: %w", err))
+		return f, contextCauseOrError(limited, fmt.Errorf("read this server's position: %w", err))
 	}
 	stream, err := t.requestLogTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
 	if err != nil {
-		return f, causeOr(limited, err)
+		return f, contextCauseOrError(limited, err)
 	}
 	defer stream.Close()
 	in, err := backfill.Receive(stream)
 	if err != nil {
-		return f, causeOr(limited, err)
+		return f, contextCauseOrError(limited, err)
 	}
 	tail := in.Tail
 	f.Known = true
@@ -111,8 +112,8 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	return f, err
 }
 
-// causeOr returns the cause of ctx's cancellation if there is one, and err otherwise.
-func causeOr(ctx context.Context, err error) error {
+// contextCauseOrError returns the cause of ctx's cancellation if there is one, and err otherwise.
+func contextCauseOrError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}
@@ -151,8 +152,8 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.IncomingTai
 		return session.WaitApplied(limited, in.Tail.Set, source.SetApplied)
 	})
 	if err != nil {
-		err = causeOr(limited, err)
-		t.awaitDelivered(ctx, limited, source.SentGTIDs())
+		err = contextCauseOrError(limited, err)
+		t.awaitSentTransactions(ctx, limited, source.SentGTIDs())
 	}
 	stopCtx, done := context.WithTimeout(ctx, stopReceiverTimeout)
 	defer done()
@@ -181,10 +182,10 @@ func (t *Receiver) tlsConfig() (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{pair}}, nil
 }
 
-// awaitDelivered waits for the complete transactions that were sent before the stream broke,
+// awaitSentTransactions waits for the complete transactions that were sent before the stream broke,
 // because the receiver may not have read them yet. It does not wait beyond the back-fill's time
 // limit.
-func (t *Receiver) awaitDelivered(ctx, limited context.Context, delivered gtid.Set) {
+func (t *Receiver) awaitSentTransactions(ctx, limited context.Context, delivered gtid.Set) {
 	end, _ := limited.Deadline()
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
@@ -205,7 +206,7 @@ func (t *Receiver) requestLogTail(ctx context.Context, of cluster.NodeName, q Re
 	stream, err := t.OpenStream(ctx, of, q)
 	if err != nil {
 		timer.Stop()
-		err = causeOr(ctx, err)
+		err = contextCauseOrError(ctx, err)
 		cancel(nil)
 		return nil, err
 	}
@@ -227,7 +228,7 @@ func (i *idleTimeoutReader) Read(b []byte) (int, error) {
 	n, err := i.ReadCloser.Read(b)
 	i.timer.Stop()
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = causeOr(i.ctx, err)
+		err = contextCauseOrError(i.ctx, err)
 	}
 	return n, err
 }

@@ -39,7 +39,7 @@ type Sender struct {
 // Process is the database server's process.
 type Process interface {
 	Alive() bool
-	Gone() bool // reports whether the process has exited and closed its files
+	HasExited() bool // reports whether the process has exited and closed its files
 }
 
 // Path is the agent-to-agent request path on which an agent requests transactions from another
@@ -118,7 +118,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 	if err := log.Send(ctx, q.Have, w); err != nil {
 		return err
 	}
-	if !k.Process.Gone() {
+	if !k.Process.HasExited() {
 		return errors.New("the server was started meanwhile")
 	}
 	return nil
@@ -130,7 +130,7 @@ func (k *Sender) awaitProcessExit(ctx context.Context) error {
 	defer poll.Stop()
 	timeout := time.NewTimer(processExitTimeout)
 	defer timeout.Stop()
-	for !k.Process.Gone() {
+	for !k.Process.HasExited() {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the server's process to exit: %w", ctx.Err())
