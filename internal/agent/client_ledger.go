@@ -16,7 +16,7 @@ import (
 
 // newClientConnectionLedger creates the ledger of client connections, or returns nil if no connections are
 // tracked.
-func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Ledger {
+func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.ConnectionTracker {
 	services := serviceAddresses(c)
 	if len(services) == 0 || c.Conns.Limit == 0 {
 		return nil
@@ -29,7 +29,7 @@ func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 			return a.peerLink.Stream(ctx, from, clientconn.Path, nil)
 		}
 	}
-	return clientconn.NewLedger(o)
+	return clientconn.NewConnectionTracker(o)
 }
 
 // serviceAddresses returns the addresses and ports that move with the primary role. Clients of a

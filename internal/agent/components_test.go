@@ -29,7 +29,7 @@ func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
 			[]string{"1 *endpointmgr.Set"}},
 		"all components": {
 			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
-				host: &hostComponents{endpoints: &endpointmgr.Set{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.Takeover{},
+				host: &hostComponents{endpoints: &endpointmgr.Set{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
 					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
 			[]string{"0 *agent.commitDelay", "1 *clientconn.Takeover", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
 				"1 *endpointmgr.Set", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},

@@ -41,11 +41,11 @@ type hostComponents struct {
 	writerVIPs *vip.Set // nil if no writer VIPs are configured
 	// stopAgent stops the agent with the given cause.
 	stopAgent      context.CancelCauseFunc
-	renewer        *leaseRenewer                // the main loop's lease renewer
-	clusterState   atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
-	endpoints      *endpointmgr.Set             // proxies and DNS names to update; empty in observe mode
-	clientLedger   *clientconn.Ledger           // nil if client connections are not tracked
-	clientTakeover *clientconn.Takeover         // resets old clients; nil without clientLedger or in observe mode
+	renewer        *leaseRenewer                 // the main loop's lease renewer
+	clusterState   atomic.Pointer[clusterState]  // owned by the main loop; nil until the store is joined
+	endpoints      *endpointmgr.Set              // proxies and DNS names to update; empty in observe mode
+	clientLedger   *clientconn.ConnectionTracker // nil if client connections are not tracked
+	clientTakeover *clientconn.StaleConnResetter // resets old clients; nil without clientLedger or in observe mode
 
 	linkProber  *vip.LinkProber       // nil if no VIPs are configured
 	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
@@ -176,7 +176,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	h.executor.ClusterState, h.renewer = l.clusterState.get, l.renewer
 	h.workload.attachToLoop(a, l)
 	if l.clientLedger = h.clientLedger; h.clientLedger != nil && !h.observeOnly {
-		h.clientTakeover = clientconn.NewTakeover(h.clientLedger, func(epoch cluster.Epoch) bool {
+		h.clientTakeover = clientconn.NewStaleConnResetter(h.clientLedger, func(epoch cluster.Epoch) bool {
 			_, held := l.renewer.LeaseExpiry(epoch)
 			return held
 		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)

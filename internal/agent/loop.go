@@ -49,7 +49,7 @@ type loop struct {
 	saveState    func(persistentState) error
 	errantData   *errant.Manager // manages errant transactions; nil on a witness
 	preheater    *preheat.Preheater
-	clientLedger *clientconn.Ledger // nil if client connections are not tracked
+	clientLedger *clientconn.ConnectionTracker // nil if client connections are not tracked
 
 	readProbeErrors         map[cluster.NodeName]string // errors of server.business.read on other nodes
 	conditionSources        map[cluster.Reason]map[string]string

@@ -47,7 +47,7 @@ func (p *KeepaliveMonitor) poll(ctx context.Context) {
 		defer cancel()
 		watches, err := p.listConnTimers(ctx)
 		if err != nil {
-			return // baton doctor reports this error on request
+			return // the error is not logged, because `baton doctor` reports it
 		}
 		for _, w := range watches {
 			if w.HasInfo {

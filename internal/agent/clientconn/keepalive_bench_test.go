@@ -48,11 +48,11 @@ func BenchmarkKeepaliveMonitor(b *testing.B) {
 
 			before := heapInUse()
 			requireNoError(b, l.RunOnHost("db1", func() error { // runs on its own thread
-				begun := threadTime()
+				begun := threadCPUTime()
 				for b.Loop() {
 					p.poll(b.Context())
 				}
-				perPoll := (threadTime() - begun) / time.Duration(b.N)
+				perPoll := (threadCPUTime() - begun) / time.Duration(b.N)
 				b.ReportMetric(float64(perPoll.Microseconds())/1000, "cpu-ms/poll")
 				b.ReportMetric(100*perPoll.Seconds()/keepalivePollInterval.Seconds(), "%-of-a-core")
 				return nil

@@ -62,25 +62,25 @@ type Options struct {
 	Log          *slog.Logger
 }
 
-// Ledger tracks the clients' connections (see package conntable). The primary scans its sockets,
+// ConnectionTracker tracks the clients' connections (see package conntable). The primary scans its sockets,
 // and the other data nodes keep a copy of the result. When one of them takes over, it uses the copy
 // to reset the clients (see Takeover).
-type Ledger struct {
+type ConnectionTracker struct {
 	Options
 	openLister func() (connLister, error)
 
 	mu             sync.Mutex
 	primary        cluster.NodeName  // the node that serves clients, as far as this node knows
-	primaryChanged chan struct{}     // channel that is closed when the primary changes
+	primaryChanged chan struct{}     // closed when another node becomes the primary
 	feed           *conntable.Feed   // this node's own connections, while it is the primary
 	primaryCopy    *conntable.Mirror // the connections of the last other primary
 	copiedFrom     cluster.NodeName  // the node from which primaryCopy was received
 	staleReason    string            // why the copy of the primary's connections is outdated
 }
 
-// NewLedger returns a Ledger that tracks no client connections yet.
-func NewLedger(o Options) *Ledger {
-	return &Ledger{Options: o, primaryChanged: make(chan struct{}), openLister: func() (connLister, error) {
+// NewConnectionTracker returns a Ledger that tracks no client connections yet.
+func NewConnectionTracker(o Options) *ConnectionTracker {
+	return &ConnectionTracker{Options: o, primaryChanged: make(chan struct{}), openLister: func() (connLister, error) {
 		list, err := fence.NewConnectionLister(o.Services)
 		if err != nil {
 			return nil, err // avoid an interface that holds a nil pointer
@@ -91,7 +91,7 @@ func NewLedger(o Options) *Ledger {
 
 // OnRecord handles a new cluster record. Between two epochs no node serves clients, and the last
 // primary's connections are kept: a candidate that fails must not replace them with an empty list.
-func (k *Ledger) OnRecord(r cluster.Record) {
+func (k *ConnectionTracker) OnRecord(r cluster.Record) {
 	var primary cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
 		primary = r.Primary
@@ -106,7 +106,7 @@ func (k *Ledger) OnRecord(r cluster.Record) {
 }
 
 // Run keeps the list of client connections up to date until ctx is cancelled.
-func (k *Ledger) Run(ctx context.Context) {
+func (k *ConnectionTracker) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		k.mu.Lock()
 		primary, changed := k.primary, k.primaryChanged
@@ -130,12 +130,12 @@ func (k *Ledger) Run(ctx context.Context) {
 }
 
 // runScans scans this host's connections periodically until ctx is cancelled.
-func (k *Ledger) runScans(ctx context.Context) {
+func (k *ConnectionTracker) runScans(ctx context.Context) {
 	feed := conntable.NewFeed(k.Limit)
-	k.setFeed(feed)
+	k.setChangeFeed(feed)
 	full := ""
 	defer func() {
-		k.setFeed(nil)
+		k.setChangeFeed(nil)
 		feed.Close()
 		if full != "" {
 			k.SetCondition(cluster.ConnectionLedgerFull, "")
@@ -167,7 +167,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 
 		backoff.Reset()
 		wait = k.nextScanDelay(took)
-		if now := k.overflowDetail(feed.Overflow()); now != full {
+		if now := k.describeOverflow(feed.Overflow()); now != full {
 			full = now
 			k.SetCondition(cluster.ConnectionLedgerFull, full)
 		}
@@ -175,27 +175,27 @@ func (k *Ledger) runScans(ctx context.Context) {
 }
 
 // nextScanDelay returns how long to wait after a scan that used the given CPU time.
-func (k *Ledger) nextScanDelay(took time.Duration) time.Duration {
+func (k *ConnectionTracker) nextScanDelay(took time.Duration) time.Duration {
 	minInterval := time.Duration(float64(took) / maxScanCPUShare)
 	return max(k.ScanInterval(), min(minInterval, streamIdleTimeout/3))
 }
 
 // scanOnce scans the connections once and returns the CPU time that it used.
-func (k *Ledger) scanOnce(ctx context.Context, feed *conntable.Feed, list connLister) (time.Duration, error) {
+func (k *ConnectionTracker) scanOnce(ctx context.Context, feed *conntable.Feed, list connLister) (time.Duration, error) {
 	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
-	before := threadTime()
+	before := threadCPUTime()
 	err := feed.Update(clock.Now(), func(add func(conntable.Connection)) error {
 		return list.Each(ctx, fence.Established, func(s fence.Socket) { add(conntable.Connection(s)) })
 	})
 	if err != nil {
 		return 0, err
 	}
-	return threadTime() - before, nil
+	return threadCPUTime() - before, nil
 }
 
-// overflowDetail describes that connections exceed the ledger's limit, or returns "" if none do.
-func (k *Ledger) overflowDetail(excess int) string {
+// describeOverflow describes that connections exceed the ledger's limit, or returns "" if none do.
+func (k *ConnectionTracker) describeOverflow(excess int) string {
 	if excess == 0 {
 		return ""
 	}
@@ -203,16 +203,16 @@ func (k *Ledger) overflowDetail(excess int) string {
 		k.Limit)
 }
 
-// threadTime returns the CPU time that the calling thread has used.
-func threadTime() time.Duration {
+// threadCPUTime returns the CPU time that the calling thread has used.
+func threadCPUTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {
-		return 0 // a scan then counts as free, so the configured interval applies
+		return 0 // the scan's CPU time then counts as 0, so the configured scan interval applies
 	}
 	return time.Duration(ts.Nano())
 }
 
-func (k *Ledger) setFeed(f *conntable.Feed) {
+func (k *ConnectionTracker) setChangeFeed(f *conntable.Feed) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.feed = f
@@ -220,7 +220,7 @@ func (k *Ledger) setFeed(f *conntable.Feed) {
 
 // RegisterHandlers registers the peer handler that streams the list of client connections while
 // this node is the primary.
-func (k *Ledger) RegisterHandlers(link *peer.Link) {
+func (k *ConnectionTracker) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, func(ctx context.Context, _ cluster.NodeName, _ []byte, w io.Writer) error {
 		return k.streamChanges(ctx, w)
 	})
@@ -228,7 +228,7 @@ func (k *Ledger) RegisterHandlers(link *peer.Link) {
 
 // streamChanges writes the whole list of client connections and then every change, until this node
 // is no longer the primary. It writes nothing if this node is not the primary.
-func (k *Ledger) streamChanges(ctx context.Context, w io.Writer) error {
+func (k *ConnectionTracker) streamChanges(ctx context.Context, w io.Writer) error {
 	k.mu.Lock()
 	feed := k.feed
 	k.mu.Unlock()

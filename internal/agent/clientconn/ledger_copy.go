@@ -17,9 +17,9 @@ import (
 
 // syncFromPrimary maintains a copy of the primary's list of client connections until ctx is
 // cancelled.
-func (k *Ledger) syncFromPrimary(ctx context.Context, primary cluster.NodeName) {
+func (k *ConnectionTracker) syncFromPrimary(ctx context.Context, primary cluster.NodeName) {
 	lastReceived := time.Now()
-	defer k.setStale("")
+	defer k.setStaleReason("")
 	backoff := clock.Backoff{Initial: minRetryDelay, Max: maxRetryDelay}
 	for {
 		received, err := k.copyFrom(ctx, primary)
@@ -34,7 +34,7 @@ func (k *Ledger) syncFromPrimary(ctx context.Context, primary cluster.NodeName) 
 		k.Log.Debug("failed to update the copy of the primary's client connection list",
 			"of", primary, "err", err, "again_in", wait)
 		if age := time.Since(lastReceived); age >= streamIdleTimeout {
-			k.setStale(fmt.Sprintf("no update of the connections of %s for %s: %v", primary, age.Round(time.Second), err))
+			k.setStaleReason(fmt.Sprintf("no update of the connections of %s for %s: %v", primary, age.Round(time.Second), err))
 		}
 		if !clock.Sleep(ctx, wait) {
 			return
@@ -49,7 +49,7 @@ var (
 
 // copyFrom copies the primary's list of client connections until the stream ends. received reports
 // whether a complete copy arrived.
-func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
+func (k *ConnectionTracker) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errStreamIdle) })
@@ -76,17 +76,17 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 			return received, withCause(err)
 		}
 		idleTimer.Reset(streamIdleTimeout)
-		k.applyFrame(fresh, primary, frame)
+		k.applyUpdateFromPrimary(fresh, primary, frame)
 		if !frame.HasMoreFrames && !received {
 			received = true
-			k.setStale("")
+			k.setStaleReason("")
 		}
 	}
 }
 
-// applyFrame applies one update from the primary to the new copy of its connection list. The copy
+// applyUpdateFromPrimary applies one update from the primary to the new copy of its connection list. The copy
 // is used only once it is complete.
-func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
+func (k *ConnectionTracker) applyUpdateFromPrimary(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if fresh.Apply(f, clock.Now()); !f.HasMoreFrames {
@@ -94,9 +94,9 @@ func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f
 	}
 }
 
-// setStale reports why the copy of the primary's connection list is outdated. An empty reason
+// setStaleReason reports why the copy of the primary's connection list is outdated. An empty reason
 // clears the condition.
-func (k *Ledger) setStale(why string) {
+func (k *ConnectionTracker) setStaleReason(why string) {
 	k.mu.Lock()
 	previous := k.staleReason
 	k.staleReason = why
@@ -106,16 +106,16 @@ func (k *Ledger) setStale(why string) {
 	}
 }
 
-// copySource returns the node whose connection list is copied here, or "" if there is no copy.
-func (k *Ledger) copySource() cluster.NodeName {
+// copiedFromNode returns the node whose connection list is copied here, or "" if there is no copy.
+func (k *ConnectionTracker) copiedFromNode() cluster.NodeName {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.copiedFrom
 }
 
-// takeCopy returns the copy of the previous primary's connection list and removes it from the
+// takePreviousPrimaryConns returns the copy of the previous primary's connection list and removes it from the
 // Ledger.
-func (k *Ledger) takeCopy() Snapshot {
+func (k *ConnectionTracker) takePreviousPrimaryConns() Snapshot {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.primaryCopy == nil {
@@ -135,7 +135,7 @@ type Snapshot struct {
 }
 
 // Snapshot returns the connections that are currently known.
-func (k *Ledger) Snapshot() Snapshot {
+func (k *ConnectionTracker) Snapshot() Snapshot {
 	k.mu.Lock()
 	primary, feed := k.primary, k.feed
 	known := Snapshot{SourceNode: k.copiedFrom, Why: k.staleReason}

@@ -51,7 +51,7 @@ func clientAt(port uint16) fence.Socket {
 // ledgerPair holds the ledgers of two nodes, their conditions, and the link between them.
 type ledgerPair struct {
 	kernel   *fakeSockets // of db1
-	db1, db2 *Ledger
+	db1, db2 *ConnectionTracker
 	raised   map[string]string
 	linkErr  error // error returned by the link; nil if it works
 
@@ -61,8 +61,8 @@ type ledgerPair struct {
 
 func newLedgerPair(t *testing.T, limit int) *ledgerPair {
 	l := &ledgerPair{kernel: &fakeSockets{}, raised: map[string]string{}}
-	node := func(name cluster.NodeName) *Ledger {
-		k := NewLedger(Options{Self: name, Limit: limit, ScanInterval: func() time.Duration { return time.Second },
+	node := func(name cluster.NodeName) *ConnectionTracker {
+		k := NewConnectionTracker(Options{Self: name, Limit: limit, ScanInterval: func() time.Duration { return time.Second },
 			Log: slog.New(slog.DiscardHandler),
 			SetCondition: func(why cluster.Reason, detail string) {
 				l.mu.Lock()
@@ -107,7 +107,7 @@ func (l *ledgerPair) setLink(err error) {
 }
 
 func (l *ledgerPair) setRecord(phase cluster.Phase, primary cluster.NodeName) {
-	for _, k := range []*Ledger{l.db1, l.db2} {
+	for _, k := range []*ConnectionTracker{l.db1, l.db2} {
 		k.OnRecord(cluster.Record{Phase: phase, Primary: primary})
 	}
 }
@@ -119,7 +119,7 @@ func (l *ledgerPair) condition(what string) string {
 }
 
 // formatLedger returns a node's ledger as a string.
-func formatLedger(k *Ledger) string {
+func formatLedger(k *ConnectionTracker) string {
 	l := k.Snapshot()
 	parts := []string{string(l.SourceNode) + ":"}
 	for _, e := range l.Entries {
@@ -128,7 +128,7 @@ func formatLedger(k *Ledger) string {
 	return strings.Join(append(parts, l.Why), " ")
 }
 
-func wantLedger(t *testing.T, k *Ledger, want string) {
+func wantLedger(t *testing.T, k *ConnectionTracker, want string) {
 	t.Helper()
 	synctest.Wait()
 	if got := formatLedger(k); got != want {
@@ -136,7 +136,7 @@ func wantLedger(t *testing.T, k *Ledger, want string) {
 	}
 }
 
-func TestConnLedger_CopiesPrimarysClientConnections(t *testing.T) {
+func TestConnectionTracker_CopiesClientConnectionsOfPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		wantLedger(t, l.db2, ": no primary is serving clients")
@@ -196,20 +196,20 @@ func TestConnLedger_CopiesPrimarysClientConnections(t *testing.T) {
 		wantLedger(t, l.db2, "db1: 7 no primary is serving clients")
 		l.setRecord(cluster.PhasePromoting, "db2")
 		wantLedger(t, l.db2, "db1: 7 no primary is serving clients")
-		if of := l.db2.copySource(); of != "db1" {
+		if of := l.db2.copiedFromNode(); of != "db1" {
 			t.Errorf("a copy of %q, want one of db1", of)
 		}
-		if i := l.db2.takeCopy(); i.SourceNode != "db1" || len(i.Entries) != 1 {
+		if i := l.db2.takePreviousPrimaryConns(); i.SourceNode != "db1" || len(i.Entries) != 1 {
 			t.Errorf("inherited %+v, want one connection of db1", i)
 		}
-		if i := l.db2.takeCopy(); len(i.Entries) != 0 {
+		if i := l.db2.takePreviousPrimaryConns(); len(i.Entries) != 0 {
 			t.Errorf("inherited %+v once more", i)
 		}
 	})
 }
 
 // A frozen primary keeps its streams open and sends nothing.
-func TestConnLedger_ReopensIdleUpdateStream(t *testing.T) {
+func TestConnectionTracker_ReopensIdleUpdateStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		var opened int
@@ -228,8 +228,8 @@ func TestConnLedger_ReopensIdleUpdateStream(t *testing.T) {
 	})
 }
 
-func TestConnLedger_ExpensiveScanIncreasesInterval(t *testing.T) {
-	k := &Ledger{Options: Options{ScanInterval: func() time.Duration { return time.Second }}}
+func TestConnectionTracker_ExpensiveScanIncreasesInterval(t *testing.T) {
+	k := &ConnectionTracker{Options: Options{ScanInterval: func() time.Duration { return time.Second }}}
 	for took, want := range map[time.Duration]time.Duration{
 		0: time.Second, 8 * time.Millisecond: time.Second, 16 * time.Millisecond: 2 * time.Second,
 		time.Second: streamIdleTimeout / 3,
@@ -241,10 +241,10 @@ func TestConnLedger_ExpensiveScanIncreasesInterval(t *testing.T) {
 }
 
 // If the kernel's socket list cannot be opened, the ledger retries.
-func TestConnLedger_RetriesOpeningSocketList(t *testing.T) {
+func TestConnectionTracker_RetriesOpeningSocketList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		k := NewLedger(Options{Self: "db1", Limit: 3, Log: slog.New(slog.NewTextHandler(&log, nil))}) // without an address
+		k := NewConnectionTracker(Options{Self: "db1", Limit: 3, Log: slog.New(slog.NewTextHandler(&log, nil))}) // without an address
 		ctx, end := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { k.Run(ctx) })

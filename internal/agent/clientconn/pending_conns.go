@@ -79,7 +79,8 @@ func (n *PendingConns) Resume(ctx context.Context) (int, error) {
 	return sent, nil
 }
 
-// takeSYNForwarder returns the captured connection attempts and removes them from n.
+// takeSYNForwarder returns the forwarder that holds the SYN packets of the paused clients, and
+// removes it from PendingConns.
 func (n *PendingConns) takeSYNForwarder() *tickle.SYNForwarder {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -15,43 +15,43 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Takeover resets the client connections of the host that had the VIPs before this one (see package
+// StaleConnResetter resets the client connections of the host that had the VIPs before this one (see package
 // tickle), if that host could not reset them itself. The main loop only triggers it and never waits
 // for it.
-type Takeover struct {
-	ledger   *Ledger
+type StaleConnResetter struct {
+	ledger   *ConnectionTracker
 	enabled  func() bool // the value of connections.tickle
 	ownsVIPs func(cluster.Epoch) bool
 	timeline *timeline.Recorder
 
 	handledEpoch cluster.Epoch   // the last epoch that was handled
 	servingSince cluster.Instant // when this host started to serve the VIPs
-	requests     chan resetRequest
+	requests     chan connResetRequest
 }
 
-// resetRequest holds the previous host's connections, which the primary of an epoch must reset.
-type resetRequest struct {
+// connResetRequest holds the previous host's connections, which the primary of an epoch must reset.
+type connResetRequest struct {
 	epoch cluster.Epoch
 	Snapshot
 }
 
-// NewTakeover returns a Takeover for the connections in a ledger. ownsVIPs reports whether this
+// NewStaleConnResetter returns a Takeover for the connections in a ledger. ownsVIPs reports whether this
 // node still owns the VIPs in an epoch, and enabled whether resets are configured.
-func NewTakeover(k *Ledger, ownsVIPs func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *Takeover {
-	return &Takeover{ledger: k, ownsVIPs: ownsVIPs, enabled: enabled, timeline: recorder, requests: make(chan resetRequest, 1)}
+func NewStaleConnResetter(k *ConnectionTracker, ownsVIPs func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *StaleConnResetter {
+	return &StaleConnResetter{ledger: k, ownsVIPs: ownsVIPs, enabled: enabled, timeline: recorder, requests: make(chan connResetRequest, 1)}
 }
 
-// resetDecision is whether the previous host's connections must be reset.
-type resetDecision int
+// connResetDecision is whether the previous host's connections must be reset.
+type connResetDecision int
 
 const (
-	resetNotNeeded resetDecision = iota // no connection reset is needed, now or later
-	resetLater                          // it is too early to decide whether to reset the connections
+	resetNotNeeded connResetDecision = iota // no connection reset is needed, now or later
+	resetLater                              // it is too early to decide whether to reset the connections
 	resetNow
 )
 
 // OnTick starts to reset the previous primary's client connections if that is due.
-func (t *Takeover) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+func (t *StaleConnResetter) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	epoch := in.Record.Epoch
 	if !reconcile.IsServingVIPs(in) {
@@ -64,24 +64,24 @@ func (t *Takeover) OnTick(_ context.Context, _ *node.Node, tick node.TickResult)
 	if t.handledEpoch == epoch || len(t.requests) > 0 {
 		return
 	}
-	decision := decideReset(in, t.ledger.copySource(), t.servingSince)
+	decision := decideConnReset(in, t.ledger.copiedFromNode(), t.servingSince)
 	if decision == resetLater {
 		return
 	}
 	t.handledEpoch = epoch
-	if i := t.ledger.takeCopy(); decision == resetNow && t.enabled() && len(i.Entries) > 0 {
-		t.requests <- resetRequest{epoch: epoch, Snapshot: i} // never blocks: this is the only sender
+	if i := t.ledger.takePreviousPrimaryConns(); decision == resetNow && t.enabled() && len(i.Entries) > 0 {
+		t.requests <- connResetRequest{epoch: epoch, Snapshot: i} // never blocks: no other goroutine sends
 	}
 }
 
-// decideReset decides whether this node must reset the connections of the given host. A host resets
+// decideConnReset decides whether this node must reset the connections of the given host. A host resets
 // its own clients when it fences itself, or when it releases the VIPs in a switchover, unless it
 // fails first or its kernel cannot do it.
-func decideReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant) resetDecision {
+func decideConnReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant) connResetDecision {
 	r := in.Record
 	f, known := in.Peers[of]
 	if known && f.Network.State != "" && f.Network.State != cluster.HealthUp {
-		known = false // its network is down, so its resets did not reach the clients
+		known = false // the old primary's network is down, so its TCP resets did not reach the clients
 	}
 	switch {
 	case of == "" || of == in.Self:
@@ -99,25 +99,25 @@ func decideReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant)
 	return resetNow
 }
 
-// tickleRepeatDelays returns the delays after which the reset is repeated, for clients that had not
+// tickleACKRepeatDelays returns the delays after which the reset is repeated, for clients that had not
 // learned the VIPs' new location yet or lost a packet. A client responds to at most two such
 // packets per second.
-func tickleRepeatDelays() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
+func tickleACKRepeatDelays() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
 
 // Run performs the connection resets that OnTick requests, until ctx is cancelled.
-func (t *Takeover) Run(ctx context.Context) {
+func (t *StaleConnResetter) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case o := <-t.requests:
-			t.resetClients(ctx, o)
+			t.resetClientConnections(ctx, o)
 		}
 	}
 }
 
-// resetClients resets all connections of the previous host.
-func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
+// resetClientConnections resets all connections of the previous host.
+func (t *StaleConnResetter) resetClientConnections(ctx context.Context, o connResetRequest) {
 	span := t.timeline.BeginStep(timeline.StepResetClientConnections, "")
 	log := t.ledger.Log.With("of", o.SourceNode, "epoch", o.epoch, "connections", len(o.Entries))
 	summary, err := t.sendTickleACKs(ctx, o)
@@ -131,7 +131,7 @@ func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 		log.Info("reset the previous primary's client connections", "did", summary)
 	}
 
-	for _, pause := range tickleRepeatDelays() {
+	for _, pause := range tickleACKRepeatDelays() {
 		if !clock.Sleep(ctx, pause) {
 			return
 		}
@@ -145,7 +145,7 @@ func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 // sendTickleACKs sends one TCP ACK packet per connection, so that the client detects the dead
 // connection. It skips connections that exist on this host: those clients have reconnected, some of
 // them from the same port.
-func (t *Takeover) sendTickleACKs(ctx context.Context, o resetRequest) (summary string, err error) {
+func (t *StaleConnResetter) sendTickleACKs(ctx context.Context, o connResetRequest) (summary string, err error) {
 	local, err := t.localConnections(ctx)
 	if err != nil {
 		return "none notified", err
@@ -169,7 +169,7 @@ func (t *Takeover) sendTickleACKs(ctx context.Context, o resetRequest) (summary 
 }
 
 // localConnections returns this host's connections on the VIPs.
-func (t *Takeover) localConnections(ctx context.Context) (map[conntable.Connection]bool, error) {
+func (t *StaleConnResetter) localConnections(ctx context.Context) (map[conntable.Connection]bool, error) {
 	list, err := t.ledger.openLister()
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func TestDecideReset_ResetsClientsIfOldPrimaryDidNot(t *testing.T) {
 		of      cluster.NodeName
 		changes []change
 		after   time.Duration
-		want    resetDecision
+		want    connResetDecision
 	}{
 		"the previous host has failed": {"db1", nil, 0, resetNow},
 		"the previous host has no fact": {"db1",
@@ -78,7 +78,7 @@ func TestDecideReset_ResetsClientsIfOldPrimaryDidNot(t *testing.T) {
 			for _, c := range tt.changes {
 				c(&in)
 			}
-			if got := decideReset(in, tt.of, 100*ms); got != tt.want {
+			if got := decideConnReset(in, tt.of, 100*ms); got != tt.want {
 				t.Errorf("%d, want %d", got, tt.want)
 			}
 		})
@@ -88,7 +88,7 @@ func TestDecideReset_ResetsClientsIfOldPrimaryDidNot(t *testing.T) {
 const ms = cluster.Instant(time.Millisecond)
 
 // setLedgerCopy gives a ledger a copy with one connection of db1.
-func setLedgerCopy(k *Ledger, c conntable.Connection) {
+func setLedgerCopy(k *ConnectionTracker, c conntable.Connection) {
 	copied := conntable.NewMirror(10)
 	copied.Apply(conntable.Frame{StartsSnapshot: true, Added: []conntable.AgedConnection{{Connection: c}}}, clock.Now())
 	k.mu.Lock()
@@ -98,8 +98,8 @@ func setLedgerCopy(k *Ledger, c conntable.Connection) {
 
 func TestTakeover_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
 	enabled := true
-	k := &Ledger{Options: Options{Self: "db2"}}
-	to := NewTakeover(k, nil, func() bool { return enabled }, nil)
+	k := &ConnectionTracker{Options: Options{Self: "db2"}}
+	to := NewStaleConnResetter(k, nil, func() bool { return enabled }, nil)
 	startsReset := func(in reconcile.Input) bool {
 		to.OnTick(t.Context(), nil, node.TickResult{Input: in})
 		select {
@@ -171,18 +171,18 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
 	recorder.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"}, 1)
-	k := NewLedger(Options{Self: "db2", Services: []netip.AddrPort{at}, Log: slog.New(slog.DiscardHandler)})
+	k := NewConnectionTracker(Options{Self: "db2", Services: []netip.AddrPort{at}, Log: slog.New(slog.DiscardHandler)})
 	may := true
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	to := NewTakeover(k, func(epoch cluster.Epoch) bool {
+	to := NewStaleConnResetter(k, func(epoch cluster.Epoch) bool {
 		cancel() // skip the repetitions
 		return may && epoch == 6
 	}, nil, recorder)
-	request := resetRequest{epoch: 6, Snapshot: Snapshot{SourceNode: "db1",
+	request := connResetRequest{epoch: 6, Snapshot: Snapshot{SourceNode: "db1",
 		State: conntable.State{At: clock.Now(), Entries: []conntable.Entry{{Connection: back}, {Connection: gone}}}}}
 
-	to.resetClients(ctx, request)
+	to.resetClientConnections(ctx, request)
 	summary, err := to.sendTickleACKs(t.Context(), request)
 	if want := "1 notified, 1 already reconnected"; err != nil || summary != want {
 		t.Errorf("%q and %v, want %q", summary, err, want)
