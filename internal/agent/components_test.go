@@ -25,11 +25,11 @@ func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
 		agent *Agent
 		want  []string
 	}{
-		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Set{}}},
+		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Manager{}}},
 			[]string{"1 *endpointmgr.Set"}},
 		"all components": {
 			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
-				host: &hostComponents{endpoints: &endpointmgr.Set{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
+				host: &hostComponents{endpoints: &endpointmgr.Manager{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
 					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
 			[]string{"0 *agent.commitDelay", "1 *clientconn.Takeover", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
 				"1 *endpointmgr.Set", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},

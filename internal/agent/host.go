@@ -43,7 +43,7 @@ type hostComponents struct {
 	stopAgent      context.CancelCauseFunc
 	renewer        *leaseRenewer                 // the main loop's lease renewer
 	clusterState   atomic.Pointer[clusterState]  // owned by the main loop; nil until the store is joined
-	endpoints      *endpointmgr.Set              // proxies and DNS names to update; empty in observe mode
+	endpoints      *endpointmgr.Manager          // proxies and DNS names to update; empty in observe mode
 	clientLedger   *clientconn.ConnectionTracker // nil if client connections are not tracked
 	clientTakeover *clientconn.StaleConnResetter // resets old clients; nil without clientLedger or in observe mode
 

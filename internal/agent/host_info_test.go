@@ -30,7 +30,7 @@ import (
 )
 
 // newCalledEndpoints returns an endpoint set in which one endpoint has been called.
-func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
+func newCalledEndpoints(t *testing.T) *endpointmgr.Manager {
 	t.Helper()
 	s := openTestEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
 	ctx, stop := context.WithCancel(t.Context())
@@ -78,7 +78,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 		return a
 	}
 
-	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Set{}})
+	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Manager{}})
 	local := agentOf("db2", &hostComponents{workload: &databaseHost{database: frozenServer{},
 		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil)}, endpoints: newCalledEndpoints(t)})
 	local.peerLink = newLinkedPeer(t, remote.registerHostInfoHandler)

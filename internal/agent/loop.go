@@ -57,7 +57,7 @@ type loop struct {
 	onResigned              func() // called once a stopping node is no longer the primary
 
 	hooks                   *hooks.Set
-	endpoints               *endpointmgr.Set
+	endpoints               *endpointmgr.Manager
 	endpointSettings        []api.EndpointSetting   // all configured endpoints, for display
 	addresses               api.ConfiguredAddresses // host addresses and VIPs, for display
 	missedRenewalsEvent     *timeline.RunningStep   // timeline event that is open while the primary seems to have failed

@@ -35,7 +35,7 @@ func newPrimaryLoop() *loop {
 	l := &loop{Node: node.Node{Self: "db1", Settings: s, Cache: node.NewClusterCache(), Conditions: node.Conditions{}},
 		log: slog.New(slog.DiscardHandler), wallClock: time.Now,
 		voter: &leaseVoter{}, renewer: &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}}, storeLiveness: &storeLiveness{}, stepQueues: &stepQueueRunner{},
-		endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{}}
+		endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{}}
 	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}}
 	l.Cache.RecordRev = 51

@@ -19,7 +19,7 @@ import (
 )
 
 // openTestEndpoint returns the endpoint set of db1, with one endpoint configured by block.
-func openTestEndpoint(t *testing.T, block string) *endpointmgr.Set {
+func openTestEndpoint(t *testing.T, block string) *endpointmgr.Manager {
 	t.Helper()
 	cfg, found := config.Parse("baton.yaml", fmt.Appendf(nil, `node: db1
 cluster: shop
@@ -43,13 +43,13 @@ endpoints: [{name: road, %s}]
 }
 
 func TestCheckRestartAllowed_RefusesUnsafeRestart(t *testing.T) {
-	none := &endpointmgr.Set{}
+	none := &endpointmgr.Manager{}
 	proxy := openTestEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
 	bgp := openTestEndpoint(t, "bgp: {as: 65001, neighbors: [{address: 10.77.0.1, as: 65000}]}")
 	for name, tt := range map[string]struct {
 		record    cluster.Record
 		lease     time.Duration
-		endpoints *endpointmgr.Set
+		endpoints *endpointmgr.Manager
 		want      string // empty if the restart is allowed
 	}{
 		"primary with a proxy endpoint": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,

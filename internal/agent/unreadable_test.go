@@ -105,7 +105,7 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) {
 	t.Helper()
 	l := &loop{log: slog.New(slog.DiscardHandler), wallClock: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
-		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
+		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		Node: node.Node{Self: "db2", Agent: "b", ConfigHash: "c", Mode: cluster.ModeActive, Cache: node.NewClusterCache(),
 			Conditions: node.Conditions{}, Settings: cluster.Settings{

@@ -11,65 +11,66 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/cloud"
 )
 
-func openElasticIP(o openParams) (endpoint.Endpoint, error) {
+func newElasticIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.AWSElasticIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.openCloudAddress(&cloud.ElasticIP{AWS: aws, AllocationID: e.ID, PrivateAddresses: config.CloudPrivateIPsByID(e.To)}, e.To, err)
+	return o.newCloudAddressEndpoint(&cloud.ElasticIP{AWS: aws, AllocationID: e.ID, PrivateAddresses: config.CloudPrivateIPsByID(e.To)}, e.To, err)
 }
 
-func openSecondaryIP(o openParams) (endpoint.Endpoint, error) {
+func newSecondaryIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.AWSSecondaryIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
 	nodes := slices.Sorted(maps.Values(config.CloudIDsByNode(e.To)))
-	return o.openCloudAddress(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
+	return o.newCloudAddressEndpoint(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
 }
 
-func openAWSRoute(o openParams) (endpoint.Endpoint, error) {
+func newAWSRouteEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.AWSRoute
 	to, err := netip.ParsePrefix(e.Destination)
 	if err != nil {
 		return nil, fmt.Errorf("destination %q: %w", e.Destination, err)
 	}
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.openCloudAddress(&cloud.Route{AWS: aws, Destination: to, Tables: e.Tables}, e.To, err)
+	return o.newCloudAddressEndpoint(&cloud.Route{AWS: aws, Destination: to, Tables: e.Tables}, e.To, err)
 }
 
-func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
+func newAliyunEIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
 	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewECSRole)
 	aliyun := cloud.Aliyun{APIClient: a, Region: e.Region}
 	address := &cloud.AliyunEIP{Aliyun: aliyun, AllocationID: e.ID, PrivateAddresses: config.CloudPrivateIPsByID(e.To)}
-	return o.openCloudAddress(address, e.To, err)
+	return o.newCloudAddressEndpoint(address, e.To, err)
 }
 
-func openAliyunHAVIP(o openParams) (endpoint.Endpoint, error) {
+func newAliyunHAVIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.AliyunHAVIP
 	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewECSRole)
-	return o.openCloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	return o.newCloudAddressEndpoint(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-func openTencentHAVIP(o openParams) (endpoint.Endpoint, error) {
+func newTencentHAVIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.TencentHAVIP
 	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewCVMRole)
-	return o.openCloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	return o.newCloudAddressEndpoint(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-// openCloudAddress returns the endpoint for a cloud address, or err if its keys could not be read.
-func (o openParams) openCloudAddress(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
+// newCloudAddressEndpoint returns the endpoint for a cloud provider's IP address. If the cloud
+// credentials could not be read, err is set and is returned instead.
+func (o endpointParams) newCloudAddressEndpoint(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
 	return cloud.OpenAddress(o.Name, a, config.CloudIDsByNode(to)), nil
 }
 
-func (o openParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
+func (o endpointParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
 	a, err := o.cloudAPIClient(keysFile, url, cloud.NewEC2Role)
 	return cloud.AWS{APIClient: a, Region: region}, err
 }
 
-// cloudAPIClient returns the URL and credentials for a cloud API. It uses the keys from the file or,
-// without a file, those of the instance's role.
-func (o openParams) cloudAPIClient(keysFile, url string, instance func() *cloud.InstanceRole) (cloud.APIClient, error) {
+// cloudAPIClient returns the URL and credentials for a cloud API. It reads the credentials from the
+// configured file or, without a file, uses those of the instance's role.
+func (o endpointParams) cloudAPIClient(keysFile, url string, instance func() *cloud.InstanceRole) (cloud.APIClient, error) {
 	a := cloud.APIClient{URL: url, WallClock: o.wall}
 	if keysFile == "" {
 		role := instance()

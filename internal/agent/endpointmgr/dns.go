@@ -9,18 +9,18 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/rfc2136"
 )
 
-func openDNSName(o openParams) (endpoint.Endpoint, error) {
+func newDNSEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	d := o.DNS
 	return rfc2136.Open(o.Name, rfc2136.Options{Name: d.Name, Zone: d.Zone, TTL: d.TTL, SwitchTTL: d.SwitchTTL,
-		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, WallClock: o.wall,
+		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, WallClock: o.wall,
 		Key:     rfc2136.Key{Name: d.Key, Algorithm: d.Algorithm, Secret: o.secret.Reveal()},
 		Servers: config.ParseDNSServers(d.Servers), Resolvers: config.ParseDNSServers(d.Resolvers)})
 }
 
-func openRoute53(o openParams) (endpoint.Endpoint, error) {
+func newRoute53Endpoint(o endpointParams) (endpoint.Endpoint, error) {
 	a, err := o.cloudAPIClient(o.Route53.KeysFile, o.Route53.URL, cloud.NewEC2Role)
 	aws := cloud.AWS{APIClient: a, Region: route53Region(a.URL)}
-	return o.openCloudDNSName(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
+	return o.newCloudDNSEndpoint(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
 }
 
 // route53Region returns the signing region for a Route 53 URL, or "" for the default region.
@@ -34,30 +34,30 @@ func route53Region(url string) string {
 	return ""
 }
 
-func openCloudflare(o openParams) (endpoint.Endpoint, error) {
+func newCloudflareEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	a := cloud.APIClient{URL: o.Cloudflare.URL, Keys: cloud.Keys{Token: o.secret.Reveal()}, WallClock: o.wall}
 	zone := &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{APIClient: a}, Zone: o.Cloudflare.Zone}
-	return o.openCloudDNSName(o.Cloudflare, zone, nil)
+	return o.newCloudDNSEndpoint(o.Cloudflare, zone, nil)
 }
 
-func openAliDNS(o openParams) (endpoint.Endpoint, error) {
+func newAliDNSEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	a, err := o.cloudAPIClient(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.NewECSRole)
-	return o.openCloudDNSName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
+	return o.newCloudDNSEndpoint(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
 }
 
-func openDNSPod(o openParams) (endpoint.Endpoint, error) {
+func newDNSPodEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	a, err := o.cloudAPIClient(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.NewCVMRole)
-	return o.openCloudDNSName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
+	return o.newCloudDNSEndpoint(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
 }
 
 func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }
 
-// openCloudDNSName returns the endpoint for a name in a cloud DNS zone, or err if its keys could not be
-// read.
-func (o openParams) openCloudDNSName(n config.CloudDNSName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
+// newCloudDNSEndpoint returns the endpoint for a name in a cloud DNS zone. If the cloud credentials
+// could not be read, err is set and is returned instead.
+func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
 	return cloud.OpenName(o.Name, cloud.NameOptions{Name: n.Name, Zone: zone, TTL: n.TTL, SwitchTTL: n.SwitchTTL,
-		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
+		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
 }

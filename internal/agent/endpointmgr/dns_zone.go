@@ -40,7 +40,8 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	}
 
 	o := server.Options{Zone: z, Log: log, Secondaries: config.ParseDNSServers(d.Secondaries)}
-	// Secondaries identify this node by the address at which they query it.
+	// Send DNS NOTIFY messages from the listen address, because secondary DNS servers identify this
+	// node by that address.
 	for _, listen := range c.DNSListenAddresses() {
 		if at, err := netip.ParseAddrPort(listen); err == nil && !o.NotifySource.IsValid() {
 			if o.NotifySource = at.Addr(); o.NotifySource.IsUnspecified() {

@@ -44,10 +44,10 @@ type Options struct {
 	Report func([]cluster.EndpointStatus)
 }
 
-// Set holds the endpoints that this node manages. It points shared endpoints to this node while it
+// Manager holds the endpoints that this node manages. It points shared endpoints to this node while it
 // is the primary, and host-local endpoints to whichever node is the primary. Each endpoint is
 // updated independently, and no failover or switchover waits for it. The zero Set is empty.
-type Set struct {
+type Manager struct {
 	opts      Options
 	endpoints []*managedEndpoint // the managed endpoints, sorted by name
 	servers   map[cluster.NodeName]netip.AddrPort
@@ -57,14 +57,14 @@ type Set struct {
 
 // Open creates the configured endpoints; in observe mode there are none. It starts no goroutines
 // and sends no requests.
-func Open(o Options) (*Set, error) {
-	s := &Set{opts: o, servers: o.Config.ServerAddresses()}
+func Open(o Options) (*Manager, error) {
+	s := &Manager{opts: o, servers: o.Config.ServerAddresses()}
 	for i, e := range o.Config.Endpoints {
 		if o.Config.Mode == cluster.ModeObserve || !o.Config.ManagesEndpoint(i) {
 			continue
 		}
 		kind := o.Config.EndpointKindOf(i)
-		opened, err := endpointConstructors()[kind](openParams{config: o.Config.ForEndpoint(i), Endpoint: e, secret: o.Passwords.Endpoints[i],
+		opened, err := endpointConstructors()[kind](endpointParams{config: o.Config.ForEndpoint(i), Endpoint: e, secret: o.Passwords.Endpoints[i],
 			neighborPasswords: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
@@ -74,7 +74,7 @@ func Open(o Options) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
+func (s *Manager) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
 	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
 		Timing: endpoint.Timing{CallTimeout: e.Timeout, PollInterval: e.Check, RetryDelay: initialRetryDelay}, OnCallDone: one.callLatencies.record,
@@ -85,7 +85,7 @@ func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened 
 }
 
 // Run starts the goroutines of all endpoints. They stop when ctx is cancelled.
-func (s *Set) Run(ctx context.Context, spawn func(func())) {
+func (s *Manager) Run(ctx context.Context, spawn func(func())) {
 	for _, e := range s.endpoints {
 		if runner, ok := e.Endpoint.(endpoint.Runner); ok {
 			spawn(func() { runner.Run(ctx) })
@@ -95,7 +95,7 @@ func (s *Set) Run(ctx context.Context, spawn func(func())) {
 }
 
 // Close releases the endpoints' resources. Call it after all their goroutines have stopped.
-func (s *Set) Close() error {
+func (s *Manager) Close() error {
 	var errs []error
 	for _, e := range s.endpoints {
 		if closer, ok := e.Endpoint.(io.Closer); ok {
@@ -106,7 +106,7 @@ func (s *Set) Close() error {
 }
 
 // HasSessions reports whether any endpoint keeps sessions, such as BGP, that end with this process.
-func (s *Set) HasSessions() bool {
+func (s *Manager) HasSessions() bool {
 	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.Runner)
 		return runs
@@ -117,7 +117,7 @@ func (s *Set) HasSessions() bool {
 // its firewall gate admits clients; once its lease has expired, this node no longer changes them.
 // Host-local endpoints point to the primary named in the cluster record. A stopping agent changes
 // no endpoints.
-func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+func (s *Manager) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
 	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
@@ -140,7 +140,7 @@ func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 }
 
 // targetForNode returns the endpoint target for a node.
-func (s *Set) targetForNode(n cluster.NodeName, r cluster.Record) endpoint.Target {
+func (s *Manager) targetForNode(n cluster.NodeName, r cluster.Record) endpoint.Target {
 	at, ok := s.servers[n]
 	if !ok {
 		return endpoint.Target{}
@@ -150,7 +150,7 @@ func (s *Set) targetForNode(n cluster.NodeName, r cluster.Record) endpoint.Targe
 }
 
 // onStateChange records an endpoint's new state and reports the status of all endpoints.
-func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
+func (s *Manager) onStateChange(e *managedEndpoint, now endpoint.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.history.recordStateChange(s.opts.Timeline, e.state, now)
@@ -166,7 +166,7 @@ func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
 }
 
 // CallStats returns the latency of each endpoint's calls since this agent started.
-func (s *Set) CallStats() []convergence.EndpointLatency {
+func (s *Manager) CallStats() []convergence.EndpointLatency {
 	var all []convergence.EndpointLatency
 	for _, e := range s.endpoints {
 		if c, called := e.callLatencies.stats(); called {

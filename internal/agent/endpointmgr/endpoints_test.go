@@ -43,14 +43,14 @@ func (e *fakeEndpoint) Observe(context.Context) (endpoint.Target, error) {
 
 // addEndpoints gives the node one shared and one host-local endpoint.
 func (r *fixture) addEndpoints(shared, own endpoint.Endpoint) {
-	r.Set = &Set{opts: r.options(&config.Config{Node: "db1"}), servers: map[cluster.NodeName]netip.AddrPort{
+	r.Manager = &Manager{opts: r.options(&config.Config{Node: "db1"}), servers: map[cluster.NodeName]netip.AddrPort{
 		"db1": netip.MustParseAddrPort("10.0.0.1:3306"), "db2": netip.MustParseAddrPort("10.0.0.2:3307")}}
 	r.add(config.Endpoint{Name: "proxy", Timeout: time.Second, Check: time.Hour}, "own", true, own)
 	r.add(config.Endpoint{Name: "app", Timeout: time.Second, Check: time.Hour}, "central", false, shared)
 }
 
 // The node has one shared endpoint and one host-local endpoint.
-func TestOnTick_SetsSharedAndHostLocalTargets(t *testing.T) {
+func TestOnTick_SetsTargetsOfSharedAndHostLocalEndpoints(t *testing.T) {
 	serves := cluster.Fact{Node: "db2", ServingEpoch: 5}
 	own := func(to cluster.NodeName) []cluster.EndpointStatus {
 		return []cluster.EndpointStatus{{On: "db1", Endpoint: "proxy", Kind: "own", Wanted: to, To: to, Settled: true}}

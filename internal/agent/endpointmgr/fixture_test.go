@@ -27,7 +27,7 @@ import (
 // endpoints need.
 type fixture struct {
 	node.Node
-	*Set
+	*Manager
 	timeline *timeline.Recorder
 	log      *endpointtest.LogBuffer
 
@@ -116,7 +116,7 @@ endpoints:
 		t.Fatal(found.Err())
 	}
 	var err error
-	if r.Set, err = Open(o); err != nil {
+	if r.Manager, err = Open(o); err != nil {
 		t.Fatal(err)
 	}
 	r.run(t)

@@ -18,45 +18,45 @@ import (
 
 // endpointConstructors returns the constructor for each supported kind of endpoint, keyed by the name of its
 // configuration block.
-func endpointConstructors() map[string]func(openParams) (endpoint.Endpoint, error) {
-	return map[string]func(openParams) (endpoint.Endpoint, error){
+func endpointConstructors() map[string]func(endpointParams) (endpoint.Endpoint, error) {
+	return map[string]func(endpointParams) (endpoint.Endpoint, error){
 		// Key-value stores, configuration services and webhooks.
-		"consul":    openConsul,
-		"etcd":      openEtcdKey,
-		"webhook":   openWebhook,
-		"zookeeper": openZooKeeper,
+		"consul":    newConsulEndpoint,
+		"etcd":      newEtcdEndpoint,
+		"webhook":   newWebhookEndpoint,
+		"zookeeper": newZooKeeperEndpoint,
 
 		// Cloud addresses that the provider routes to an instance.
-		"aliyun_eip":       openAliyunEIP,
-		"aliyun_havip":     openAliyunHAVIP,
-		"aws_eip":          openElasticIP,
-		"aws_route":        openAWSRoute,
-		"aws_secondary_ip": openSecondaryIP,
-		"tencent_havip":    openTencentHAVIP,
+		"aliyun_eip":       newAliyunEIPEndpoint,
+		"aliyun_havip":     newAliyunHAVIPEndpoint,
+		"aws_eip":          newElasticIPEndpoint,
+		"aws_route":        newAWSRouteEndpoint,
+		"aws_secondary_ip": newSecondaryIPEndpoint,
+		"tencent_havip":    newTencentHAVIPEndpoint,
 
 		// DNS names, on self-hosted servers and at DNS providers.
-		"alidns":     openAliDNS,
-		"cloudflare": openCloudflare,
-		"dns":        openDNSName,
-		"dnspod":     openDNSPod,
-		"route53":    openRoute53,
+		"alidns":     newAliDNSEndpoint,
+		"cloudflare": newCloudflareEndpoint,
+		"dns":        newDNSEndpoint,
+		"dnspod":     newDNSPodEndpoint,
+		"route53":    newRoute53Endpoint,
 
 		// Proxies, and a generated file for any other program.
-		"haproxy":     openHAProxy,
-		"mysqlrouter": openMySQLRouter,
-		"nginx":       openNginx,
-		"proxysql":    openProxySQL,
-		"template":    openTemplate,
+		"haproxy":     newHAProxyEndpoint,
+		"mysqlrouter": newMySQLRouterEndpoint,
+		"nginx":       newNginxEndpoint,
+		"proxysql":    newProxySQLEndpoint,
+		"template":    newTemplateEndpoint,
 
 		// Routes to the VIPs, on routers or on the clients' hosts.
-		"bgp":   openBGP,
-		"frr":   openFRR,
-		"route": openRoutes,
+		"bgp":   newBGPEndpoint,
+		"frr":   newFRREndpoint,
+		"route": newKernelRouteEndpoint,
 	}
 }
 
-// openParams holds everything that is needed to create an endpoint.
-type openParams struct {
+// endpointParams holds everything that is needed to create an endpoint.
+type endpointParams struct {
 	config.Endpoint
 	config *config.Config
 	secret config.Secret // content of the endpoint's password file
@@ -68,12 +68,12 @@ type openParams struct {
 }
 
 // stateFile returns the file in which the endpoint keeps its state across restarts.
-func (o openParams) stateFile() string {
+func (o endpointParams) stateFile() string {
 	return filepath.Join(o.config.StateDir(), "endpoints", o.Name+".json")
 }
 
-// nodeOf returns the data node that has the given address.
-func (o openParams) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
+// nodeByAddress returns the data node that has the given address.
+func (o endpointParams) nodeByAddress(a netip.Addr) (cluster.NodeName, bool) {
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole && n.Address == a {
 			return n.Name, true
@@ -83,7 +83,7 @@ func (o openParams) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
 }
 
 // servers returns the servers of all data nodes, for templates.
-func (o openParams) servers() []tmpl.Server {
+func (o endpointParams) servers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole {

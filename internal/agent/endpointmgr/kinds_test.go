@@ -28,7 +28,7 @@ func TestCloudKeys_FromFileOrInstanceRole(t *testing.T) {
 		AWSRoute:       config.CloudRoute{Destination: "10.99.0.1/32"}}
 	for _, kind := range []string{"route53", "alidns", "dnspod", "aws_eip", "aws_secondary_ip", "aws_route", "aliyun_eip",
 		"aliyun_havip", "tencent_havip"} {
-		o := openParams{Endpoint: e, config: &config.Config{}}
+		o := endpointParams{Endpoint: e, config: &config.Config{}}
 		if _, err := endpointConstructors()[kind](o); err != nil {
 			t.Errorf("%s with the instance's role: %v", kind, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-func openConsul(o openParams) (endpoint.Endpoint, error) {
+func newConsulEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	c := o.Consul
 	tls, err := pki.Files(c.TLS).ClientTLS()
 	if err != nil {
@@ -21,7 +21,7 @@ func openConsul(o openParams) (endpoint.Endpoint, error) {
 		Datacenter: c.Datacenter, Client: httpclient.Client{TLS: tls}, Cluster: o.config.Cluster}), nil
 }
 
-func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
+func newEtcdEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	e := o.Etcd
 	tls, err := pki.Files(e.TLS).ClientTLS()
 	if err != nil {
@@ -32,7 +32,7 @@ func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
 		TLS: tls, Cluster: o.config.Cluster, CallTimeout: o.Timeout}), nil
 }
 
-func openWebhook(o openParams) (endpoint.Endpoint, error) {
+func newWebhookEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	w := o.Webhook
 	tls, err := pki.Files(w.TLS).ClientTLS()
 	if err != nil {
@@ -49,7 +49,7 @@ func openWebhook(o openParams) (endpoint.Endpoint, error) {
 		Client: httpclient.Client{TLS: tls}, Now: o.wall})
 }
 
-func openZooKeeper(o openParams) (endpoint.Endpoint, error) {
+func newZooKeeperEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	z := o.ZooKeeper
 	options := zookeeper.Options{Servers: z.Servers, Node: z.Node, User: z.User, Password: o.secret.Reveal(),
 		Cluster: o.config.Cluster}

@@ -16,13 +16,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-func openHAProxy(o openParams) (endpoint.Endpoint, error) {
+func newHAProxyEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	h := o.HAProxy
 	return haproxy.Open(o.Name, haproxy.Options{Sockets: h.Sockets, Backend: h.Backend, Server: h.Server,
 		Servers: h.ServerNames(), ShutdownSessions: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
 }
 
-func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
+func newMySQLRouterEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	m := o.MySQLRouter
 	listen, err := netip.ParseAddrPort(m.Listen)
 	if err != nil {
@@ -43,7 +43,7 @@ func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 		StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
 }
 
-func openNginx(o openParams) (endpoint.Endpoint, error) {
+func newNginxEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	n := o.Nginx
 	parameters := nginx.ServerParameters{Backup: n.Backup, Weights: n.NodeWeights()}
 	if n.HasFailureLimit() {
@@ -54,7 +54,7 @@ func openNginx(o openParams) (endpoint.Endpoint, error) {
 		Cluster: o.config.Cluster, Servers: o.servers()})
 }
 
-func openProxySQL(o openParams) (endpoint.Endpoint, error) {
+func newProxySQLEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	p := o.ProxySQL
 	named, hosts := p.HostNames(), map[cluster.NodeName]proxysql.Host{}
 	for n, at := range o.config.ServerAddresses() {
@@ -77,7 +77,7 @@ func openProxySQL(o openParams) (endpoint.Endpoint, error) {
 	return proxysql.Open(o.Name, options), nil
 }
 
-func openTemplate(o openParams) (endpoint.Endpoint, error) {
+func newTemplateEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	t := o.Template
 	text, err := os.ReadFile(t.Source)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
 )
 
-func openBGP(o openParams) (endpoint.Endpoint, error) {
+func newBGPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.ParsedCommunities()
 	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), ListenPort: b.Listen,
@@ -34,13 +34,13 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 	return bgp.Open(o.Name, bgp.New(options, o.log)), nil
 }
 
-func openFRR(o openParams) (endpoint.Endpoint, error) {
+func newFRREndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	f := o.FRR
 	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress,
 		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Timeout: o.Timeout}), nil
 }
 
-func openRoutes(o openParams) (endpoint.Endpoint, error) {
+func newKernelRouteEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.LoopbackVIPs(),
 		NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for _, n := range o.config.Nodes {

@@ -25,7 +25,7 @@ type endpointTimeline struct {
 func (h *endpointTimeline) recordStateChange(t *timeline.Recorder, before, now endpoint.State) {
 	switch {
 	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
-		h.beginTarget(t, before, now)
+		h.recordTargetChange(t, before, now)
 	case (now.Converged || now.SetUnverified) && h.updateEvent != nil:
 		h.updateEvent.End(timeline.OutcomeOK, successDetail(before, now))
 		h.updateEvent, h.lastStatus = nil, now.StatusText
@@ -34,9 +34,9 @@ func (h *endpointTimeline) recordStateChange(t *timeline.Recorder, before, now e
 	h.recordStatusChange(t, before, now)
 }
 
-// beginTarget ends the timeline event for the endpoint's previous target, and starts one for the
+// recordTargetChange ends the timeline event for the endpoint's previous target, and starts one for the
 // new target if there is one.
-func (h *endpointTimeline) beginTarget(t *timeline.Recorder, before, now endpoint.State) {
+func (h *endpointTimeline) recordTargetChange(t *timeline.Recorder, before, now endpoint.State) {
 	if h.updateEvent != nil {
 		why := "cancelled: the target changed"
 		if before.Problem != nil {
@@ -68,9 +68,9 @@ func successDetail(before, now endpoint.State) string {
 	return strings.Join(parts, ", ")
 }
 
-// recordProblem records why an endpoint does not point to its target while the update is retried,
-// because the final result may come much later. It also records problems of an endpoint that points
-// to its target, such as one of two routers refusing the session.
+// recordProblem adds an endpoint's error to the timeline at once, because retries can delay the
+// final result. It also records partial failures of an updated endpoint, such as one of two routers
+// refusing the session.
 func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.State) {
 	if now.Want.Node == "" || now.Problem == nil {
 		return
