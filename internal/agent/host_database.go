@@ -163,7 +163,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		return err
 	}
 	h.steps.errantData = h.errantData
-	h.steps.gtidHistory = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
+	h.steps.gtidHistory = errant.OpenGTIDHistoryWatcher(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
 	h.wasManagedBefore = a.state.Epoch != 0
 	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
 		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}

@@ -23,7 +23,7 @@ func TestUnsupportedServer_StopsActiveAgent(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
 		h := &databaseHost{hostComponents: &hostComponents{observeOnly: observes, stopAgent: end}, database: unsupportedServer{},
-			steps: &stepRunner{gtidHistory: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
+			steps: &stepRunner{gtidHistory: errant.OpenGTIDHistoryWatcher(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
 		_, _, _ = h.readServerState(ctx)
 		_, refused := errors.AsType[*flavor.UnsupportedError](context.Cause(ctx))
 		if refused != ends {

@@ -51,7 +51,7 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 
 // LostReports implements server.Agent.
 func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
-	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
+	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
 }
 
 // errantAuditToAPI converts an audit of errant transactions to its API representation.
-func errantAuditToAPI(a errant.Audit) api.LostReport {
+func errantAuditToAPI(a errant.TransactionReport) api.LostReport {
 	s := a.Summary
 	one := api.LostReport{
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
@@ -86,11 +86,11 @@ func errantAuditToAPI(a errant.Audit) api.LostReport {
 
 // CheckLostReport implements server.Agent.
 func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
-	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
+	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
 		return api.LostReport{}, err
 	}
-	i := slices.IndexFunc(found, func(a errant.Audit) bool { return filepath.Base(a.Dir) == name })
+	i := slices.IndexFunc(found, func(a errant.TransactionReport) bool { return filepath.Base(a.Dir) == name })
 	if i < 0 {
 		return api.LostReport{}, errAuditNotFound(name)
 	}
@@ -139,5 +139,5 @@ func (a *Agent) OpenLostReport(_ context.Context, name string, transactions bool
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(f, strings.NewReader(errant.Audit{Dir: dir}.ComparisonText())), f}, nil
+	}{io.MultiReader(f, strings.NewReader(errant.TransactionReport{Dir: dir}.ComparisonText())), f}, nil
 }

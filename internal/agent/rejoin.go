@@ -71,7 +71,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		// The rejoin was cancelled, or the cluster record requires another step first.
 		return unfinished, errors.Join(ctx.Err(), err)
 	}
-	var final errant.RefusalError
+	var final errant.RewindRefusedError
 	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
 		return unfinished, err // the rewind is partly done and can be resumed, for example after a server outage
 	}

@@ -38,19 +38,19 @@ type auditor struct {
 	latestNodeState nodeState
 }
 
-// Audit is the report on one set of errant transactions.
-type Audit struct {
+// TransactionReport is the report on one set of errant transactions.
+type TransactionReport struct {
 	Dir     string // the directory of the report
 	Summary txreport.Summary
 
 	errant           gtid.Set
 	err              error
-	hasUnmanagedAcks bool           // see PrimaryEpoch.ForeignAcks
+	hasUnmanagedAcks bool           // a replica outside the cluster may have acknowledged commits
 	comparison       *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
 // toErrantSummary returns the summary of the audit that this node publishes with its state.
-func (a Audit) toErrantSummary() cluster.ErrantSummary {
+func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 	if a.err != nil {
 		why := a.err.Error()
 		return cluster.ErrantSummary{What: "not known yet: " + why, UndoObstacle: "the transactions could not be analyzed: " + why}
@@ -67,14 +67,14 @@ func (a Audit) toErrantSummary() cluster.ErrantSummary {
 	}
 }
 
-// update triggers an audit if the errant transactions have changed. It never blocks.
-func (a *auditor) update(s nodeState) {
+// updateNodeState triggers an audit if the errant transactions have changed. It never blocks.
+func (a *auditor) updateNodeState(s nodeState) {
 	a.mu.Lock()
 	same := a.latestNodeState.errant.Equal(s.errant)
 	a.latestNodeState = s
 	a.mu.Unlock()
 	if !same {
-		signal(a.wake)
+		notifyNonBlocking(a.wake)
 	}
 }
 
@@ -90,7 +90,7 @@ func (a *auditor) run(ctx context.Context) {
 			continue
 		}
 
-		found := a.audit(ctx, now)
+		found := a.findOrCreateAudit(ctx, now)
 		found.hasUnmanagedAcks = now.primaryEpoch.ForeignAcks
 		if ctx.Err() != nil {
 			return
@@ -113,9 +113,9 @@ func (a *auditor) run(ctx context.Context) {
 	}
 }
 
-// audit returns an existing audit of the same transactions, or creates one.
-func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
-	found := Audit{errant: now.errant}
+// findOrCreateAudit returns an existing audit of the same transactions, or creates one.
+func (a *auditor) findOrCreateAudit(ctx context.Context, now nodeState) TransactionReport {
+	found := TransactionReport{errant: now.errant}
 	earlier, err := a.findAudit(now.errant)
 	if err != nil {
 		found.err = err
@@ -127,7 +127,7 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 
 	found.Dir = nextAuditDir(a.AuditDir, now.record.Epoch)
 	begun := time.Now()
-	job, err := a.newJob(ctx, now)
+	job, err := a.newReportJob(ctx, now)
 	if err == nil {
 		found.Summary, err = txreport.Run(ctx, job, found.Dir)
 	}
@@ -140,8 +140,8 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 }
 
 // findAudit returns the existing audit of the given errant transactions, or nil if there is none.
-func (a *auditor) findAudit(errant gtid.Set) (*Audit, error) {
-	all, err := ListAudits(a.AuditDir)
+func (a *auditor) findAudit(errant gtid.Set) (*TransactionReport, error) {
+	all, err := ListTransactionReports(a.AuditDir)
 	for _, e := range all {
 		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.DroppedByRecovery {
 			return &e, nil
@@ -150,8 +150,8 @@ func (a *auditor) findAudit(errant gtid.Set) (*Audit, error) {
 	return nil, err
 }
 
-// ListAudits returns the audits in a directory, newest first.
-func ListAudits(dir string) ([]Audit, error) {
+// ListTransactionReports returns the audits in a directory, newest first.
+func ListTransactionReports(dir string) ([]TransactionReport, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -159,12 +159,12 @@ func ListAudits(dir string) ([]Audit, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the audits of errant transactions: %w", err)
 	}
-	var all []Audit
+	var all []TransactionReport
 	for _, e := range entries {
 		if !e.IsDir() || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		l := Audit{Dir: filepath.Join(dir, e.Name())}
+		l := TransactionReport{Dir: filepath.Join(dir, e.Name())}
 		if atomicfile.ReadJSON(filepath.Join(l.Dir, txreport.SummaryFile), &l.Summary) != nil {
 			continue // not an audit directory
 		}
@@ -172,7 +172,7 @@ func ListAudits(dir string) ([]Audit, error) {
 		all = append(all, l)
 	}
 
-	slices.SortFunc(all, func(x, y Audit) int {
+	slices.SortFunc(all, func(x, y TransactionReport) int {
 		return cmp.Or(strings.Compare(y.Summary.At, x.Summary.At),
 			cmp.Compare(len(y.Dir), len(x.Dir)), strings.Compare(y.Dir, x.Dir))
 	})
@@ -182,7 +182,7 @@ func ListAudits(dir string) ([]Audit, error) {
 // metadataQueryTimeout limits each query for binary log names or table definitions.
 const metadataQueryTimeout = 10 * time.Second
 
-func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, error) {
+func (a *auditor) newReportJob(ctx context.Context, now nodeState) (txreport.Job, error) {
 	call, cancel := context.WithTimeout(ctx, metadataQueryTimeout)
 	defer cancel()
 	files, err := a.Database.BinaryLogs(call)
@@ -193,7 +193,7 @@ func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, erro
 	return txreport.Job{
 		DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
-		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriority, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
+		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditWarnings(),
 	}, nil
 }
 
@@ -214,10 +214,13 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 	return now, nil
 }
 
-// ackClassifier returns a function that determines whether a client may have seen a transaction
-// succeed, and the explanation. If commits waited during an epoch, a client got a response only
-// after a valid acknowledgement, and an unforced election finds all such transactions. So no client
-// saw a transaction succeed that the election did not find (docs/dev/safety.md, rules 15 to 19).
+// ackClassifier returns a function that determines whether a client may have received a successful
+// commit response for an errant transaction. It also returns an explanation for the operator.
+//
+// With semi-sync during the whole epoch, a commit succeeded only after a valid acknowledgement. An
+// election that is not forced finds all acknowledged transactions. A transaction that such an
+// election did not find was therefore never confirmed to a client (docs/dev/safety.md, rules 15 to
+// 19).
 func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, why string) {
 	maybe := func(gtid.Set) txreport.AckStatus { return txreport.PossiblyAcknowledged }
 	t, forced := s.primaryEpoch, s.record.ForcedEpoch
@@ -237,8 +240,8 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, 
 	}
 
 	classify = func(one gtid.Set) txreport.AckStatus {
-		// For another server's transactions, whose epoch is not recorded here, and for MySQL, the
-		// result is certain only if no election was ever forced.
+		// The epoch of a transaction is unknown if another server wrote it, or on MySQL. Such a
+		// transaction is certainly unacknowledged only if no election was ever forced.
 		known := one.FilterByServerID(s.server.ID).Equal(one) || forced == 0
 		if known && t.FinalPosition.Contains(one) {
 			return txreport.NotAcknowledged
@@ -249,8 +252,8 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, 
 		"and no later election was forced; possibly, for transactions written here later or by another server", t.Epoch)
 }
 
-// startLowPriority starts a program at the lowest CPU priority.
-func startLowPriority(cmd *exec.Cmd) error {
+// startLowPriorityProcess starts a program at the lowest CPU priority.
+func startLowPriorityProcess(cmd *exec.Cmd) error {
 	if err := realtime.Start(cmd); err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func TestPrimaryEpoch_TracksSemiSyncAndFinalPosition(t *testing.T) {
 	see := func(primary cluster.NodeName, epoch cluster.Epoch, server cluster.ServerFact) {
 		n.Cache.Record = cluster.Record{Primary: primary, Epoch: epoch}
 		n.Server = server
-		kept = kept.updatedFrom(n, func(string) bool { return true })
+		kept = kept.withNodeState(n, func(string) bool { return true })
 	}
 
 	at := func(seq string, readOnly bool) cluster.ServerFact {

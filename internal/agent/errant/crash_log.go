@@ -18,11 +18,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// crashLogArchive saves the end of a crashed primary's binary log. Crash recovery may truncate the
+// crashBinlogArchive saves the end of a crashed primary's binary log. Crash recovery may truncate the
 // log at the next start, and the dropped transactions would then be unknown. Once the positions of
 // the restarted server and of the new primary are known, the dropped transactions are reported like
 // errant ones. A copy without such transactions is deleted.
-type crashLogArchive struct {
+type crashBinlogArchive struct {
 	Options
 	auditor *auditor
 	dir     string // directory that holds the binary log copies
@@ -37,8 +37,8 @@ type crashLogArchive struct {
 	startIncarnation string // ID of the server run that startPosition belongs to
 }
 
-// savedLog is the metadata of one copy of a binary log.
-type savedLog struct {
+// savedBinlog is the metadata of one copy of a binary log.
+type savedBinlog struct {
 	At           string           `json:"at"` // time of the copy, in RFC 3339 format
 	Node         cluster.NodeName `json:"node"`
 	Incarnation  string           `json:"life"` // ID of the server run that crashed
@@ -57,8 +57,8 @@ const (
 	logCheckInterval = 30 * time.Second
 )
 
-// update records the node's current state. It never blocks.
-func (d *crashLogArchive) update(s nodeState) {
+// updateNodeState records the node's current state. It never blocks.
+func (d *crashBinlogArchive) updateNodeState(s nodeState) {
 	d.mu.Lock()
 	changed := s.isServerUp() != d.currentState.isServerUp() || s.incarnation() != d.currentState.incarnation() || s.isClusterSteady != d.currentState.isClusterSteady
 	d.currentState = s
@@ -67,26 +67,26 @@ func (d *crashLogArchive) update(s nodeState) {
 	}
 	d.mu.Unlock()
 	if changed {
-		signal(d.wake)
+		notifyNonBlocking(d.wake)
 	}
 }
 
-// isHandled reports whether the binary log of the given server run has already been saved or
+// isBinlogHandled reports whether the binary log of the given server run has already been saved or
 // skipped.
-func (d *crashLogArchive) isHandled(incarnation string) bool {
+func (d *crashBinlogArchive) isBinlogHandled(incarnation string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.handledIncarnations[incarnation]
 }
 
-func (d *crashLogArchive) markHandled(incarnation string) {
+func (d *crashBinlogArchive) markBinlogHandled(incarnation string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.handledIncarnations[incarnation] = true
 }
 
 // loadSavedLogs reads which logs a previous agent has saved.
-func (d *crashLogArchive) loadSavedLogs() error {
+func (d *crashBinlogArchive) loadSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for _, k := range all {
 		d.handledIncarnations[k.Incarnation] = true
@@ -94,13 +94,13 @@ func (d *crashLogArchive) loadSavedLogs() error {
 	return err
 }
 
-func (d *crashLogArchive) latestState() (s nodeState, after gtid.Set, incarnation string) {
+func (d *crashBinlogArchive) latestState() (s nodeState, after gtid.Set, incarnation string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.currentState, d.startPosition, d.startIncarnation
 }
 
-func (d *crashLogArchive) run(ctx context.Context) {
+func (d *crashBinlogArchive) run(ctx context.Context) {
 	d.updateDroppedCondition()
 	again := time.NewTicker(logCheckInterval)
 	defer again.Stop()
@@ -117,7 +117,7 @@ func (d *crashLogArchive) run(ctx context.Context) {
 	}
 }
 
-func (d *crashLogArchive) checkSavedLogs(ctx context.Context) error {
+func (d *crashBinlogArchive) checkSavedLogs(ctx context.Context) error {
 	s, after, incarnation := d.latestState()
 	if !s.isServerUp() {
 		return nil
@@ -153,7 +153,7 @@ type logLocation struct {
 
 // saveLogLocation saves the location of a running server's binary logs, because a crashed server
 // cannot be queried.
-func (d *crashLogArchive) saveLogLocation(ctx context.Context, incarnation string) error {
+func (d *crashBinlogArchive) saveLogLocation(ctx context.Context, incarnation string) error {
 	if at, err := d.loadLogLocation(); err == nil && at.Incarnation == incarnation {
 		return nil
 	}
@@ -170,14 +170,14 @@ func (d *crashLogArchive) saveLogLocation(ctx context.Context, incarnation strin
 	return nil
 }
 
-func (d *crashLogArchive) loadLogLocation() (at logLocation, err error) {
+func (d *crashBinlogArchive) loadLogLocation() (at logLocation, err error) {
 	err = atomicfile.ReadJSON(filepath.Join(d.dir, logLocationFile), &at)
 	return at, err
 }
 
 // LastLog returns the path of one binary log file of this host's server, even if the server is
 // down.
-func (d *crashLogArchive) LastLog() (string, error) {
+func (d *crashBinlogArchive) LastLog() (string, error) {
 	at, err := d.loadLogLocation()
 	return at.Log, err
 }
@@ -185,23 +185,23 @@ func (d *crashLogArchive) LastLog() (string, error) {
 // SaveCrashLog copies the part of a crashed primary's binary log that the other nodes lack. It must
 // be called before the server is started. If disk space or time runs out, the server is started
 // anyway, and the copy's metadata warns that the evidence may be lost.
-func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
+func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
 	s, _, _ := d.latestState()
 	t := s.primaryEpoch
 	crashed := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
 		(t.FinalPosition.IsZero() || s.server.Replica.Source == "")
 	limit := d.MaxSavedLogBytes()
-	if !crashed || d.isHandled(t.Incarnation) { // the log may be saved from an earlier start attempt
+	if !crashed || d.isBinlogHandled(t.Incarnation) { // an earlier start attempt may have saved the binary log
 		return
 	}
 	if limit == 0 {
-		d.markHandled(t.Incarnation)
+		d.markBinlogHandled(t.Incarnation)
 		return
 	}
 
 	dir := filepath.Join(d.dir, fmt.Sprintf("%d-%s", t.Epoch, sanitizeFileName(t.Incarnation)))
 	begun := time.Now()
-	k := savedLog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, PrimaryEpoch: t}
+	k := savedBinlog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, PrimaryEpoch: t}
 	call, cancel := context.WithTimeout(ctx, logCopyTimeout)
 	defer cancel()
 	kept, notes, err := d.copyLogTail(call, s, dir, limit)
@@ -217,12 +217,12 @@ func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
 	if err := d.saveMetadata(dir, k); err != nil {
 		d.Log.Error("failed to save the metadata of the crashed server's log", "err", err)
 	}
-	d.markHandled(t.Incarnation)
+	d.markBinlogHandled(t.Incarnation)
 	d.Log.Warn("the primary's server crashed: saved the end of its binary log before restarting it",
 		"directory", dir, "logs", k.Logs, "notes", k.Notes, "took", time.Since(begun))
 }
 
-func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir string, limit int64) (kept, notes []string, err error) {
+func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir string, limit int64) (kept, notes []string, err error) {
 	if err := errors.Join(os.RemoveAll(dir), d.pruneSavedLogs()); err != nil {
 		return nil, nil, err
 	}
@@ -254,7 +254,7 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 
 // pruneSavedLogs deletes the oldest binary log copies to stay within maxSavedLogs. Copies that were
 // checked are already deleted.
-func (d *crashLogArchive) pruneSavedLogs() error {
+func (d *crashBinlogArchive) pruneSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for len(all) >= maxSavedLogs {
 		oldest := ""
@@ -271,18 +271,18 @@ func (d *crashLogArchive) pruneSavedLogs() error {
 }
 
 // listSavedLogs returns the saved logs that are not checked yet, keyed by directory.
-func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
+func (d *crashBinlogArchive) listSavedLogs() (map[string]savedBinlog, error) {
 	entries, err := os.ReadDir(d.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the saved binary logs: %w", err)
 	}
-	all := map[string]savedLog{}
+	all := map[string]savedBinlog{}
 	for _, e := range entries {
 		if !e.IsDir() {
 			continue
 		}
 		dir := filepath.Join(d.dir, e.Name())
-		var k savedLog
+		var k savedBinlog
 		if atomicfile.ReadJSON(filepath.Join(dir, savedLogFile), &k) == nil {
 			all[dir] = k
 		}
@@ -290,7 +290,7 @@ func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
 	return all, nil
 }
 
-func (d *crashLogArchive) saveMetadata(dir string, k savedLog) error {
+func (d *crashBinlogArchive) saveMetadata(dir string, k savedBinlog) error {
 	b, err := json.MarshalIndent(k, "", "  ")
 	if err == nil {
 		err = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.Write(filepath.Join(dir, savedLogFile), append(b, '\n'), 0o600))
@@ -300,9 +300,9 @@ func (d *crashLogArchive) saveMetadata(dir string, k savedLog) error {
 
 // reportDroppedTransactions reports the transactions that crash recovery dropped: those in the saved log that
 // neither the restarted server nor the primary has.
-func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, k savedLog) error {
+func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, k savedBinlog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
+	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriorityProcess, DroppedByRecovery: true, Notes: k.Notes,
 		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
 	for _, name := range k.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
@@ -337,14 +337,14 @@ func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeS
 	if err := os.RemoveAll(dir); err != nil { // the audit has its own copy of the logs
 		return err
 	}
-	_, err = a.Compare(ctx, primary, Audit{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
+	_, err = a.Compare(ctx, primary, TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
 	return err
 }
 
 // updateDroppedCondition reports the transactions that crash recovery dropped on this node, for as
 // long as their audit exists.
-func (d *crashLogArchive) updateDroppedCondition() {
-	all, err := ListAudits(d.auditor.AuditDir)
+func (d *crashBinlogArchive) updateDroppedCondition() {
+	all, err := ListTransactionReports(d.auditor.AuditDir)
 	if err != nil {
 		d.Log.Warn("failed to list the audits of dropped transactions", "err", err)
 		return

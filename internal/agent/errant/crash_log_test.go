@@ -16,7 +16,7 @@ import (
 
 // newTestArchive returns a crashLogArchive for a server, and a pointer to the condition that it
 // reports.
-func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArchive, *string) {
+func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashBinlogArchive, *string) {
 	t.Helper()
 	dir := t.TempDir()
 	log := slog.New(slog.DiscardHandler)
@@ -31,7 +31,7 @@ func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArch
 			}
 			return r, nil
 		}}
-	return &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(dir, "dead-log"), wake: make(chan struct{}, 1),
+	return &crashBinlogArchive{Options: o, auditor: a, dir: filepath.Join(dir, "dead-log"), wake: make(chan struct{}, 1),
 		handledIncarnations: map[string]bool{}}, &condition
 }
 
@@ -49,14 +49,14 @@ func (d *divergedServer) observeState(t *testing.T, settled bool, others ...gtid
 // A primary's server is killed with a transaction in its log that crash recovery then removes
 // (init_rpl_role). No other node has it, and afterwards neither does the server. The report is
 // written from the copy that was made before the restart.
-func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
+func TestSavedBinlog_ReportsTransactionsDroppedByCrashRecovery(t *testing.T) {
 	d := newServerWithClient(t, "--init-rpl-role=SLAVE")
 	d.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app",
 		"CREATE TABLE app.t (id INT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.t VALUES (1, 'one')")
 	primary := gtid.MustParse(d.gtidState())
 	logs, condition := newTestArchive(t, d, 1<<20)
 	s := d.observeState(t, true, primary)
-	logs.update(s)
+	logs.updateNodeState(s)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -78,9 +78,9 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 
 	dead := s
 	dead.server.State = cluster.ServerStopped
-	logs.update(dead)
+	logs.updateNodeState(dead)
 	logs.SaveCrashLog(testContext(t))
-	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 || !logs.isHandled(s.primaryEpoch.Incarnation) {
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 || !logs.isBinlogHandled(s.primaryEpoch.Incarnation) {
 		t.Fatalf("saved logs: %v, %v", kept, err)
 	}
 	d.StartProcess(t)
@@ -89,16 +89,16 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 	}
 	back := d.observeState(t, false, primary)
 	back.primaryEpoch = s.primaryEpoch
-	logs.update(back)
+	logs.updateNodeState(back)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil || *condition != "" {
 		t.Errorf("reported %q before the cluster settled: %v", *condition, err)
 	}
 	back.isClusterSteady = true
-	logs.update(back)
+	logs.updateNodeState(back)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	all, err := ListAudits(logs.auditor.AuditDir)
+	all, err := ListTransactionReports(logs.auditor.AuditDir)
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%d audits, %v", len(all), err)
 	}
@@ -130,14 +130,14 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 }
 
 // The copy is deleted once the restarted server is known to have all of its transactions.
-func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
+func TestSavedBinlog_IsDeletedIfCrashRecoveryDroppedNothing(t *testing.T) {
 	d := newServerWithClient(t)
 	d.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE=InnoDB")
 	primary := gtid.MustParse(d.gtidState())
 	d.Exec(t, "INSERT INTO app.t VALUES (1)") // no other node has this, but it survives the crash
 	logs, condition := newTestArchive(t, d, 1<<20)
 	s := d.observeState(t, true, primary)
-	logs.update(s)
+	logs.updateNodeState(s)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -155,14 +155,14 @@ func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
 		},
 		"keep_log is 0": func() *nodeState { logs.MaxSavedLogBytes = func() int64 { return 0 }; x := dead; return &x },
 	} {
-		logs.update(*of())
+		logs.updateNodeState(*of())
 		logs.SaveCrashLog(testContext(t))
 		if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 {
 			t.Errorf("%s, but the log was saved: %v, %v", name, kept, err)
 		}
 		logs.MaxSavedLogBytes, logs.handledIncarnations = func() int64 { return 1 << 20 }, map[string]bool{}
 	}
-	logs.update(dead)
+	logs.updateNodeState(dead)
 	logs.SaveCrashLog(testContext(t))
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 {
 		t.Fatalf("saved logs: %v, %v", kept, err)
@@ -170,7 +170,7 @@ func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
 	d.StartProcess(t)
 	back := d.observeState(t, true, primary)
 	back.primaryEpoch = s.primaryEpoch
-	logs.update(back)
+	logs.updateNodeState(back)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -181,9 +181,9 @@ func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
 
 // If the log cannot be copied, the server is started anyway, and every later audit notes that
 // transactions may be missing.
-func TestCrashLog_CopyFailureIsRecorded(t *testing.T) {
+func TestSavedBinlog_CopyFailureIsRecorded(t *testing.T) {
 	logs, _ := newTestArchive(t, &divergedServer{}, 1<<20)
-	logs.update(nodeState{self: "db3", server: cluster.ServerFact{Incarnation: "first"}, primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: "first"}})
+	logs.updateNodeState(nodeState{self: "db3", server: cluster.ServerFact{Incarnation: "first"}, primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: "first"}})
 	logs.SaveCrashLog(testContext(t))
 	kept, err := logs.listSavedLogs()
 	if err != nil || len(kept) != 1 {
@@ -195,11 +195,11 @@ func TestCrashLog_CopyFailureIsRecorded(t *testing.T) {
 		}
 	}
 
-	again := &crashLogArchive{dir: logs.dir, handledIncarnations: map[string]bool{}}
-	if err := again.loadSavedLogs(); err != nil || !again.isHandled("first") {
+	again := &crashBinlogArchive{dir: logs.dir, handledIncarnations: map[string]bool{}}
+	if err := again.loadSavedLogs(); err != nil || !again.isBinlogHandled("first") {
 		t.Errorf("a new agent does not know about the saved log: %v", err)
 	}
-	if n := (PrimaryEpoch{LogNotSaved: true}).auditNotes(); len(n) != 1 || len((PrimaryEpoch{}).auditNotes()) != 0 {
+	if n := (PrimaryEpoch{LogNotSaved: true}).auditWarnings(); len(n) != 1 || len((PrimaryEpoch{}).auditWarnings()) != 0 {
 		t.Errorf("notes for a server that was restarted externally: %v", n)
 	}
 	for range maxSavedLogs + 2 {

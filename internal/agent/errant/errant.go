@@ -38,7 +38,7 @@ type Options struct {
 // Manager handles the transactions in which this host's server differs from the other nodes.
 type Manager struct {
 	*auditor
-	*crashLogArchive
+	*crashBinlogArchive
 	*rewinder
 }
 
@@ -46,7 +46,7 @@ type Manager struct {
 func Open(o Options) (*Manager, error) {
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	a.fetchRowStates = a.requestRowStates
-	d := &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
+	d := &crashBinlogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
 		wake: make(chan struct{}, 1), handledIncarnations: map[string]bool{}}
 	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()
 }
@@ -54,11 +54,11 @@ func Open(o Options) (*Manager, error) {
 // Update records the node's current state, and returns the updated state of its last epoch as
 // primary. It never blocks.
 func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
-	epoch := previous.updatedFrom(n, d.crashLogArchive.isHandled)
+	epoch := previous.withNodeState(n, d.crashBinlogArchive.isBinlogHandled)
 	s := nodeStateOf(n, epoch)
-	d.auditor.update(s)
+	d.auditor.updateNodeState(s)
 	if n.Mode == cluster.ModeActive {
-		d.crashLogArchive.update(s)
+		d.crashBinlogArchive.updateNodeState(s)
 	}
 	return epoch
 }
@@ -70,12 +70,12 @@ func (d *Manager) Run(ctx context.Context, observeOnly bool) {
 	defer parts.Wait()
 	parts.Go(func() { d.auditor.run(ctx) })
 	if !observeOnly {
-		parts.Go(func() { d.crashLogArchive.run(ctx) })
+		parts.Go(func() { d.crashBinlogArchive.run(ctx) })
 	}
 }
 
-// signal wakes the receiver of c without blocking.
-func signal(c chan struct{}) {
+// notifyNonBlocking wakes the receiver of c without blocking.
+func notifyNonBlocking(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

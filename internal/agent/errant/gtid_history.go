@@ -37,9 +37,9 @@ const (
 	saveRetryInterval = 5 * time.Second
 )
 
-// HistoryWatch feeds every observation of the server to package continuity, and stores the
+// GTIDHistoryWatcher feeds every observation of the server to package continuity, and stores the
 // result across restarts of the agent.
-type HistoryWatch struct {
+type GTIDHistoryWatcher struct {
 	path           string
 	log            *slog.Logger
 	changed        chan struct{}
@@ -51,10 +51,10 @@ type HistoryWatch struct {
 	generation uint64 // incremented to discard observations in progress
 }
 
-// OpenHistoryWatch loads the stored state of the server's GTID history. rewinding means that an
+// OpenGTIDHistoryWatcher loads the stored state of the server's GTID history. rewinding means that an
 // interrupted rewind has not finished yet.
-func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *HistoryWatch {
-	w := &HistoryWatch{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
+func OpenGTIDHistoryWatcher(stateDir string, rewinding bool, log *slog.Logger) *GTIDHistoryWatcher {
+	w := &GTIDHistoryWatcher{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
 	if err := atomicfile.ReadJSON(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("failed to read the stored GTID history; a reset while the agent was stopped will not be detected", "err", err)
 		w.state = continuity.State{}
@@ -65,7 +65,7 @@ func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *Histor
 // Observe calls read and adds any change of the GTID history to the observed server state. While
 // Baton does not manage the server, changes are not reported: there is no cluster history that they
 // could break.
-func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
+func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
 	r cluster.Record, managed bool) (db.Observation, error) {
 	w.mu.Lock()
 	round, last := w.generation, w.state.Last
@@ -82,13 +82,14 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	if complete && !w.paused && round == w.generation {
 		w.state = w.state.WithSample(sample, rand.Text())
 	}
-	// A change of the GTID history is kept until every node is repaired: an agent of an earlier
-	// version drops it from the cluster record, and it must then be written there again.
+	// Keep a detected change of the GTID history until every node is repaired. An older agent
+	// version drops the change from the cluster record, and this node must then write it there
+	// again.
 	if !managed || !r.IsNewGTIDHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
-	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {
-		signal(w.changed)
+	if !reflect.DeepEqual(withoutGTIDPositions(before), withoutGTIDPositions(w.state)) {
+		notifyNonBlocking(w.changed)
 	}
 	o.Server.History, o.Server.StrayPosition = w.state.Change, w.state.StrayPosition
 	if o.Server.UUID == "" {
@@ -97,9 +98,9 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	return o, nil
 }
 
-// withoutPositions clears the fields that change with every transaction, so that they do not
+// withoutGTIDPositions clears the fields that change with every transaction, so that they do not
 // trigger a write.
-func withoutPositions(s continuity.State) continuity.State {
+func withoutGTIDPositions(s continuity.State) continuity.State {
 	s.Last.Logged = gtid.Set{}
 	if s.Last.HasChannel {
 		s.Last.Base = gtid.Set{}
@@ -109,7 +110,7 @@ func withoutPositions(s continuity.State) continuity.State {
 
 // Pause ignores observations of the server until Resume is called, because a rejoin is about to
 // change the GTID history.
-func (w *HistoryWatch) Pause() {
+func (w *GTIDHistoryWatcher) Pause() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = true
@@ -117,19 +118,19 @@ func (w *HistoryWatch) Pause() {
 
 // Resume starts to process observations of the server again after Pause. If repaired is true, the
 // server's current GTID state is accepted as correct.
-func (w *HistoryWatch) Resume(repaired bool) {
+func (w *GTIDHistoryWatcher) Resume(repaired bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = false
 	w.generation++
 	if repaired {
 		w.state = continuity.State{Last: continuity.Sample{Incarnation: w.state.Last.Incarnation}}
-		signal(w.changed)
+		notifyNonBlocking(w.changed)
 	}
 }
 
 // Run saves the state of the GTID history to disk whenever it changes, until ctx is cancelled.
-func (w *HistoryWatch) Run(ctx context.Context) {
+func (w *GTIDHistoryWatcher) Run(ctx context.Context) {
 	for again := range clock.Wakeups(ctx, w.changed) {
 		if !w.save() {
 			again.Reset(saveRetryInterval)
@@ -138,7 +139,7 @@ func (w *HistoryWatch) Run(ctx context.Context) {
 	w.save()
 }
 
-func (w *HistoryWatch) save() bool {
+func (w *GTIDHistoryWatcher) save() bool {
 	w.mu.Lock()
 	state := w.state
 	w.mu.Unlock()
@@ -151,12 +152,12 @@ func (w *HistoryWatch) save() bool {
 
 // sample combines an observation with the server's files. It reports false if the disk did not
 // respond in time. Files that cannot be read are left unknown.
-func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
+func (w *GTIDHistoryWatcher) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
 	if !w.isReadingFiles.CompareAndSwap(false, true) {
 		return continuity.Sample{}, false
 	}
 	done := make(chan continuity.Sample, 1)
-	go func() { // the caller may not wait: a read from a stalled disk cannot be interrupted
+	go func() { // read in a goroutine, because a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
 		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
@@ -217,5 +218,5 @@ func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, 
 	if oldest.Before, err = backfill.ReadPreviousGTIDs(path); errors.Is(err, io.ErrUnexpectedEOF) {
 		return continuity.LogFile{}, err // the server is still creating the file
 	}
-	return oldest, nil // for an encrypted log, the GTIDs before the file stay unknown
+	return oldest, nil // if the binary log is encrypted, the GTIDs that precede this file stay unknown
 }

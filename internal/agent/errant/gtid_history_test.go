@@ -14,7 +14,7 @@ import (
 
 // An agent of an earlier version drops Record.Reset when it rewrites the record.
 func TestGTIDHistory_ChangeIsKeptUntilAllNodesAreRepaired(t *testing.T) {
-	w := OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))
+	w := OpenGTIDHistoryWatcher(t.TempDir(), false, slog.New(slog.DiscardHandler))
 	w.state.Change = cluster.HistoryChange{ID: "reset", Writable: true}
 	read := func(context.Context) (db.Observation, error) { return db.Observation{}, nil }
 	for _, step := range []struct {
@@ -33,7 +33,7 @@ func TestGTIDHistory_ChangeIsKeptUntilAllNodesAreRepaired(t *testing.T) {
 	}
 }
 
-func TestOldestLog_EncryptedLogHasNoTimestamp(t *testing.T) {
+func TestOldestBinlog_HasNoTimestampIfEncrypted(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"binlog.index": "./binlog.000003\n", "binlog.000003": "\xfdbin\x01\x01\x2dMySQLReplicationKey"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {

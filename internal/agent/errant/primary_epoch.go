@@ -31,10 +31,10 @@ func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
 		t.Incarnation == o.Incarnation && t.LogNotSaved == o.LogNotSaved && t.FinalPosition.Equal(o.FinalPosition)
 }
 
-// updatedFrom returns t updated with the node's current state: whether it is the primary, whether its
+// withNodeState returns t updated with the node's current state: whether it is the primary, whether its
 // commits wait, and the server's position once the epoch has ended. isLogHandled reports whether
 // the log of a server incarnation was saved or handled.
-func (t PrimaryEpoch) updatedFrom(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
+func (t PrimaryEpoch) withNodeState(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
 	r, srv := n.Cache.Record, n.Server
 	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
 		return t
@@ -70,9 +70,9 @@ func (t PrimaryEpoch) updatedFrom(n *node.Node, isLogHandled func(incarnation st
 // then form one sequence.
 func (t PrimaryEpoch) isOngoing() bool { return t.Epoch != 0 && t.FinalPosition.IsZero() }
 
-// auditNotes returns the warning for an audit if the server was restarted before its agent could
+// auditWarnings returns the warning for an audit if the server was restarted before its agent could
 // save the end of its log.
-func (t PrimaryEpoch) auditNotes() []string {
+func (t PrimaryEpoch) auditWarnings() []string {
 	if !t.LogNotSaved {
 		return nil
 	}

@@ -59,12 +59,14 @@ const rewindStateFile = "rewind.json"
 // errant rows should be recloned.
 const maxRewindRows = 100_000
 
-// RefusalError explains why the transactions cannot be rewound. A retry would have the same result.
-type RefusalError string
+// RewindRefusedError explains why the transactions cannot be rewound. A retry would have the same result.
+type RewindRefusedError string
 
-func (r RefusalError) Error() string { return string(r) }
+func (r RewindRefusedError) Error() string { return string(r) }
 
-func refusef(format string, args ...any) error { return RefusalError(fmt.Sprintf(format, args...)) }
+func refusef(format string, args ...any) error {
+	return RewindRefusedError(fmt.Sprintf(format, args...))
+}
 
 // UnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
 // returns "" if there is none.
@@ -83,11 +85,11 @@ func (r *rewinder) UnfinishedRewind() string {
 // date from before a server restart.
 const maxRewindAttempts = 3
 
-// InSession calls do with exclusive use of a server session.
-type InSession func(ctx context.Context, do func(db.Session) error) error
+// WithSessionFunc calls do with exclusive use of a server session.
+type WithSessionFunc func(ctx context.Context, do func(db.Session) error) error
 
 // Rewind undoes this server's errant transactions and returns a summary.
-func (r *rewinder) Rewind(ctx context.Context, in InSession) (summary string, err error) {
+func (r *rewinder) Rewind(ctx context.Context, in WithSessionFunc) (summary string, err error) {
 	for range maxRewindAttempts {
 		err = in(ctx, func(session db.Session) (err error) {
 			summary, err = r.run(ctx, session)
@@ -164,8 +166,9 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 		return nil
 	}
 
-	// The received transactions usually have the same GTID sequence numbers as the errant ones. The
-	// applier stops at that conflict, and continues after the rewind.
+	// Transactions received from the new primary usually have the same GTID sequence numbers as the
+	// errant ones. The applier stops at that conflict and continues after the rewind, so an applier
+	// error is expected.
 	err = session.WaitApplied(ctx, o.Server.Replica.Received, nil)
 	var stopped *db.ApplierError
 	if errors.As(err, &stopped) {
@@ -177,9 +180,9 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 // errNothingToRewind means that the server has no errant transactions.
 var errNothingToRewind = errors.New("this server has nothing that the primary lacks")
 
-// awaitAudit waits for this server's errant transactions and their audit. A newly started agent
+// awaitErrantAudit waits for this server's errant transactions and their audit. A newly started agent
 // knows them only after it has compared the server with the primary for a while.
-func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audit, err error) {
+func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found *TransactionReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.AuditWaitTimeout)
 	defer cancel()
 	for {
@@ -200,7 +203,7 @@ func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audi
 // planRewind determines what a rewind must do. The transactions must have an audit, and that audit
 // must allow a rewind.
 func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
-	errant, found, err := r.awaitAudit(ctx)
+	errant, found, err := r.awaitErrantAudit(ctx)
 	switch {
 	case err != nil:
 		return rewindState{}, err
@@ -233,12 +236,12 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	if err != nil {
 		return "", err
 	}
-	job, err := r.auditor.newJob(ctx, nodeState{errant: in.Errant})
+	job, err := r.auditor.newReportJob(ctx, nodeState{errant: in.Errant})
 	if err != nil {
 		return "", err
 	}
 	rows, blocker, err := job.RowsToUndo(ctx)
-	switch { // the audit may be from an earlier version that had fewer checks
+	switch { // check again: an older Baton version with fewer checks may have written the audit
 	case blocker != "":
 		return "", refusef("%s. Give this server new data (reclone)", blocker)
 	case err != nil:
@@ -321,7 +324,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.SavedBinlogDir)); err != nil {
 		return err
 	}
-	var waiting *db.UnappliedError // the unapplied transactions are applied afterwards
+	var waiting *db.UnappliedError // not a failure: the relay log is applied after the rewind
 	if err := session.Detach(ctx); err != nil && !errors.As(err, &waiting) {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}

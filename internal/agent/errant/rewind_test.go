@@ -73,8 +73,8 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	d.r = &rewinder{o, a}
 	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
-	a.update(now)
-	if found := a.audit(t.Context(), now); found.err != nil {
+	a.updateNodeState(now)
+	if found := a.findOrCreateAudit(t.Context(), now); found.err != nil {
 		t.Fatal(found.err)
 	}
 }
@@ -140,8 +140,8 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 		},
 		"by an agent that has just started": func() {
 			known := d.r.auditor.latestNodeState
-			d.r.auditor.update(nodeState{})
-			go d.r.auditor.update(known)
+			d.r.auditor.updateNodeState(nodeState{})
+			go d.r.auditor.updateNodeState(known)
 		},
 		"before the rows were changed": func() {
 			in, err := d.r.planRewind(testContext(d.t))
@@ -264,7 +264,7 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 			if err != nil && strings.Contains(err.Error(), "<=>") {
 				t.Errorf("the error, which is logged, quotes the key of a row: %v", err)
 			}
-			var refused RefusalError
+			var refused RewindRefusedError
 			if final := errors.As(err, &refused); final == (name == "the server takes writes") {
 				t.Errorf("the error is a permanent refusal: %t", final)
 			}
@@ -278,7 +278,7 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 	}
 }
 
-func TestRewind_DiscardedAfterDataIsReplaced(t *testing.T) {
+func TestUnfinishedRewind_IsDiscardedAfterDataIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, systemTablespace)
 	if err := os.WriteFile(data, nil, 0o600); err != nil {

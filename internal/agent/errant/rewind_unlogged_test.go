@@ -13,7 +13,7 @@ import (
 // A server changes some rows implicitly, for example through foreign keys, and not all of those
 // changes are in the binary log. A rewind must either restore every table, or be refused and change
 // nothing.
-func TestRewind_RestoresOrRefusesUnloggedChanges(t *testing.T) {
+func TestRewind_UndoesChangesMissingFromBinlogOrIsRefused(t *testing.T) {
 	d := newDivergedServer(t)
 	const customers = "CREATE TABLE app.customers (id INT PRIMARY KEY, name VARCHAR(20)) ENGINE=InnoDB"
 	const rows = "INSERT INTO app.customers VALUES (1, 'one'), (2, 'two'), (3, 'three')"
@@ -109,7 +109,7 @@ func TestRewind_RestoresOrRefusesUnloggedChanges(t *testing.T) {
 			left := d.contents(t)
 			result, err := d.rewind()
 			if tt.refused != "" {
-				var refused RefusalError
+				var refused RewindRefusedError
 				if !errors.As(err, &refused) || !strings.Contains(err.Error(), tt.refused) ||
 					!strings.Contains(err.Error(), "reclone") {
 					t.Errorf("got %q and error %v; want %q", result, err, tt.refused)

@@ -109,8 +109,9 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 		for _, r := range q.Rows {
 			state, err := r.QueryState(query)
 			if err != nil {
-				// The table may be missing or different here. In that case the server still
-				// responds to other queries.
+				// The query may have failed because the table is missing or different on this
+				// server. If the server still responds to other queries, report the row's state as
+				// unknown.
 				if _, pingErr := query("SELECT 1"); pingErr != nil {
 					return err
 				}
@@ -126,7 +127,7 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 // Compare requests the current state of the audited rows from the primary, and saves the result
 // next to the audit. It reads the audit's copy of the logs, because the server may have purged its
 // own.
-func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found Audit) (RowComparison, error) {
+func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found TransactionReport) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
 	logs, err := txreport.ListPreservedLogs(found.Dir)
 	if err != nil {
@@ -134,7 +135,7 @@ func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found A
 	}
 
 	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: logs, ErrantGTIDs: found.Summary.Errant,
-		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriority}
+		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess}
 	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {
 	case ctx.Err() != nil:
@@ -205,13 +206,13 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 
 // LastComparison returns the latest comparison with the primary's rows, or fs.ErrNotExist if there
 // is none.
-func (a Audit) LastComparison() (s RowComparison, err error) {
+func (a TransactionReport) LastComparison() (s RowComparison, err error) {
 	err = atomicfile.ReadJSON(filepath.Join(a.Dir, comparisonFile), &s)
 	return s, err
 }
 
 // ComparisonText returns the comparison as text for the end of the report.
-func (a Audit) ComparisonText() string {
+func (a TransactionReport) ComparisonText() string {
 	s, err := a.LastComparison()
 	if err != nil {
 		return "\nnot compared with the primary's rows yet: `baton lost NAME --check` does it\n"
