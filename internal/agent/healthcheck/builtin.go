@@ -18,16 +18,16 @@ var builtinChecks = []struct {
 	name        string
 	primaryOnly bool
 	// measure returns the current value. An error other than errNoValue is shown to the operator.
-	measure func(checkRound) (float64, error)
+	measure func(measurementRound) (float64, error)
 }{
-	{name: "cpu", measure: checkRound.cpuPercent},
-	{name: "memory", measure: checkRound.memoryPercent},
-	{name: "disk", measure: checkRound.diskPercent},
-	{name: "disk_latency", measure: checkRound.diskLatency},
-	{name: "latency", primaryOnly: true, measure: checkRound.writeLatency},
-	{name: "connections", primaryOnly: true, measure: checkRound.connectionPercent},
-	{name: "locks", primaryOnly: true, measure: checkRound.lockWaiters},
-	{name: "errors", primaryOnly: true, measure: checkRound.connectionErrorRate},
+	{name: "cpu", measure: measurementRound.cpuPercent},
+	{name: "memory", measure: measurementRound.memoryPercent},
+	{name: "disk", measure: measurementRound.diskPercent},
+	{name: "disk_latency", measure: measurementRound.diskLatency},
+	{name: "latency", primaryOnly: true, measure: measurementRound.writeLatency},
+	{name: "connections", primaryOnly: true, measure: measurementRound.connectionPercent},
+	{name: "locks", primaryOnly: true, measure: measurementRound.lockWaiters},
+	{name: "errors", primaryOnly: true, measure: measurementRound.connectionErrorRate},
 }
 
 // errNoValue means that a health check has no value in this round, and that this needs no
@@ -35,8 +35,8 @@ var builtinChecks = []struct {
 // handle an unresponsive server.
 var errNoValue = errors.New("the health check has no value yet")
 
-// checkRound holds the inputs that all health checks share in one round of measurements.
-type checkRound struct {
+// measurementRound holds the inputs that all health checks share in one round of measurements.
+type measurementRound struct {
 	*checker
 	health     config.Health
 	disk       *detect.Disk            // state of the data directory's disk; nil if not known yet
@@ -53,7 +53,7 @@ type previousCounters struct {
 	loadAt  cluster.Instant // when the server load was read; 0 if not yet in this epoch
 }
 
-func (r checkRound) cpuPercent() (float64, error) {
+func (r measurementRound) cpuPercent() (float64, error) {
 	cpu, err := hoststat.ReadCPU()
 	if err != nil {
 		return 0, err
@@ -66,11 +66,11 @@ func (r checkRound) cpuPercent() (float64, error) {
 	return percent, nil
 }
 
-func (checkRound) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
+func (measurementRound) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
 
-func (r checkRound) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
+func (r measurementRound) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
 
-func (r checkRound) diskPercent() (float64, error) {
+func (r measurementRound) diskPercent() (float64, error) {
 	if !r.isDiskKnown() {
 		return 0, errNoValue
 	}
@@ -80,7 +80,7 @@ func (r checkRound) diskPercent() (float64, error) {
 // diskLatency returns the latency of the data directory's disk in milliseconds. If the kernel has
 // no statistics for it, as for a network file system, the check is reported as unknown only if its
 // action is failover.
-func (r checkRound) diskLatency() (float64, error) {
+func (r measurementRound) diskLatency() (float64, error) {
 	if !r.isDiskKnown() {
 		return 0, errNoValue
 	}
@@ -101,7 +101,7 @@ func (r checkRound) diskLatency() (float64, error) {
 }
 
 // writeLatency returns the duration of the last write probe in milliseconds.
-func (r checkRound) writeLatency() (float64, error) {
+func (r measurementRound) writeLatency() (float64, error) {
 	took := r.host.LastWriteDuration()
 	if took <= 0 {
 		return 0, errNoValue
@@ -109,7 +109,7 @@ func (r checkRound) writeLatency() (float64, error) {
 	return float64(took.Milliseconds()), nil
 }
 
-func (r checkRound) connectionPercent() (float64, error) {
+func (r measurementRound) connectionPercent() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil || load.MaxConnections <= 0 {
 		return 0, errNoValue
@@ -117,7 +117,7 @@ func (r checkRound) connectionPercent() (float64, error) {
 	return float64(load.Connections) * 100 / float64(load.MaxConnections), nil
 }
 
-func (r checkRound) lockWaiters() (float64, error) {
+func (r measurementRound) lockWaiters() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil {
 		return 0, errNoValue
@@ -126,7 +126,7 @@ func (r checkRound) lockWaiters() (float64, error) {
 }
 
 // connectionErrorRate returns the failed connections per minute since the previous measurement.
-func (r checkRound) connectionErrorRate() (float64, error) {
+func (r measurementRound) connectionErrorRate() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil {
 		return 0, errNoValue

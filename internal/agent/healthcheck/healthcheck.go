@@ -87,7 +87,7 @@ func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) 
 	c.measureErrors = map[string]string{}
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
 	defer cancel()
-	r := checkRound{checker: c, health: h, disk: c.host.Disk(),
+	r := measurementRound{checker: c, health: h, disk: c.host.Disk(),
 		serverLoad: sync.OnceValues(func() (db.Load, error) { return c.host.ServerLoad(ctx) })}
 	if !isPrimary {
 		c.previous.loadAt = 0

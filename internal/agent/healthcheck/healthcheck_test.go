@@ -66,7 +66,7 @@ func TestHealthChecks_QueryOnlyPrimaryOncePerRound(t *testing.T) {
 
 // Each check breaches its threshold and then recovers. No minimum duration is configured, so the
 // first measurement counts.
-func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
+func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 	value := "7"
 	prometheus := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if q := r.URL.Query().Get("query"); q != `load{node="db1"}` {
