@@ -80,9 +80,9 @@ func (n sharedKVStore) ClaimNote(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.ClaimNote(ctx, kind, name) })
 }
 
-// DeleteNote deletes a shared authentication entry from the store.
-func (n sharedKVStore) DeleteNote(ctx context.Context, kind, name string) error {
-	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteNote(ctx, kind, name) })
+// DeleteDocument deletes a shared authentication entry from the store.
+func (n sharedKVStore) DeleteDocument(ctx context.Context, kind, name string) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteDocument(ctx, kind, name) })
 }
 
 // apiStoreTimeout is how long an API request waits for the store to respond.

@@ -29,7 +29,7 @@ type membershipStore struct{ *storeClient }
 
 func (s membershipStore) Status(ctx context.Context) (store.Status, error) { return s.etcd.Status(ctx) }
 
-func (s membershipStore) EmbeddedMember() membership.Member {
+func (s membershipStore) EmbeddedMember() membership.StoreMember {
 	if s.member == nil {
 		return nil
 	}

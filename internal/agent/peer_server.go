@@ -52,7 +52,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	a.registerLoginsHandler(link)
 	a.registerAnnouncementHandler(link)
 	a.settingsManager.AttachLink(link)
-	a.membership.AttachLink(link, id)
+	a.membership.AttachPeerLink(link, id)
 	if a.host.workload != nil {
 		a.host.workload.registerPeerHandlers(link)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestNewFindings_OmitsKnownFindingsAndEvenVoterCount(t *testing.T) {
+func TestAddNodeWarnings_OmitKnownProblemsAndEvenVoterCount(t *testing.T) {
 	findings := func(nodes int) config.Findings {
 		text := "node: db1\ncluster: shop\nserver: {user: baton, replication: {user: r, password_file: r}, probe: {user: p, password_file: p}}\nnodes:\n"
 		for i := 1; i <= nodes; i++ {

@@ -52,7 +52,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 		return state, nil
 	}
 	for _, step := range []func(context.Context, api.Snapshot, cluster.NodeName, bool) (string, error){
-		m.stopNodeReplication, awaitAckSetExit, m.stopRemovedAgent, m.endMaintenance} {
+		m.stopNodeReplication, whyNodeStillNeeded, m.stopRemovedAgent, m.endMaintenance} {
 		if state.WaitingFor, err = step(ctx, snap, n, opts.Force); state.WaitingFor != "" || err != nil {
 			return state, err
 		}
@@ -63,7 +63,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 			return state, api.NewStoreUnavailableError(err)
 		}
 	}
-	if err := errors.Join(s.DeleteNodeState(ctx, n), s.DeleteNote(ctx, invitationsKind, string(n))); err != nil {
+	if err := errors.Join(s.DeleteNodeState(ctx, n), s.DeleteDocument(ctx, invitationsKind, string(n))); err != nil {
 		return state, api.NewStoreUnavailableError(err)
 	}
 	state.WaitingFor = "notifying the other nodes"
@@ -85,7 +85,7 @@ func (m *Manager) removeUnlistedNode(ctx context.Context, s Store, state api.Rem
 		if opts.DryRun {
 			return state, nil
 		}
-		if err := s.DeleteNote(ctx, invitationsKind, string(state.Node)); err != nil {
+		if err := s.DeleteDocument(ctx, invitationsKind, string(state.Node)); err != nil {
 			return state, api.NewStoreUnavailableError(err)
 		}
 		state.Removed = true
@@ -127,7 +127,7 @@ func (m *Manager) storeVoters(ctx context.Context, s Store, n cluster.NodeName) 
 // The functions below are the steps of a removal. Each returns what the removal is waiting for, or
 // "" if the next step may start.
 
-func awaitAckSetExit(_ context.Context, snap api.Snapshot, n cluster.NodeName, _ bool) (string, error) {
+func whyNodeStillNeeded(_ context.Context, snap api.Snapshot, n cluster.NodeName, _ bool) (string, error) {
 	return decide.WhyNodeIsStillNeeded(snap.Record, n), nil
 }
 

@@ -44,7 +44,7 @@ func TestRemovedNode_AgentRefusesToStart(t *testing.T) {
 	}
 }
 
-func TestStopNodeReplication_SkipsObservingNode(t *testing.T) {
+func TestStopNodeReplication_SkipsNodeInObserveMode(t *testing.T) {
 	c := newTestConfig(t)
 	fact := cluster.Fact{Mode: cluster.ModeObserve}
 	fact.Server.Replica.Started = true

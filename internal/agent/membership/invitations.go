@@ -36,7 +36,7 @@ func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 	if now := clock.Now(); cache.checkedAt == 0 || now.Sub(cache.checkedAt) >= pendingJoinsCacheTTL {
 		all, err := m.invitations(ctx)
 		if err != nil {
-			return true // the agent may be starting; the caller gets that error later
+			return true // allow the connection: the agent may be starting, and the joining host gets the error later
 		}
 		cache.checkedAt, cache.hasOpenInvitation = now, len(all) > 0
 	}

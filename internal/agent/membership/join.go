@@ -18,9 +18,9 @@ import (
 
 // registerJoinHandlers registers the peer handlers that a new host may call before it has a
 // certificate.
-func (m *Manager) registerJoinHandlers(link Link) {
+func (m *Manager) registerJoinHandlers(link PeerLink) {
 	handle := func(path string, respond func(context.Context, join.Invitation, string) (any, error)) {
-		link.HandleGuest(path, func(ctx context.Context, from string, body []byte) (any, error) {
+		link.HandleJoiningHost(path, func(ctx context.Context, from string, body []byte) (any, error) {
 			var q join.Request
 			if err := json.Unmarshal(body, &q); err != nil {
 				return nil, fmt.Errorf("decode the request: %w", err)
@@ -32,7 +32,9 @@ func (m *Manager) registerJoinHandlers(link Link) {
 			return respond(ctx, i, q.Secret)
 		})
 	}
-	handle("files", func(_ context.Context, i join.Invitation, secret string) (any, error) { return m.joinBundle(i, secret) })
+	handle("files", func(_ context.Context, i join.Invitation, secret string) (any, error) {
+		return m.buildJoinBundle(i, secret)
+	})
 	handle("enter", func(ctx context.Context, i join.Invitation, _ string) (any, error) { return m.admitNode(ctx, i) })
 }
 
@@ -41,7 +43,7 @@ func invitedNode(i join.Invitation) config.Node {
 		Never: i.Node.NeverPromote}
 }
 
-func (m *Manager) joinBundle(i join.Invitation, secret string) (join.Bundle, error) {
+func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.Bundle, error) {
 	own, err := i.Unseal(secret)
 	if err != nil {
 		return join.Bundle{}, err
@@ -82,7 +84,7 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 	}
 
 	if err := m.inviteMember(ctx, n); err != nil {
-		e.Waits = err.Error() // a membership change needs all members to be up for a while
+		e.Waits = err.Error() // etcd accepts a new member only after all members have been up for a while
 		return e, nil
 	}
 	e.State = join.StateReadyToStart

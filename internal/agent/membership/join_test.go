@@ -23,7 +23,7 @@ type fakeCluster struct {
 	notes         map[string]map[string][]byte
 }
 
-func (c *fakeCluster) EmbeddedMember() Member                     { return nil }
+func (c *fakeCluster) EmbeddedMember() StoreMember                { return nil }
 func (c *fakeCluster) LatestVersion(context.Context) (int, error) { return c.latestVersion, nil }
 
 func (c *fakeCluster) ChangeNodes(_ context.Context, _, _ string, nodes []config.Node, _ []cluster.NodeName) error {
@@ -44,10 +44,10 @@ func (c *fakeCluster) PutNote(_ context.Context, kind, name string, value []byte
 }
 
 func (c *fakeCluster) ClaimNote(ctx context.Context, kind, name string) error {
-	return c.DeleteNote(ctx, kind, name)
+	return c.DeleteDocument(ctx, kind, name)
 }
 
-func (c *fakeCluster) DeleteNote(_ context.Context, kind, name string) error {
+func (c *fakeCluster) DeleteDocument(_ context.Context, kind, name string) error {
 	delete(c.notes[kind], name)
 	return nil
 }

@@ -21,13 +21,13 @@ import (
 type Store interface {
 	Status(ctx context.Context) (store.Status, error)
 	DeleteNodeState(ctx context.Context, n cluster.NodeName) error
-	DeleteNote(ctx context.Context, kind, name string) error
+	DeleteDocument(ctx context.Context, kind, name string) error
 	// EmbeddedMember returns this node's member of the store, or nil if the store is external.
-	EmbeddedMember() Member
+	EmbeddedMember() StoreMember
 }
 
-// Member is this node's member of the embedded store. The other members are managed through it.
-type Member interface {
+// StoreMember is this node's member of the embedded store. The other members are managed through it.
+type StoreMember interface {
 	Ping(ctx context.Context, n cluster.NodeName) error
 	Invite(ctx context.Context, n cluster.NodeName) (id uint64, err error)
 	PromoteMember(ctx context.Context, n cluster.NodeName, id uint64) error
@@ -59,10 +59,10 @@ type Agent interface {
 	Stop(cause error)
 }
 
-// Link is the authenticated connection to the other agents.
-type Link interface {
+// PeerLink is the authenticated connection to the other agents.
+type PeerLink interface {
 	Handle(path string, h peer.Handler)
-	HandleGuest(path string, h func(ctx context.Context, from string, request []byte) (any, error))
+	HandleJoiningHost(path string, h func(ctx context.Context, from string, request []byte) (any, error))
 	Call(ctx context.Context, to cluster.NodeName, path string, request, response any) error
 }
 
@@ -85,7 +85,7 @@ type Options struct {
 // Manager implements the methods of server.Agent that list, add and remove nodes and store members.
 type Manager struct {
 	opts         Options
-	link         Link          // connection to the other agents; nil without certificates
+	link         PeerLink      // connection to the other agents; nil without certificates
 	identity     *pki.Identity // this node's TLS identity towards the other agents
 	pendingJoins pendingJoins
 }
@@ -93,9 +93,9 @@ type Manager struct {
 // New returns a Manager that has no link to the other agents yet.
 func New(o Options) *Manager { return &Manager{opts: o} }
 
-// AttachLink registers the peer handlers, and lets the Manager call the other agents. It must be
+// AttachPeerLink registers the peer handlers, and lets the Manager call the other agents. It must be
 // called before the link or the API is served.
-func (m *Manager) AttachLink(link Link, identity *pki.Identity) {
+func (m *Manager) AttachPeerLink(link PeerLink, identity *pki.Identity) {
 	m.link, m.identity = link, identity
 	m.registerJoinHandlers(link)
 	m.registerResetHandler(link)

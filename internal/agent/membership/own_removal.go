@@ -59,7 +59,7 @@ const (
 )
 
 // registerRemovalHandlers registers the peer handlers that another node calls to remove a node.
-func (m *Manager) registerRemovalHandlers(link Link) {
+func (m *Manager) registerRemovalHandlers(link PeerLink) {
 	link.Handle(stopReplicationPath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
 		if m.opts.Config.Mode == cluster.ModeObserve {
 			return false, errors.New("the node is in observe mode and does not change its server")

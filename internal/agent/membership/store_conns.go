@@ -14,15 +14,16 @@ import (
 // connections to a lost host.
 const resetStoreConnsPath = "let-go"
 
-func (m *Manager) registerResetHandler(link Link) {
+func (m *Manager) registerResetHandler(link PeerLink) {
 	link.Handle(resetStoreConnsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, n cluster.NodeName) (int, error) {
 		return m.resetStoreConns(ctx, n)
 	}))
 }
 
-// resetStoreConns resets the store's connections to a lost host. When a member is removed, each
-// other member waits until the data that it wrote to that member is sent or times out. That takes
-// ten seconds if the host has just died, and a primary on the waiting host would lose its lease.
+// resetStoreConns resets the etcd connections to a failed host. When an etcd member is removed,
+// every other member blocks until its pending data for that member is sent or times out. That takes
+// ten seconds if the host has just died, and a primary on a blocked member's host would lose its
+// lease.
 func (m *Manager) resetStoreConns(ctx context.Context, n cluster.NodeName) (int, error) {
 	node, known := m.opts.Config.NodeByName(n)
 	if !known || n == m.opts.Config.Node || m.opts.Config.Store.IsExternal() {

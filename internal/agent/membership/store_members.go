@@ -128,7 +128,7 @@ func (m *Manager) describeNewMember(ctx context.Context, n cluster.NodeName, id 
 }
 
 // localStoreMember returns this node's member of the embedded store.
-func (m *Manager) localStoreMember() (Member, error) {
+func (m *Manager) localStoreMember() (StoreMember, error) {
 	s, err := m.opts.JoinedStore()
 	switch {
 	case err != nil:

@@ -72,7 +72,7 @@ func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, e
 		case hasCondition(snap, t.Reason, t.Node):
 			all = append(all, t)
 		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node has reported, and the condition has ended
-			if err := s.Notes.DeleteNote(ctx, acknowledgementStoreKind, name); err != nil {
+			if err := s.Notes.DeleteDocument(ctx, acknowledgementStoreKind, name); err != nil {
 				s.Log.DebugContext(ctx, "failed to delete an obsolete acknowledgement", "name", name, "err", err)
 			}
 		}

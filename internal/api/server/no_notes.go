@@ -17,5 +17,5 @@ func (noSharedStorage) SharedNotes(context.Context, string) (map[string][]byte, 
 func (noSharedStorage) PutNote(context.Context, string, string, []byte, int) error {
 	return errNoSharedStorage
 }
-func (noSharedStorage) ClaimNote(context.Context, string, string) error  { return errNoSharedStorage }
-func (noSharedStorage) DeleteNote(context.Context, string, string) error { return nil }
+func (noSharedStorage) ClaimNote(context.Context, string, string) error      { return errNoSharedStorage }
+func (noSharedStorage) DeleteDocument(context.Context, string, string) error { return nil }

@@ -86,7 +86,7 @@ func (s *Server) cancelScheduledRequest(w http.ResponseWriter, r *http.Request) 
 		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("no scheduled operation has the ID %q", id),
 			Hint: "`baton planned` lists the scheduled operations"}
 	}
-	if err := s.Notes.DeleteNote(r.Context(), scheduledRequestStoreKind, id); err != nil {
+	if err := s.Notes.DeleteDocument(r.Context(), scheduledRequestStoreKind, id); err != nil {
 		return storeUnavailableError(err)
 	}
 	return writeJSON(w, http.StatusOK, struct{}{})

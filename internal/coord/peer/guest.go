@@ -43,10 +43,10 @@ func (l *Link) serverTLSConfig() *tls.Config {
 	return conf
 }
 
-// HandleGuest registers a handler that joining hosts, which have no node certificate yet, can call.
+// HandleJoiningHost registers a handler that joining hosts, which have no node certificate yet, can call.
 // The handler must authenticate the caller from the request body. HandleGuest must be called before
 // Serve.
-func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string, question []byte) (any, error)) {
+func (l *Link) HandleJoiningHost(path string, h func(ctx context.Context, from string, question []byte) (any, error)) {
 	l.mux.HandleFunc("POST "+joinPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil || r.TLS.ServerName != JoinServerName {
 			http.NotFound(w, r)

@@ -29,7 +29,7 @@ func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.HandleGuest("files", func(_ context.Context, _ string, question []byte) (any, error) {
+	l.HandleJoiningHost("files", func(_ context.Context, _ string, question []byte) (any, error) {
 		var word string
 		if err := json.Unmarshal(question, &word); err != nil || word != "the secret" {
 			return nil, errors.New("no such invitation")

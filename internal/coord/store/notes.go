@@ -105,9 +105,9 @@ func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
 	return nil
 }
 
-// DeleteNote deletes a shared document (note) from the store. It succeeds if the document does not
+// DeleteDocument deletes a shared document (note) from the store. It succeeds if the document does not
 // exist.
-func (s *Store) DeleteNote(ctx context.Context, kind, name string) error {
+func (s *Store) DeleteDocument(ctx context.Context, kind, name string) error {
 	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.fullKey(notesDir, kind, "/", name)}}); err != nil {
 		return fmt.Errorf("delete the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}

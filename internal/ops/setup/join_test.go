@@ -49,7 +49,7 @@ func startFakeAgent(t *testing.T, respond func(join.Request) (any, error)) join.
 		t.Fatal(err)
 	}
 	for _, path := range []string{"files", "enter"} {
-		link.HandleGuest(path, func(_ context.Context, _ string, question []byte) (any, error) {
+		link.HandleJoiningHost(path, func(_ context.Context, _ string, question []byte) (any, error) {
 			var q join.Request
 			if err := json.Unmarshal(question, &q); err != nil {
 				return nil, err

@@ -22,8 +22,8 @@ type SharedNotes interface {
 	PutNote(ctx context.Context, kind, name string, value []byte, keep int) error
 	// ClaimNote deletes a stored document. Of several concurrent callers, only the first succeeds.
 	ClaimNote(ctx context.Context, kind, name string) error
-	// DeleteNote deletes a stored document. It succeeds if the document does not exist.
-	DeleteNote(ctx context.Context, kind, name string) error
+	// DeleteDocument deletes a stored document. It succeeds if the document does not exist.
+	DeleteDocument(ctx context.Context, kind, name string) error
 }
 
 // The kinds of documents that this package stores.
@@ -166,7 +166,7 @@ func (b *TokenStore) putToken(ctx context.Context, t Token) error {
 	for _, old := range all {
 		switch {
 		case old.IsExpired(b.now()):
-			if err := b.documents.DeleteNote(ctx, tokensKind, old.Name); err != nil {
+			if err := b.documents.DeleteDocument(ctx, tokensKind, old.Name); err != nil {
 				return fmt.Errorf("delete the expired token %s: %w", old.Name, err)
 			}
 		case old.Name == t.Name:
@@ -203,7 +203,7 @@ func (b *TokenStore) Revoke(ctx context.Context, name string) error {
 		if t.Name != name && t.Of != name {
 			continue
 		}
-		if err := b.documents.DeleteNote(ctx, tokensKind, t.Name); err != nil {
+		if err := b.documents.DeleteDocument(ctx, tokensKind, t.Name); err != nil {
 			return fmt.Errorf("revoke the token %s: %w", t.Name, err)
 		}
 	}

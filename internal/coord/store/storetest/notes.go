@@ -22,8 +22,8 @@ func testSharedDocuments(t *testing.T, r *Harness) {
 		must(s.PutNote(ctx, "actions", name, []byte("of "+name), 3))
 	}
 	must(s.PutNote(ctx, "tokens", "a", nil, 0))
-	must(s.DeleteNote(ctx, "actions", "c"))
-	must(s.DeleteNote(ctx, "actions", "missing"))
+	must(s.DeleteDocument(ctx, "actions", "c"))
+	must(s.DeleteDocument(ctx, "actions", "missing"))
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
 	must(s.ClaimNote(ctx, "planned", "x"))
 	if err := r.newStore(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {

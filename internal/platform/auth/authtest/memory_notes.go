@@ -79,8 +79,8 @@ func (s *MemoryDocumentStore) ClaimNote(_ context.Context, kind, name string) er
 	return nil
 }
 
-// DeleteNote deletes a stored document. It succeeds if the document does not exist.
-func (s *MemoryDocumentStore) DeleteNote(_ context.Context, kind, name string) error {
+// DeleteDocument deletes a stored document. It succeeds if the document does not exist.
+func (s *MemoryDocumentStore) DeleteDocument(_ context.Context, kind, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unavailable {
