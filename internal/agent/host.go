@@ -207,7 +207,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	}
 	if !h.observeOnly {
 		a.startGoroutine(func() {
-			netcheck.Run(ctx, netcheck.TrackerOptions{Config: a.currentConfig, Log: a.Log,
+			netcheck.Run(ctx, netcheck.NetworkTrackerOptions{Config: a.currentConfig, Log: a.Log,
 				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
 		})
 	}

@@ -117,7 +117,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
 			return response, err
 		},
-		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.EchoListener, error) {
+		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.ICMPEchoListener, error) {
 			return h.writerVIPs.ListenForEchoes(ips, tokens)
 		},
 		SetConditions: func(all map[cluster.Reason]string) {
@@ -165,7 +165,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 // watchVIPConflicts reacts when another host claims this host's VIPs, or another program removes
 // them.
 func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
-	c := &netcheck.ConflictHandler{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
+	c := &netcheck.VIPConflictHandler{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
 		ResetClients: h.executor.Sockets.DestroyClients, Log: a.Log,
 		OnLost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, a, address, due) },
 		SetCondition: func(why cluster.Reason, detail string) {

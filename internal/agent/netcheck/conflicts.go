@@ -13,8 +13,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// vipClaim is another host's claim to a VIP that this host has.
-type vipClaim struct {
+// vipOwnershipClaim is another host's claim to a VIP that this host has.
+type vipOwnershipClaim struct {
 	address string // the VIP that the other host claims
 	mac     net.HardwareAddr
 	node    cluster.NodeName // the node that claims the VIP; empty if unknown or not a node
@@ -24,14 +24,14 @@ type vipClaim struct {
 }
 
 // reason returns the condition that the claim raises.
-func (c vipClaim) reason() cluster.Reason {
+func (c vipOwnershipClaim) reason() cluster.Reason {
 	if c.node == "" && !c.virtualMAC {
 		return cluster.AddressOnUnmanagedHost
 	}
 	return cluster.AddressDuplicate
 }
 
-func (c vipClaim) String() string {
+func (c vipOwnershipClaim) String() string {
 	if c.virtualMAC {
 		return fmt.Sprintf("%s is also claimed by another host, with the VIP's virtual MAC address (%s)",
 			c.address, c.mac)
@@ -48,10 +48,10 @@ func ownsVIPs(self cluster.NodeName, r cluster.Record, held lease.Lease, now clu
 	return r.Primary == self && held.IsValid(r.Epoch, now)
 }
 
-// ConflictHandler reacts to external changes to this host's VIPs. If two hosts have a VIP, the
+// VIPConflictHandler reacts to external changes to this host's VIPs. If two hosts have a VIP, the
 // legitimate owner announces it again and reports the other host. The other host resets its clients
 // and removes the VIP.
-type ConflictHandler struct {
+type VIPConflictHandler struct {
 	Node
 	Addresses interface {
 		Events() <-chan vip.Event
@@ -59,8 +59,8 @@ type ConflictHandler struct {
 		Drop(context.Context) error
 	}
 	ResetClients func(context.Context) (int, error) // resets the client connections
-	// OnLost is called when a VIP was removed from this host. due means that this host should still
-	// have it.
+	// OnLost is called when a VIP was removed from this host. The argument due is true if the VIP
+	// should still be bound here.
 	OnLost func(ctx context.Context, address string, due bool)
 	// SetCondition is called with the description of a claim, and with "" once the claim has ended.
 	SetCondition func(cluster.Reason, string)
@@ -68,7 +68,7 @@ type ConflictHandler struct {
 }
 
 // Run handles VIP events until ctx is cancelled.
-func (c *ConflictHandler) Run(ctx context.Context) {
+func (c *VIPConflictHandler) Run(ctx context.Context) {
 	expiry := time.NewTimer(clock.UntilTick(time.Second))
 	defer expiry.Stop()
 	last := map[cluster.Reason]cluster.Instant{}
@@ -103,10 +103,10 @@ func (c *ConflictHandler) Run(ctx context.Context) {
 
 // handleClaim responds to another host that claims a VIP, and reports whether this host is the
 // legitimate owner.
-func (c *ConflictHandler) handleClaim(ctx context.Context, e vip.Event) (other vipClaim, isOwner bool) {
+func (c *VIPConflictHandler) handleClaim(ctx context.Context, e vip.Event) (other vipOwnershipClaim, isOwner bool) {
 	record, facts := c.ClusterState()
 	mac := e.MAC.String()
-	other = vipClaim{address: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
+	other = vipOwnershipClaim{address: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
 		virtualMAC: e.Address.MAC.String() == mac}
 	if ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()) {
 		if err := c.Addresses.Reannounce(); err != nil {
@@ -117,7 +117,7 @@ func (c *ConflictHandler) handleClaim(ctx context.Context, e vip.Event) (other v
 
 	c.Log.Warn("another host has a VIP for which this host holds no lease: removing it here",
 		"address", other.address, "by", mac, "node", other.node)
-	if _, err := c.ResetClients(ctx); err != nil { // send the resets before the VIP is removed
+	if _, err := c.ResetClients(ctx); err != nil { // reset the clients before the VIP is removed
 		c.Log.Warn("failed to reset the clients of a duplicate VIP", "err", err)
 	}
 	if err := c.Addresses.Drop(ctx); err != nil {

@@ -38,7 +38,7 @@ func TestOwnsVIPs_RequiresLeaseOfLatestEpoch(t *testing.T) {
 	}
 }
 
-func TestVIPClaim_NamesNodeOrUnmanagedHost(t *testing.T) {
+func TestVIPConflictMessage_NamesNodeOrUnmanagedHost(t *testing.T) {
 	peers := map[cluster.NodeName]cluster.Fact{"db2": {MACs: []string{"02:00:00:00:00:02"}},
 		"db3": {MACs: []string{"02:00:00:00:00:03", "02:00:00:00:01:03"}}}
 	for mac, want := range map[string]struct {
@@ -54,16 +54,16 @@ func TestVIPClaim_NamesNodeOrUnmanagedHost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := vipClaim{address: "10.0.0.9", mac: hw, node: cluster.NodesByMAC(peers)[mac]}
+		c := vipOwnershipClaim{address: "10.0.0.9", mac: hw, node: cluster.NodesByMAC(peers)[mac]}
 		if c.node != want.node || c.reason() != want.reason || c.String() != want.text {
 			t.Errorf("%s: %s, %q", c.reason(), c.node, c)
 		}
 	}
 }
 
-func TestVIPClaim_VirtualMACNamesNoNode(t *testing.T) {
+func TestVIPConflictMessage_NamesNoNodeIfMACIsVirtual(t *testing.T) {
 	hw := net.HardwareAddr{2, 0, 0, 0, 0, 9}
-	c := vipClaim{address: "10.0.0.9", mac: hw, virtualMAC: true}
+	c := vipOwnershipClaim{address: "10.0.0.9", mac: hw, virtualMAC: true}
 	if c.reason() != cluster.AddressDuplicate ||
 		c.String() != "10.0.0.9 is also claimed by another host, with the VIP's virtual MAC address (02:00:00:00:00:09)" {
 		t.Errorf("%s: %s", c.reason(), c)

@@ -93,7 +93,7 @@ func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vi
 		case r.Answered:
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s are answered by a host other than %s",
 				s.IP, r.Via, m.self)
-		case l.echoArrived[m.hostAddr] && m.hostAddr.Is6() == s.IP.Is6(): // otherwise all echoes may be filtered
+		case l.echoArrived[m.hostAddr] && m.hostAddr.Is6() == s.IP.Is6(): // an echo reached the host's own IP, so echoes are not filtered
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s do not reach %s",
 				s.IP, r.Via, m.self)
 		}
@@ -107,7 +107,7 @@ func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vi
 		switch node := m.nodesByMAC[a.MAC]; {
 		case a.MAC == home.MAC:
 			here = true
-		case slices.Contains(home.OtherMACs, a.MAC): // another interface of the same host
+		case slices.Contains(home.OtherMACs, a.MAC): // the reply came from another interface of the primary's host
 		case node == "":
 			found.add(s.IP, cluster.AddressOnUnmanagedHost, by, "%s also answers for %s: it is not a node of this cluster", a.MAC, s.IP)
 		default:
@@ -116,7 +116,7 @@ func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vi
 	}
 
 	switch {
-	case len(s.LocalCopies) > 0: // a host that has the VIP itself does not see the primary's reply
+	case len(s.LocalCopies) > 0: // a host that also has the VIP cannot see the primary's ARP or NDP reply
 	case !here && len(s.Answers) == 0:
 		found.add(s.IP, cluster.AddressUnverified, by, "no host answers for %s", s.IP)
 	case !here:
@@ -179,7 +179,7 @@ func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	var all []string
 	for _, s := range l.Lookups {
 		m.evaluateLookup(l, s, &found)
-		all = append(all, m.describeLookup(l, s))
+		all = append(all, m.describeLookupResult(l, s))
 	}
 	elsewhere := false
 	for _, in := range l.Logins {
@@ -194,8 +194,8 @@ func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	return timeline.OutcomeOK, strings.Join(all, "; ")
 }
 
-// describeLookup returns the result of one VIP lookup as text.
-func (m vipEvaluator) describeLookup(l nodeReport, s vip.LookupResult) string {
+// describeLookupResult returns the result of one VIP lookup as text.
+func (m vipEvaluator) describeLookupResult(l nodeReport, s vip.LookupResult) string {
 	var text string
 	switch {
 	case s.Error != "":
@@ -203,7 +203,7 @@ func (m vipEvaluator) describeLookup(l nodeReport, s vip.LookupResult) string {
 	case len(s.LocalCopies) > 0:
 		text = fmt.Sprintf("it has %s itself", strings.Join(s.LocalCopies, " and "))
 	case s.Routed != nil:
-		return m.describeEcho(l, s.IP, *s.Routed)
+		return m.describePingResult(l, s.IP, *s.Routed)
 	case s.Interface == "":
 		return fmt.Sprintf("%s is not in any of its networks", s.IP)
 	case len(s.Answers) == 0:
@@ -229,8 +229,8 @@ func (m vipEvaluator) describeLookup(l nodeReport, s vip.LookupResult) string {
 	return text
 }
 
-// describeEcho returns the result of an echo request as text.
-func (m vipEvaluator) describeEcho(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
+// describePingResult returns the result of an echo request as text.
+func (m vipEvaluator) describePingResult(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
 	switch {
 	case l.echoArrived[ip] && r.Answered:
 		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.Latency))

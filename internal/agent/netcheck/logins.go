@@ -19,7 +19,8 @@ type LoginResult struct {
 	Failure string        `json:"wrong,omitempty"` // why the server could not be identified
 	// Denied means that a server responded but rejected the account.
 	Denied bool `json:"refuses,omitempty"`
-	// Port is set for a service, which has no login: the result is that of a TCP connection to it.
+	// Port is set only in a service cluster. A service has no login, so the check only opens a TCP
+	// connection to this port.
 	Port uint16 `json:"port,omitempty"`
 }
 

@@ -1,6 +1,6 @@
 // Package netcheck checks this host's client networks and VIPs.
 //
-// VIPVerifier asks the other nodes where they see the VIPs. ConflictHandler responds to other hosts
+// VIPVerifier asks the other nodes where they see the VIPs. VIPConflictHandler responds to other hosts
 // that claim a VIP. StrayVIPRemover removes a VIP that an operator added to the wrong host. No
 // failover or switchover waits for these checks, and no decision depends on them: they repeat
 // announcements and notify the operator.

@@ -35,7 +35,7 @@ func TestNetworkTracker_UsesReloadedTimeout(t *testing.T) {
 			cancel()
 		}
 	})
-	o := TrackerOptions{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler)}
+	o := NetworkTrackerOptions{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler)}
 	o.trackNetwork(ctx, gateway, config.TrackedInterface{Interface: "eth1", Gateway: netip.MustParseAddr("192.0.2.1")}, func(cluster.HealthResult) {})
 	if hours[0] != time.Hour || hours[1] != 5*time.Hour {
 		t.Errorf("deadlines before and after the reload: %v", hours)

@@ -27,11 +27,11 @@ const ConditionDisplayTime = time.Minute
 type StrayVIPRemover struct {
 	Node
 	Host interface {
-		FindStrays(ips []netip.Addr) ([]vip.StrayAddress, error)
+		FindStrayAddresses(ips []netip.Addr) ([]vip.StrayAddress, error)
 		Remove(vip.StrayAddress) error
 	}
 	IPs []netip.Addr
-	// HasFence means that the fence removes the VIPs that Baton bound on this host.
+	// HasFence is true if fencing this host removes the VIPs that Baton bound here.
 	HasFence      bool
 	NotifyPrimary func(context.Context, cluster.NodeName) // called after a stray VIP was removed
 	SetCondition  func(string)
@@ -49,9 +49,9 @@ func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool 
 	return r.Phase == cluster.PhaseSteady && r.Primary != "" && r.Primary != self && !leased && r.Paused == nil
 }
 
-// otherPrimary returns the current primary and its epoch. The last result is false if this host may
+// findOtherPrimary returns the current primary and its epoch. The last result is false if this host may
 // have the VIPs.
-func (s *StrayVIPRemover) otherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
+func (s *StrayVIPRemover) findOtherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
 	record, _ := s.ClusterState()
 	held := s.HeldLease()
 	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, clock.Now()))
@@ -66,7 +66,7 @@ func (s *StrayVIPRemover) Run(ctx context.Context) {
 // checkOnce removes stray VIPs once and updates the condition.
 func (s *StrayVIPRemover) checkOnce(ctx context.Context, now cluster.Instant) {
 	var failures, removed []string
-	primary, epoch, is := s.otherPrimary()
+	primary, epoch, is := s.findOtherPrimary()
 	if is {
 		var err error
 		if failures, removed, err = s.removeStrayVIPs(); err != nil {
@@ -105,7 +105,7 @@ func (s *StrayVIPRemover) checkOnce(ctx context.Context, now cluster.Instant) {
 }
 
 func (s *StrayVIPRemover) removeStrayVIPs() (failures, removed []string, err error) {
-	all, err := s.Host.FindStrays(s.IPs)
+	all, err := s.Host.FindStrayAddresses(s.IPs)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -113,7 +113,7 @@ func (s *StrayVIPRemover) removeStrayVIPs() (failures, removed []string, err err
 		if one.BoundByBaton && s.HasFence {
 			continue
 		}
-		if _, _, is := s.otherPrimary(); !is {
+		if _, _, is := s.findOtherPrimary(); !is {
 			return failures, removed, nil // this node was promoted in the meantime
 		}
 		if err := s.Host.Remove(one); err != nil {

@@ -49,7 +49,9 @@ type fakeStrayHost struct {
 	removeErr error
 }
 
-func (h *fakeStrayHost) FindStrays([]netip.Addr) ([]vip.StrayAddress, error) { return h.strays, nil }
+func (h *fakeStrayHost) FindStrayAddresses([]netip.Addr) ([]vip.StrayAddress, error) {
+	return h.strays, nil
+}
 
 func (h *fakeStrayHost) Remove(s vip.StrayAddress) error {
 	if h.removeErr != nil {

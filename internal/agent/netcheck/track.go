@@ -63,8 +63,8 @@ func (t *linkState) observe(healthy bool, began, now cluster.Instant, limit time
 	}
 }
 
-// TrackerOptions configures the tracking of client networks.
-type TrackerOptions struct {
+// NetworkTrackerOptions configures the tracking of client networks.
+type NetworkTrackerOptions struct {
 	Config func() *config.Config // returns the active configuration; the list of networks never changes
 	Log    *slog.Logger
 	// Report receives the combined state of all networks whenever it changes.
@@ -73,12 +73,12 @@ type TrackerOptions struct {
 
 // Run tracks the configured client networks until ctx is cancelled. Each network has its own
 // goroutine, so that an unresponsive gateway does not delay the others.
-func Run(ctx context.Context, o TrackerOptions) {
+func Run(ctx context.Context, o NetworkTrackerOptions) {
 	c := o.Config()
 	if len(c.Detection.TrackedInterfaces) == 0 {
 		return
 	}
-	prober, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // each check has its own deadline
+	prober, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // the long timeout never applies: each check sets its own
 	if err != nil {
 		o.Log.Error("cannot track the client networks", "err", err)
 		return
@@ -133,7 +133,7 @@ type linkProber interface {
 
 // trackNetwork checks one network until ctx is cancelled, more often after a failure, and reports every
 // change of its state.
-func (o TrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
+func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
@@ -147,13 +147,13 @@ func (o TrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t c
 			return
 		}
 
-		// The time limit is long enough for every node to have checked its network. If a gateway
-		// fails for all nodes, no node may conclude that it alone is isolated.
+		// The time limit gives every node time to check its own network. If a gateway fails for all
+		// nodes, none of them must conclude that it is the only isolated node.
 		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
 		track.observe(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
 		v := cluster.HealthResult{State: track.state(), Evidence: problem}
 		if problem == "" && v.State != cluster.HealthUp {
-			v.Evidence = reported.Evidence // healthy again, but not for long enough to be trusted
+			v.Evidence = reported.Evidence // keep the last failure until the network has been healthy for long enough
 		}
 		every := d.Normal
 		if v.State != cluster.HealthUp {

@@ -37,7 +37,7 @@ type Options struct {
 	VIPPlacements func() (map[netip.Addr]vip.Placement, error)
 	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
 	// given tokens.
-	ListenForEchoes func(ips []netip.Addr, tokens []string) (EchoListener, error)
+	ListenForEchoes func(ips []netip.Addr, tokens []string) (ICMPEchoListener, error)
 	Announce        func([]netip.Addr) error
 	// SetConditions receives the persistent problems. An empty map means that there are none.
 	SetConditions func(map[cluster.Reason]string)
@@ -45,8 +45,8 @@ type Options struct {
 	Log           *slog.Logger
 }
 
-// EchoListener detects the echo requests that reach this host.
-type EchoListener interface {
+// ICMPEchoListener detects the echo requests that reach this host.
+type ICMPEchoListener interface {
 	Received(ctx context.Context, token string, ip netip.Addr) bool
 	Close()
 }
@@ -85,7 +85,7 @@ func (o *VIPVerifier) OnTick(_ context.Context, _ *node.Node, tick node.TickResu
 	case <-o.epochs: // discard an update that has not been received yet
 	default:
 	}
-	o.epochs <- now // never blocks: this is the only sender
+	o.epochs <- now // never blocks: no other goroutine sends
 }
 
 // Run performs the checks of the VIPs that OnTick requests, until ctx is cancelled.
@@ -155,7 +155,7 @@ func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
 
 	level := slog.LevelWarn
 	if now.String() == before.String() {
-		level = slog.LevelDebug // already logged
+		level = slog.LevelDebug // the same problems were already logged as a warning
 	}
 	o.Log.Log(ctx, level, "other nodes do not see the VIPs as expected: announcing them again",
 		"amiss", now.String())
@@ -201,7 +201,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 			l.node = n
 			q := vip.LookupRequest{IPs: o.IPs, Token: tokens[i], Control: o.HostAddr}
 			l.CheckResponse, l.err = o.RequestCheck(call, n, CheckRequest{q, onTimeline(n)})
-			l.echoArrived = o.receivedEchoes(ctx, l.Lookups, listener, tokens[i])
+			l.echoArrived = o.vipsReachedByPing(ctx, l.Lookups, listener, tokens[i])
 			span.End(own.timelineResult(*l))
 		})
 	}
@@ -224,9 +224,9 @@ func nodesByServerID(facts map[cluster.NodeName]cluster.Fact) map[uint32]cluster
 // received. The request reached this host earlier, but may not have been read yet.
 const echoWaitTimeout = 300 * time.Millisecond
 
-// receivedEchoes returns the addresses that one node's echo requests reached, or nil if it sent
+// vipsReachedByPing returns the addresses that one node's echo requests reached, or nil if it sent
 // none.
-func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.LookupResult, listener EchoListener, token string) map[netip.Addr]bool {
+func (o *VIPVerifier) vipsReachedByPing(ctx context.Context, lookups []vip.LookupResult, listener ICMPEchoListener, token string) map[netip.Addr]bool {
 	var arrived map[netip.Addr]bool
 	wait, cancel := context.WithTimeout(ctx, echoWaitTimeout)
 	defer cancel()

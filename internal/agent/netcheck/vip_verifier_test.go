@@ -79,7 +79,7 @@ func newFakeNetwork() *fakeNetwork {
 			return map[netip.Addr]vip.Placement{ip: {MAC: macDB2}}, nil
 		},
 		IPs: []netip.Addr{ip}, HostAddr: netip.MustParseAddr("10.77.0.12"),
-		ListenForEchoes: func(ips []netip.Addr, tokens []string) (EchoListener, error) {
+		ListenForEchoes: func(ips []netip.Addr, tokens []string) (ICMPEchoListener, error) {
 			if diff := cmp.Diff([]string{"10.77.0.10", "10.77.0.12"}, []string{ips[0].String(), ips[1].String()}); diff != "" {
 				return nil, errors.New(diff)
 			}
@@ -213,7 +213,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 
 // The previous primary is not asked immediately, because it releases the VIPs shortly after the new
 // primary binds them.
-func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
+func TestVIPVerifier_AsksPreviousPrimaryIfNoOtherPeerExists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork()
 		n.Others = []cluster.NodeName{"db1"}

@@ -252,7 +252,7 @@ func TestRemove_DeletesManuallyAddedAddress(t *testing.T) {
 	l.db2.ip(t, "addr add "+vip4.String()+"/24 dev eth0", "addr add "+vip4.String()+"/32 dev lo",
 		"addr add "+vip6.String()+"/128 dev lo")
 	a := l.db2.newLinkProber(t)
-	strays, err := a.FindStrays([]netip.Addr{vip4, vip6})
+	strays, err := a.FindStrayAddresses([]netip.Addr{vip4, vip6})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,7 +292,7 @@ func TestRemove_RefusesAddressWithSecondaries(t *testing.T) {
 	l.db2.ip(t, "addr del 10.78.0.12/24 dev eth0", "addr add "+vip4.String()+"/24 dev eth0",
 		"addr add 10.78.0.12/24 dev eth0")
 	a := l.db2.newLinkProber(t)
-	strays, err := a.FindStrays([]netip.Addr{vip4})
+	strays, err := a.FindStrayAddresses([]netip.Addr{vip4})
 	if err != nil || len(strays) != 1 {
 		t.Fatalf("found %v, %v", strays, err)
 	}

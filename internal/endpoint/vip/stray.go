@@ -22,9 +22,9 @@ type StrayAddress struct {
 	flags uint32
 }
 
-// FindStrays returns every entry for the given addresses on this host, regardless of who added
+// FindStrayAddresses returns every entry for the given addresses on this host, regardless of who added
 // it.
-func (a *LinkProber) FindStrays(ips []netip.Addr) ([]StrayAddress, error) {
+func (a *LinkProber) FindStrayAddresses(ips []netip.Addr) ([]StrayAddress, error) {
 	k := a.set.kernel
 	all, err := k.listAddresses()
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *LinkProber) Remove(s StrayAddress) error {
 	err := a.set.kernel.deleteAddress(s.Prefix, s.index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		// The kernel cannot match a point-to-point address without its peer address.
-		left, lerr := a.FindStrays([]netip.Addr{s.Prefix.Addr()})
+		left, lerr := a.FindStrayAddresses([]netip.Addr{s.Prefix.Addr()})
 		if lerr != nil || slices.ContainsFunc(left,
 			func(l StrayAddress) bool { return l.index == s.index && l.Prefix == s.Prefix }) {
 			return errors.Join(fmt.Errorf("remove %s: the kernel did not remove it; if it was added with a peer, remove it manually (ip addr del … peer …)", s.InterfaceAddress), lerr)
