@@ -44,7 +44,7 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 	case "feishu":
 		message := map[string]any{"msg_type": "text", "content": map[string]string{"text": content}}
 		if h.Secret != "" {
-			message["timestamp"], message["sign"] = seconds, FeishuSign(h.Secret, seconds)
+			message["timestamp"], message["sign"] = seconds, FeishuSignature(h.Secret, seconds)
 		}
 		body = message
 	default:
@@ -126,10 +126,10 @@ func DingTalkURL(robot, secret string, now time.Time) string {
 		url.QueryEscape(base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 }
 
-// FeishuSign returns the signature of a Feishu custom bot ("签名校验"). It is the
+// FeishuSignature returns the signature of a Feishu custom bot ("签名校验"). It is the
 // base64-encoded HMAC-SHA256 of an empty message. The key is the time in seconds, a line feed and
 // the secret.
-func FeishuSign(secret, seconds string) string {
+func FeishuSignature(secret, seconds string) string {
 	mac := hmac.New(sha256.New, []byte(seconds+"\n"+secret))
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }

@@ -34,7 +34,7 @@ func TestSignatures_MatchVendorSamples(t *testing.T) {
 	if got := DingTalkURL("https://oapi.dingtalk.com/robot/send?access_token=x", secret, fixedTime()); got != ding {
 		t.Errorf("DingTalk: %s", got)
 	}
-	if got := FeishuSign("demo", "1795168800"); got != "LoPqqZTT2Oexvp1uylJ7LtldU/8yhHzvkx4h+EQnYds=" {
+	if got := FeishuSignature("demo", "1795168800"); got != "LoPqqZTT2Oexvp1uylJ7LtldU/8yhHzvkx4h+EQnYds=" {
 		t.Errorf("Feishu: %s", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // fakeSender is a Sender that can be made to fail or hang.
 type fakeSender struct {
-	Unbatched
+	UnbatchedSender
 	mu       sync.Mutex
 	got      []string
 	tries    int
@@ -62,7 +62,7 @@ func startDispatcher(t *testing.T, log *bytes.Buffer, receivers ...Receiver) *Di
 	return b
 }
 
-func TestDispatcher_FailingReceiverBlocksNoOther(t *testing.T) {
+func TestDispatcher_FailingReceiverDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		healthy, hung, refuses := &fakeSender{}, &fakeSender{hangs: true}, &fakeSender{err: errors.New("no")}
 		var log bytes.Buffer

@@ -54,8 +54,8 @@ type EventDetector struct {
 	issues          map[issue]*issueState
 	record          cluster.Record
 	ongoingChange   *primaryChange
-	completedChange *finishedChange
-	standbyNotices  []standbyNotice
+	completedChange *finishedPrimaryChange
+	standbyNotices  []otherNodeNotice
 }
 
 // issue identifies one problem. An empty node means a problem of the whole cluster.
@@ -70,7 +70,7 @@ type issueState struct {
 	firstSeen       cluster.Instant // when the problem was first seen
 	clearedAt       cluster.Instant // when the problem disappeared; 0 while it is present
 	notified        bool
-	notifiedLocally bool // sent by this node while the store was unreachable
+	notifiedLocally bool // this node sent the notification while the store was unreachable
 }
 
 // primaryChange is a failover or switchover in progress.
@@ -81,9 +81,9 @@ type primaryChange struct {
 	at      cluster.Instant
 }
 
-// finishedChange is a completed failover or switchover that is not notified yet, because the
+// finishedPrimaryChange is a completed failover or switchover that is not notified yet, because the
 // duration of its outage is still expected from the history.
-type finishedChange struct {
+type finishedPrimaryChange struct {
 	primaryChange
 	kind   Kind
 	record cluster.Record
@@ -95,8 +95,8 @@ type finishedChange struct {
 // outage.
 const outageWaitTimeout = 10 * time.Second
 
-// standbyNotice is a notice that another node was responsible for sending.
-type standbyNotice struct {
+// otherNodeNotice is a notice that another node was responsible for sending.
+type otherNodeNotice struct {
 	Notice
 	by cluster.NodeName
 	at cluster.Instant
@@ -121,20 +121,21 @@ func (w *EventDetector) Update(v View) []Notice {
 			toSend = append(toSend, n)
 			return
 		}
-		w.standbyNotices = append(w.standbyNotices, standbyNotice{n, v.NotifyingNode, v.Now})
+		w.standbyNotices = append(w.standbyNotices, otherNodeNotice{n, v.NotifyingNode, v.Now})
 	}
 
 	w.notifyPrimaryChangeEnd(v, emit)
 	w.detectPrimaryChange(v, emit)
 	w.detectIssues(v, emit)
 	w.initialized = true
-	return append(w.orphanedNotifications(v), toSend...)
+	return append(w.noticesOfFailedSenders(v), toSend...)
 }
 
-// orphanedNotifications returns the notices whose responsible node has failed since.
-func (w *EventDetector) orphanedNotifications(v View) []Notice {
+// noticesOfFailedSenders returns the notices that another node should have sent, if that node has
+// failed in the meantime.
+func (w *EventDetector) noticesOfFailedSenders(v View) []Notice {
 	var toSend []Notice
-	w.standbyNotices = slices.DeleteFunc(w.standbyNotices, func(k standbyNotice) bool {
+	w.standbyNotices = slices.DeleteFunc(w.standbyNotices, func(k otherNodeNotice) bool {
 		if v.NotifyingNode == w.Self && !v.StoreUnreachable && (k.by == "" || k.by != w.Self && !v.IsAlive(k.by)) {
 			toSend = append(toSend, k.Notice)
 			return true
@@ -172,7 +173,7 @@ func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	if r.planned && now.Primary == r.from {
 		kind = SwitchoverFailed
 	}
-	w.completedChange = &finishedChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
+	w.completedChange = &finishedPrimaryChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
 }
 
 // notifyPrimaryChangeEnd emits the notice for a finished failover or switchover. It does so once the

@@ -129,7 +129,7 @@ func TestDetector_NotifiesSwitchoverStartAndEnd(t *testing.T) {
 
 // If the history provides no outage, the notice uses the duration that this node observed. The end
 // of one failover is notified before the start of the next.
-func TestDetector_NotifiesPrimaryChangeWithoutHistory(t *testing.T) {
+func TestDetector_NotifiesPrimaryChangeEvenIfTimelineIsMissing(t *testing.T) {
 	s := newScenario("db1")
 	for epoch := range cluster.Epoch(2) {
 		s.setRecord(6+epoch, cluster.PhasePromoting, "db2", "", "db1")

@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// chatLimit holds the limits of a chat service's bot API.
-type chatLimit struct {
+// chatAPILimits holds the limits of a chat service's bot API.
+type chatAPILimits struct {
 	maxBytes      int // maximum size of one message
 	perMinute     int // maximum number of messages per minute
 	rateLimitCode int // the error code for exceeding perMinute
@@ -15,15 +15,15 @@ type chatLimit struct {
 
 // chatLimits are the vendors' documented limits, reduced where the limit applies to the whole
 // request. DingTalk blocks a sender for ten minutes if it exceeds the rate.
-var chatLimits = map[string]chatLimit{
+var chatLimits = map[string]chatAPILimits{
 	"slack":    {maxBytes: 30_000, perMinute: 60},
 	"dingtalk": {maxBytes: 16_000, perMinute: 20, rateLimitCode: 130101},
 	"feishu":   {maxBytes: 16_000, perMinute: 100, rateLimitCode: 11232},
 	"wecom":    {maxBytes: 2048, perMinute: 20, rateLimitCode: 45009},
 }
 
-// PerMinute implements Sender.
-func (h Webhook) PerMinute() int { return chatLimits[h.Kind].perMinute }
+// MaxMessagesPerMinute implements Sender.
+func (h Webhook) MaxMessagesPerMinute() int { return chatLimits[h.Kind].perMinute }
 
 // BatchSize implements Sender. A generic webhook gets one notice per request.
 func (h Webhook) BatchSize(all []Notice) int {

@@ -28,7 +28,7 @@ const (
 
 // Mail sends notifications by email.
 type Mail struct {
-	Unbatched
+	UnbatchedSender
 	Server   string // address of the mail server, as host:port
 	From     string
 	To       []string
@@ -172,7 +172,7 @@ func (m Mail) heloName(at net.Addr) string {
 		return domain
 	}
 	if a, ok := at.(*net.TCPAddr); ok && a.IP.To4() != nil {
-		return "[" + a.IP.String() + "]" // RFC 5321, 4.1.3
+		return "[" + a.IP.String() + "]" // an IP address in brackets is a valid EHLO name (RFC 5321, 4.1.3)
 	}
 	return "localhost"
 }

@@ -64,7 +64,7 @@ func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, 
 	}
 
 	row, _ := reasons.Explain(out.Why)
-	isCondition := out.Why == cluster.NoHealthyNode || out.Why == cluster.CheckFlapping // these are notified as a node's condition
+	isCondition := out.Why == cluster.NoHealthyNode || out.Why == cluster.CheckFlapping // both are already notified as node conditions
 	if out.Next == nil && !isCondition && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
 		v.InactionReason, v.InactionDetail = out.Why, out.Detail
 	}

@@ -51,7 +51,7 @@ notify: {targets: [{name: hook, kind: webhook, url_file: url}]}
 	return cfg, got
 }
 
-func TestSendTest_ReachesSelectedTargets(t *testing.T) {
+func TestSendTestNotification_ReachesSelectedTargets(t *testing.T) {
 	cfg, got := newWebhookConfig(t)
 	for only, want := range map[string]int{"": 1, "hook": 1, "other": 0} {
 		results, err := SendTest(t.Context(), cfg, only)

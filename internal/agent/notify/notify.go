@@ -117,15 +117,15 @@ type Sender interface {
 	Send(ctx context.Context, all ...Notice) error
 	// BatchSize returns how many of the first notices fit into one message. It is at least 1.
 	BatchSize(all []Notice) int
-	// PerMinute returns the receiver's limit of messages per minute, or 0 if there is none.
-	PerMinute() int
+	// MaxMessagesPerMinute returns the receiver's limit of messages per minute, or 0 if there is none.
+	MaxMessagesPerMinute() int
 }
 
-// Unbatched can be embedded in a Sender that sends one notice per message and has no rate limit.
-type Unbatched struct{}
+// UnbatchedSender can be embedded in a Sender that sends one notice per message and has no rate limit.
+type UnbatchedSender struct{}
 
 // BatchSize implements Sender.
-func (Unbatched) BatchSize([]Notice) int { return 1 }
+func (UnbatchedSender) BatchSize([]Notice) int { return 1 }
 
-// PerMinute implements Sender.
-func (Unbatched) PerMinute() int { return 0 }
+// MaxMessagesPerMinute implements Sender.
+func (UnbatchedSender) MaxMessagesPerMinute() int { return 0 }

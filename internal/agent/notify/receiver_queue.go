@@ -62,7 +62,7 @@ func (l *receiverQueue) nextBatch() []Notice {
 			all = append(all, q.Notice)
 		}
 	}
-	if least > 0 { // a rejected notice may be accepted on its own
+	if least > 0 { // send a rejected notice alone, because the receiver may accept it outside a batch
 		return all[:1]
 	}
 	return all[:l.Sender.BatchSize(all)]
@@ -151,7 +151,7 @@ func (l *receiverQueue) sendBatch(ctx context.Context, batch []Notice) error {
 // rateLimitDelay returns how long the next message must wait to stay within the receiver's rate
 // limit. Half of the limit per minute is sent immediately, and the rest is spread evenly.
 func (l *receiverQueue) rateLimitDelay() time.Duration {
-	half := l.Sender.PerMinute() / 2
+	half := l.Sender.MaxMessagesPerMinute() / 2
 	if half == 0 {
 		return 0
 	}

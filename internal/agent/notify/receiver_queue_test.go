@@ -13,7 +13,7 @@ import (
 )
 
 // A rejected notice blocks neither the notices queued behind it nor later ones.
-func TestQueue_RejectedNoticeBlocksNoOther(t *testing.T) {
+func TestQueue_RejectedNotificationDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &fakeSender{rejectID: "1"}
 		var log bytes.Buffer
@@ -88,7 +88,7 @@ func TestQueue_RespectsRateLimit(t *testing.T) {
 	})
 }
 
-func TestBatchSize_FillsOneMessage(t *testing.T) {
+func TestBatchSize_CountsNotificationsThatFitInOneMessage(t *testing.T) {
 	one := sampleNotice()
 	long := one
 	long.Detail = strings.Repeat("x", 1800)
