@@ -52,7 +52,7 @@ func (p pageSet) encode(w io.Writer) error {
 			fmt.Fprintln(out, page)
 		}
 	}
-	return out.Flush() // returns the first error of any write
+	return out.Flush() // Flush also returns the first error of the earlier writes
 }
 
 // decodePages reads the format that encode writes.

@@ -23,10 +23,10 @@ import (
 
 // Server is a database server whose buffer pool can be dumped and loaded.
 type Server interface {
-	DumpPool(ctx context.Context, percent int) (file string, err error)
-	PoolFile(ctx context.Context) (string, error)
+	DumpBufferPool(ctx context.Context, percent int) (file string, err error)
+	BufferPoolDumpFile(ctx context.Context) (string, error)
 	Tablespaces(ctx context.Context) (map[uint32]string, error)
-	LoadPool(ctx context.Context) error
+	LoadBufferPool(ctx context.Context) error
 }
 
 // Preheater makes this node's replica load the pages that the primary uses. It runs only in the
@@ -151,7 +151,7 @@ func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName)
 	if err != nil {
 		return 0, err
 	}
-	file, err := p.Server.PoolFile(ctx)
+	file, err := p.Server.BufferPoolDumpFile(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -159,7 +159,7 @@ func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName)
 	if err != nil || n == 0 {
 		return n, err
 	}
-	return n, p.Server.LoadPool(ctx)
+	return n, p.Server.LoadBufferPool(ctx)
 }
 
 // writeDumpFile writes the list of pages to the file that the server loads. The file gets the same
@@ -216,7 +216,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
 	defer cancel()
-	file, err := p.Server.DumpPool(ctx, c.Percent)
+	file, err := p.Server.DumpBufferPool(ctx, c.Percent)
 	if err != nil {
 		return nil, err
 	}

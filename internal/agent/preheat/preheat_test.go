@@ -72,13 +72,13 @@ type fakePool struct {
 	blocks  bool          // a load blocks until it is cancelled
 }
 
-func (p *fakePool) PoolFile(context.Context) (string, error) { return p.file, nil }
-func (p *fakePool) DumpPool(_ context.Context, percent int) (string, error) {
+func (p *fakePool) BufferPoolDumpFile(context.Context) (string, error) { return p.file, nil }
+func (p *fakePool) DumpBufferPool(_ context.Context, percent int) (string, error) {
 	p.dumps++
 	return p.file, os.WriteFile(p.file, []byte("5,1\n5,2\n"), 0o600)
 }
 func (p *fakePool) Tablespaces(context.Context) (map[uint32]string, error) { return p.names, nil }
-func (p *fakePool) LoadPool(ctx context.Context) error {
+func (p *fakePool) LoadBufferPool(ctx context.Context) error {
 	close(p.loading)
 	if !p.blocks {
 		return nil
@@ -101,7 +101,7 @@ func steadyRecord(primary cluster.NodeName) cluster.Record {
 	return cluster.Record{Epoch: 3, Phase: cluster.PhaseSteady, Primary: primary}
 }
 
-func TestPreheat_LoadsPrimaryPages(t *testing.T) {
+func TestPreheat_LoadsBufferPoolPagesOfPrimary(t *testing.T) {
 	server := &fakePool{names: map[uint32]string{8: "shop/orders"}}
 	p, status := newTestPreheater(t, "db2", server)
 	p.OnRecord(steadyRecord("db1"))

@@ -15,9 +15,9 @@ import (
 // bufferPoolPollInterval is the interval for polling the progress of a buffer pool dump or load.
 const bufferPoolPollInterval = 100 * time.Millisecond
 
-// PoolFile returns the path of the file to which the server dumps its list of buffer pool pages,
+// BufferPoolDumpFile returns the path of the file to which the server dumps its list of buffer pool pages,
 // and from which it loads that list.
-func (s *Server) PoolFile(ctx context.Context) (string, error) {
+func (s *Server) BufferPoolDumpFile(ctx context.Context) (string, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return "", err
@@ -44,9 +44,9 @@ func queryBufferPoolFile(ctx context.Context, l *Connection) (string, error) {
 	return filepath.Join(dir, r["name"]), nil
 }
 
-// DumpPool makes the server dump the list of the most recently used buffer pool pages, limited to
+// DumpBufferPool makes the server dump the list of the most recently used buffer pool pages, limited to
 // the given percentage. It waits until the dump is complete and returns the file path.
-func (s *Server) DumpPool(ctx context.Context, percent int) (file string, err error) {
+func (s *Server) DumpBufferPool(ctx context.Context, percent int) (file string, err error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return "", err
@@ -110,9 +110,9 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	return names, nil
 }
 
-// LoadPool makes the server load the pages that its PoolFile lists, and waits until it has
+// LoadBufferPool makes the server load the pages that its PoolFile lists, and waits until it has
 // finished. If ctx ends first, it aborts the load.
-func (s *Server) LoadPool(ctx context.Context) (err error) {
+func (s *Server) LoadBufferPool(ctx context.Context) (err error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return err
