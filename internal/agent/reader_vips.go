@@ -92,7 +92,7 @@ func (h *hostComponents) startReaderVIPWorkers(ctx context.Context, a *Agent) {
 		return
 	}
 	a.startGoroutine(func() { h.readerVIPHolder.Run(ctx) })
-	a.startGoroutine(func() { h.readerVIPHolder.Watch(ctx, h.readerVIPs.Events()) })
+	a.startGoroutine(func() { h.readerVIPHolder.HandleVIPConflicts(ctx, h.readerVIPs.Events()) })
 	a.startGoroutine(func() {
 		if err := h.readerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
 			a.Log.Error("failed to announce and watch the reader VIPs", "err", err)

@@ -37,8 +37,8 @@ import (
 // present).
 const kernelExpiryDelay = 2300 * time.Millisecond
 
-// Set binds, removes and observes the reader VIPs on this host.
-type Set interface {
+// VIPSet binds, removes and observes the reader VIPs on this host.
+type VIPSet interface {
 	Bind(context.Context, vip.BindRequest) (vip.BindReport, error)
 	DropAddresses(context.Context, ...netip.Addr) error
 	Observe(context.Context) (vip.Observation, error)
@@ -56,7 +56,7 @@ type Options struct {
 	AssignmentTTL     time.Duration // how long an assignment of reader VIPs is valid
 	Settings          cluster.Settings
 
-	VIPs              Set
+	VIPs              VIPSet
 	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
 	HeldLease         func() lease.Lease
 	Members           func() vip.MembersByMAC
@@ -158,7 +158,7 @@ func (r *Holder) setClusterState(view clusterState) {
 	r.mu.Unlock()
 
 	if cancelRequest != nil && view.invalidatesRequest(before) {
-		cancelRequest() // the request may be to a failed host, and VIPs may need releasing now
+		cancelRequest() // the request may be waiting for a failed primary, which would delay releasing VIPs
 	}
 	if before.canServeReads && !view.canServeReads || before.isAssigner != view.isAssigner {
 		select {
@@ -188,7 +188,7 @@ func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 		return false // the cluster state is not known yet, so keep any VIPs of a previous agent
 	}
 
-	has, err := r.presentVIPs(ctx)
+	has, err := r.listBoundVIPs(ctx)
 	if err != nil {
 		// Without a request the assignment is not renewed, so the VIPs expire.
 		r.Log.WarnContext(ctx, "failed to read the reader VIPs", "err", err)
@@ -262,8 +262,9 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		return readers.AddressResponse{}, fmt.Errorf("a newer request from %s was already handled", from)
 	}
 	if from == r.Self {
-		// The VIPs that this node reports as absent may now be assigned to other nodes. If it
-		// starts a new epoch soon, it must not treat them as its own.
+		// The primary may now assign the reader VIPs that this node reports as unbound to other
+		// nodes. This node must therefore not treat them as its own, even if it becomes the primary
+		// soon.
 		maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
@@ -277,8 +278,8 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	return r.assignments.Grant(from, r.desired, now), nil
 }
 
-// presentVIPs returns the reader VIPs that the kernel reports on this host.
-func (r *Holder) presentVIPs(ctx context.Context) (ips []netip.Addr, err error) {
+// listBoundVIPs returns the reader VIPs that the kernel reports on this host.
+func (r *Holder) listBoundVIPs(ctx context.Context) (ips []netip.Addr, err error) {
 	o, err := r.VIPs.Observe(ctx)
 	if err != nil {
 		return nil, err
@@ -354,24 +355,24 @@ func (r *Holder) publishStatus(ctx context.Context, view clusterState, foreign s
 		return // syncOnce logs this error
 	}
 	now := r.now()
-	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentUnmanagedClaims(now)), r.unboundDetail(view, now)}
+	status := Status{o.BoundIPs(), cmp.Or(foreign, r.describeRecentVIPConflicts(now)), r.describeUnboundVIPs(view, now)}
 	if !reflect.DeepEqual(status, r.lastStatus) {
 		r.lastStatus = status
 		r.ReportStatus(status)
 	}
 }
 
-// recentUnmanagedClaims describes the recent claims to the reader VIPs by hosts outside the
+// describeRecentVIPConflicts describes the recent claims to the reader VIPs by hosts outside the
 // cluster.
-func (r *Holder) recentUnmanagedClaims(now cluster.Instant) string {
+func (r *Holder) describeRecentVIPConflicts(now cluster.Instant) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.unmanagedClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimTTL })
 	return strings.Join(slices.Sorted(maps.Keys(r.unmanagedClaims)), "; ")
 }
 
-// unboundDetail describes the VIPs that have been on no host for longer than a move takes.
-func (r *Holder) unboundDetail(view clusterState, now cluster.Instant) string {
+// describeUnboundVIPs describes the VIPs that have been on no host for longer than a move takes.
+func (r *Holder) describeUnboundVIPs(view clusterState, now cluster.Instant) string {
 	if !view.isAssigner {
 		return ""
 	}
@@ -399,8 +400,8 @@ func (r *Holder) unboundDetail(view clusterState, now cluster.Instant) string {
 	return strings.Join(all, "; ")
 }
 
-// Watch responds to other hosts that claim the reader VIPs.
-func (r *Holder) Watch(ctx context.Context, events <-chan vip.Event) {
+// HandleVIPConflicts responds to other hosts that claim the reader VIPs.
+func (r *Holder) HandleVIPConflicts(ctx context.Context, events <-chan vip.Event) {
 	for {
 		select {
 		case <-ctx.Done():
