@@ -23,7 +23,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return donorData{}, err
 		}
-		return c.describeData(ctx)
+		return c.readDataSizeAndGTIDs(ctx)
 	}))
 
 	link.HandleStream(copyPath, peer.JSONStreamHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRef, w io.Writer) error {
@@ -52,14 +52,14 @@ type gtidStateReader interface {
 	BinlogState(ctx context.Context) (string, error)
 }
 
-// describeData returns the size and GTID state of this server's data. The GTID state is read on a
+// readDataSizeAndGTIDs returns the size and GTID state of this server's data. The GTID state is read on a
 // separate connection.
-func (c *Cloner) describeData(ctx context.Context) (s donorData, err error) {
+func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorData, err error) {
 	place, err := c.dataDir(ctx)
 	if err != nil {
 		return s, err
 	}
-	if s, err = measureData(place); err != nil {
+	if s, err = measureDonorData(place); err != nil {
 		return s, err
 	}
 	if server, can := c.Database.(gtidStateReader); can {
@@ -94,7 +94,7 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
 		var l datadir.Info
 		if q.IsDonor {
 			var d donorData
-			if d, err = measureData(place); err == nil {
+			if d, err = measureDonorData(place); err == nil {
 				h.Bytes, h.Redo = d.Bytes, d.Redo
 				err = c.checkTools(ctx, place, true)
 			}

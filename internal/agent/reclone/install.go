@@ -13,9 +13,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// installCopy stops the server and exchanges its data for the copy. The journal is written first:
-// an agent that finds the journal and the copy's mark in the data directory knows that the server's
-// GTID state must still be set.
+// installCopy stops the server and replaces its data with the donor's copy. It writes the reclone
+// journal first. If the agent restarts and finds both the journal and the copy's marker in the data
+// directory, it knows that the server's GTID state must still be set.
 func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("stopping the server")
 	if err := c.StopServer(ctx); err != nil {
@@ -24,7 +24,7 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 	if err := c.journal().Save(at); err != nil {
 		return errors.Join(err, at.Dir.RemoveStaging(), c.StartServer(ctx))
 	}
-	c.SetUnfinishedReason(c.unfinishedReason(at))
+	c.SetUnfinishedReason(c.describeUnfinishedClone(at))
 	if err := at.Dir.InstallCopy(at.ID, at.ReplacedDataPath()); err != nil {
 		if at.HasUnfinishedData() {
 			return err // the reclone journal keeps the node on hold until another attempt
@@ -39,15 +39,15 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 	return nil
 }
 
-// startWithCopy starts the server with its new data and sets its GTID state.
-func (c *Cloner) startWithCopy(ctx context.Context, at datadir.RecloneState) error {
+// startServerWithClonedData starts the server with its new data and sets its GTID state.
+func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("starting the server with its new data")
 	if err := c.StartServer(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverReadyTimeout)
 	defer cancel()
-	session, err := c.awaitSession(ctx)
+	session, err := c.connectWhenServerReady(ctx)
 	if err != nil {
 		return fmt.Errorf("the server does not accept connections with its new data: %w", err)
 	}
@@ -57,13 +57,13 @@ func (c *Cloner) startWithCopy(ctx context.Context, at datadir.RecloneState) err
 	}
 	seeds, can := session.(db.Rewinder)
 	if at.BinlogState == "" || !can {
-		return session.Detach(ctx) // a MySQL clone already has its GTID state, but also the donor's source
+		return session.Detach(ctx) // a MySQL clone has the right GTID state, but inherits the donor's replication source
 	}
 	return seeds.ResetBinlog(ctx, at.BinlogState, gtid.Set{})
 }
 
-// awaitSession opens a session as soon as the server accepts connections.
-func (c *Cloner) awaitSession(ctx context.Context) (db.Session, error) {
+// connectWhenServerReady opens a session as soon as the server accepts connections.
+func (c *Cloner) connectWhenServerReady(ctx context.Context) (db.Session, error) {
 	for {
 		try, cancel := context.WithTimeout(ctx, 5*time.Second)
 		session, err := c.Database.Session(try)
@@ -91,7 +91,7 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 	}
 	c.SetUnfinishedReason("")
 	if bytes, err := datadir.TotalBytes(string(at.Dir)); err != nil || bytes == 0 {
-		return err // there was no old data
+		return err // no old data exists, so the server is not started
 	}
 	return c.StartServer(ctx)
 }

@@ -30,7 +30,7 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 		return err
 	}
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
-		n, _ := datadir.CopyBytes(place.CopyPath()) // only for display; the directory may not exist yet
+		n, _ := datadir.CopyBytes(place.CopyPath()) // ignore an error: the size is only for the progress report
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
 	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) error {

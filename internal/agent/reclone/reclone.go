@@ -88,7 +88,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		return "", err
 	}
 	if at.IsUnmounted() {
-		return "", errors.New(unmountedReason(at))
+		return "", errors.New(describeUnmountedDataDir(at))
 	}
 	if at.ID != "" && at.Dir.IsMoveIncomplete() {
 		if err := c.StopServer(ctx); err != nil {
@@ -109,7 +109,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if err := c.installCopy(ctx, at); err != nil {
 		return "", err
 	}
-	if err := c.startWithCopy(ctx, at); err != nil {
+	if err := c.startServerWithClonedData(ctx, at); err != nil {
 		if undoErr := c.restoreOldData(ctx, at); undoErr != nil {
 			return "", errors.Join(err, undoErr)
 		}
@@ -134,9 +134,9 @@ func (c *Cloner) Resume() (unfinished string) {
 	case err != nil:
 		return err.Error()
 	case at.IsUnmounted():
-		return unmountedReason(at)
+		return describeUnmountedDataDir(at)
 	case at.HasUnfinishedData():
-		return c.unfinishedReason(at)
+		return c.describeUnfinishedClone(at)
 	case at.ID != "":
 		if err := errors.Join(at.Dir.RemoveStaging(), c.journal().Clear()); err != nil {
 			c.Log.Warn("failed to remove an incomplete copy", "err", err)
@@ -145,11 +145,11 @@ func (c *Cloner) Resume() (unfinished string) {
 	return ""
 }
 
-func unmountedReason(at datadir.RecloneState) string {
+func describeUnmountedDataDir(at datadir.RecloneState) string {
 	return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
 }
 
-func (c *Cloner) unfinishedReason(at datadir.RecloneState) string {
+func (c *Cloner) describeUnfinishedClone(at datadir.RecloneState) string {
 	return fmt.Sprintf("its data is a copy of %s's that is not finished: `baton rejoin %s --reclone` makes a new one",
 		at.Donor, c.Self)
 }
@@ -167,7 +167,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	}
 	at = datadir.RecloneState{ID: s.RequestID, Dir: place, Donor: string(s.Node), OldDataPath: place.OldDataPath(time.Now())}
 	if before.HasUnfinishedData() {
-		at.OldDataPath, at.UnfinishedCopyPath = before.OldDataPath, at.OldDataPath // the current data is an unfinished copy
+		at.OldDataPath, at.UnfinishedCopyPath = before.OldDataPath, at.OldDataPath // the current data is an unfinished copy, not the original
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
 	}

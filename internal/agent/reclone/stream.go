@@ -23,8 +23,8 @@ type donorData struct {
 	Logged string `json:"logged,omitempty"` // the donor's gtid_binlog_state; MariaDB only
 }
 
-// measureData returns the sizes of a donor's data.
-func measureData(place datadir.Dir) (d donorData, err error) {
+// measureDonorData returns the sizes of a donor's data.
+func measureDonorData(place datadir.Dir) (d donorData, err error) {
 	if d.Bytes, err = datadir.CopyBytes(string(place)); err == nil {
 		d.Redo, err = datadir.RedoBytes(string(place))
 	}
