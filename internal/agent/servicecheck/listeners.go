@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// A standby node polls less often, because no failover waits for it.
+	// Intervals at which the service's listening sockets are polled. A standby node polls less
+	// often, because no failover waits for it.
 	activePollInterval  = 25 * time.Millisecond
 	standbyPollInterval = 100 * time.Millisecond
 	// closedListenerGrace is how long a port may have no listener after its socket was closed. It
@@ -53,7 +54,7 @@ func WatchListeners(ctx context.Context, o ListenerOptions) {
 	var reported []uint16
 	var hasReported, hasWarned bool
 	for next := range clock.Wakeups(ctx, nil) {
-		now := clock.Now() // before the query, so that a delay of this goroutine does not count as time without a listener
+		now := clock.Now() // read before the query, so that a delay of this goroutine is not counted as downtime
 		sockets, err := lister.List(ctx)
 		if err == nil {
 			if listening := tracker.observe(sockets, now); !hasReported || !slices.Equal(listening, reported) {
@@ -80,14 +81,14 @@ type listenerTracker struct {
 	isSocketOpen func(inodes []uint32) bool
 
 	listeners        map[uint16]listener // the ports that count as listening
-	lastMissingSince cluster.Instant     // missingSince of the port that stopped last
+	lastMissingSince cluster.Instant     // when the most recently stopped port lost its listener
 }
 
 // listener is the state of one port.
 type listener struct {
-	inodes       []uint32        // the sockets that listened last
-	missingSince cluster.Instant // 0 while the port has a listener
-	closedSince  cluster.Instant // 0 unless all sockets are closed
+	inodes       []uint32        // inodes of the sockets that last listened on the port
+	missingSince cluster.Instant // when the port lost its listener; 0 while it has one
+	closedSince  cluster.Instant // when the port's last socket was closed; 0 while one is open
 }
 
 // observe records the sockets that listen at now, and returns the ports that count as listening.
@@ -101,7 +102,7 @@ func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Insta
 			missing = append(missing, l.inodes...)
 		}
 	}
-	isPaused := len(missing) > 0 && t.isSocketOpen(missing) // one search for all ports
+	isPaused := len(missing) > 0 && t.isSocketOpen(missing) // search the open sockets only once for all ports
 
 	for _, port := range t.ports {
 		l, wasListening := t.listeners[port]

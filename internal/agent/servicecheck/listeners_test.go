@@ -18,7 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-func TestListenerTracker(t *testing.T) {
+func TestListenerTracker_DistinguishesReloadFromStop(t *testing.T) {
 	// Each character is one poll, 25 ms after the previous one: L listening, p paused, - closed.
 	// The result has a 1 for each poll at which the port counts as listening.
 	paused := func(polls int) string { return strings.Repeat("p", polls) }
@@ -51,7 +51,7 @@ func TestListenerTracker(t *testing.T) {
 	}
 }
 
-func TestListenerTracker_DatesStopFromFirstMiss(t *testing.T) {
+func TestListenerTracker_StopTimeIsTimeOfFirstFailedPoll(t *testing.T) {
 	tracker := listenerTracker{ports: []uint16{80}, isSocketOpen: func([]uint32) bool { return false }}
 	firstMiss := cluster.Instant(time.Hour)
 	tracker.observe(map[uint16][]uint32{80: {7}}, firstMiss.Add(-time.Second))
@@ -89,7 +89,7 @@ func TestWatchListeners_ReportsStopAndStart(t *testing.T) {
 
 // HAProxy pauses a listener in this way. The tracker relies on the kernel to report the same inode
 // number through netlink and in /proc.
-func TestPausedListener_IsStillOpen(t *testing.T) {
+func TestPausedListeningSocket_IsStillFoundAmongOpenFiles(t *testing.T) {
 	l, port := listen(t, 0)
 	lister := fence.ListenerLister{Ports: []uint16{port}, Addresses: loopback}
 	defer lister.Close()

@@ -1,5 +1,6 @@
 // Package servicecheck watches the listeners of a service and schedules its health checks. Package
-// serviceprobe runs a check, and package detect applies its fall and rise.
+// serviceprobe runs a check, and package detect applies the thresholds for consecutive failures
+// (fall) and successes (rise).
 package servicecheck
 
 import (

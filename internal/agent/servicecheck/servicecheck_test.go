@@ -84,7 +84,7 @@ func startChecks(t *testing.T, checks func() []config.ServiceCheck) reports {
 	return runUntilCleanup(t, func(ctx context.Context, report func(string)) { RunChecks(ctx, checkOptions(checks, report)) })
 }
 
-func TestRunChecks_AppliesFallAndRiseWhileAnotherCheckHangs(t *testing.T) {
+func TestRunChecks_HangingCheckDoesNotDelayOtherChecks(t *testing.T) {
 	down := filepath.Join(t.TempDir(), "down")
 	r := startChecks(t, func() []config.ServiceCheck {
 		return []config.ServiceCheck{quickCheck("slow", "sleep", "600"), quickCheck("file", "test", "!", "-e", down)}
@@ -101,7 +101,7 @@ func TestRunChecks_AppliesFallAndRiseWhileAnotherCheckHangs(t *testing.T) {
 	r.want(t, "slow pending 0, file passing 0")
 }
 
-func TestRunChecks_FollowsReload(t *testing.T) {
+func TestRunChecks_UsesReloadedConfig(t *testing.T) {
 	var isReloaded atomic.Bool
 	r := startChecks(t, func() []config.ServiceCheck {
 		if isReloaded.Load() {
