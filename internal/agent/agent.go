@@ -278,7 +278,7 @@ func (a *Agent) run(ctx context.Context) error {
 		return errors.Join(err, a.host.close(context.WithoutCancel(ctx)))
 	}
 	applier := a.newSettingsApplier()
-	applier.ApplyMissed(ctx)
+	applier.ApplyMissedSettings(ctx)
 	a.restoreErrantGTIDs(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -51,7 +51,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	a.registerHostInfoHandler(link)
 	a.registerLoginsHandler(link)
 	a.registerAnnouncementHandler(link)
-	a.settingsManager.AttachLink(link)
+	a.settingsManager.AttachPeerLink(link)
 	a.membership.AttachPeerLink(link, id)
 	if a.host.workload != nil {
 		a.host.workload.registerPeerHandlers(link)

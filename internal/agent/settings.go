@@ -41,7 +41,7 @@ func (a settingsAgent) HandOverPrimaryRole(ctx context.Context, why string) {
 	a.handOverPrimaryRole(ctx, why)
 }
 
-// settingsLoop implements settings.Loop.
+// settingsLoop implements settings.MainLoop.
 type settingsLoop struct{ agent *Agent }
 
 func (s settingsLoop) Post(f func(*node.Node)) { s.agent.postEvent(func(l *loop) { f(&l.Node) }) }

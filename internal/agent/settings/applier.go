@@ -24,16 +24,16 @@ type Agent interface {
 	PrepareRestart(ctx context.Context) (replace func() error, err error)
 }
 
-// Loop runs functions in the agent's main loop, which owns the node's state.
-type Loop interface {
+// MainLoop runs functions in the agent's main loop, which owns the node's state.
+type MainLoop interface {
 	// Post queues f to run in the main loop, without waiting for it.
 	Post(f func(*node.Node))
 	// Call queues f and waits until it has run. If ctx ends first, f may still run later.
 	Call(ctx context.Context, f func(*node.Node)) error
 }
 
-// queryLoop runs a function in the main loop and returns its result.
-func queryLoop[T any](ctx context.Context, l Loop, query func(*node.Node) T) (T, error) {
+// callInMainLoop runs a function in the main loop and returns its result.
+func callInMainLoop[T any](ctx context.Context, l MainLoop, query func(*node.Node) T) (T, error) {
 	var result, zero T
 	if err := l.Call(ctx, func(n *node.Node) { result = query(n) }); err != nil {
 		return zero, err // the main loop may still write to result
@@ -45,11 +45,11 @@ func queryLoop[T any](ctx context.Context, l Loop, query func(*node.Node) T) (T,
 type ApplierOptions struct {
 	Config       *config.Config // the configuration at startup
 	Agent        Agent
-	Loop         Loop
+	Loop         MainLoop
 	Store        Store
 	StoreTimeout time.Duration // timeout of one call to the store
-	// Exec replaces an agent that does not take part in the cluster yet. It is nil if the agent
-	// cannot be replaced in place.
+	// Exec restarts the agent in place at startup, before it takes part in the cluster. It is nil
+	// if an in-place restart is not possible.
 	Exec func() error
 	Log  *slog.Logger
 }

@@ -25,10 +25,10 @@ const (
 	retryInterval = 5 * time.Second
 )
 
-// ApplyMissed applies the cluster settings that changed while this agent was down, before
+// ApplyMissedSettings applies the cluster settings that changed while this agent was down, before
 // it takes part in the cluster. It does not wait for the store, because a primary's lease is
 // running out; Run then applies the settings later.
-func (a *Applier) ApplyMissed(ctx context.Context) {
+func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.Settings().StoreTimeout)
 	all, _, err := readVersions(call, a.opts.Store)
 	cancel()
@@ -41,10 +41,10 @@ func (a *Applier) ApplyMissed(ctx context.Context) {
 		found = append(found, preflight.CheckStart(ctx, wanted)...)
 	}
 	if len(found.Errors()) > 0 {
-		return // Run reports the errors
+		return // Applier.Run reports the validation errors later
 	}
 	if !needsRestart(changes) {
-		err = a.reloadWith(next)
+		err = a.applyWithoutRestart(next)
 	} else if a.opts.Exec != nil {
 		a.opts.Log.Info("the cluster settings have changed: restarting the agent to apply them", "version", next.Version)
 		err = a.saveAndActivate(next, a.opts.Exec)
@@ -95,7 +95,7 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 			case <-ctx.Done():
 				return
 			}
-			err = a.opts.Store.WaitForNoteChange(ctx, storeEntryKind, at)
+			err = a.opts.Store.WaitForDocumentChange(ctx, storeEntryKind, at)
 		}
 		if err != nil && ctx.Err() == nil {
 			a.opts.Log.Debug("failed to watch the cluster settings", "err", err)
@@ -109,25 +109,25 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
 	now := a.opts.Agent.ActiveConfig()
 	if next.Version == now.Shared.Version && next.Text == now.Shared.Text {
-		a.reportOutdated("")
+		a.reportOutdatedSettings("")
 		return 0
 	}
 	if next.Version < now.Shared.Version {
 		// The store was restored or recreated, or this host comes from another cluster.
-		adoption, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) versionAdoption { return adoptionOf(n, now.Shared.Version, clock.Now()) })
+		adoption, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) rolloutState { return rolloutStateOf(n, now.Shared.Version, clock.Now()) })
 		switch {
 		case err != nil || adoption == adoptionUnknown:
 			return time.Second
 		case adoption == adoptedByMajority:
-			return a.restoreInStore(ctx, now.Shared)
+			return a.restoreSettingsInStore(ctx, now.Shared)
 		}
 	}
-	if a.isStillWaitingForTurn(ctx, next, since) {
+	if a.isStillWaitingToRestart(ctx, next, since) {
 		return restartTurnPollInterval
 	}
 	failed := func(err error) time.Duration {
 		a.opts.Log.Warn("failed to apply the cluster settings, will retry", "version", next.Version, "err", err)
-		a.reportOutdated(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
+		a.reportOutdatedSettings(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
 		return retryInterval
 	}
 	wanted, changes, found := now.PreviewSharedSettings(next)
@@ -135,15 +135,15 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		return failed(found.Err())
 	}
 	if !needsRestart(changes) {
-		if err := a.reloadWith(next); err != nil {
+		if err := a.applyWithoutRestart(next); err != nil {
 			return failed(err)
 		}
-		a.reportOutdated("")
+		a.reportOutdatedSettings("")
 		return 0
 	}
 
 	compatible := now.CompatibleElectionRulesHashes(now.Previous, wanted)
-	turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool {
+	turn, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) bool {
 		n.CompatibleRules = compatible
 		return isTurnToRestart(n, next, since, clock.Now())
 	})
@@ -155,7 +155,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		return restartTurnPollInterval
 	}
 	if err := preflight.CheckStart(ctx, wanted).Err(); err != nil {
-		return failed(err) // a new agent would not start
+		return failed(err) // the restarted agent would fail its startup checks
 	}
 	if endsSessions, err := a.opts.Agent.RestartEndsBGPSessions(ctx); next.HandOver && endsSessions && err == nil {
 		a.opts.Agent.HandOverPrimaryRole(ctx, "its agent is replaced for new settings of the cluster")
@@ -169,17 +169,17 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 	})
 	if clock.Now().Sub(since) < rolloutNodeTimeout {
 		a.opts.Log.Info("this agent cannot restart for the new cluster settings yet", "version", next.Version, "err", err)
-		return time.Second // usually a step is still in progress
+		return time.Second // retry soon: usually a running step prevents the restart
 	}
 	return failed(err)
 }
 
-// isStillWaitingForTurn reports whether this node already waited for its turn to restart with this
+// isStillWaitingToRestart reports whether this node already waited for its turn to restart with this
 // version, and must wait longer. It does not parse the settings, because parsing them at every poll
 // would use a third of a CPU core.
-func (a *Applier) isStillWaitingForTurn(ctx context.Context, next config.Shared, since cluster.Instant) bool {
+func (a *Applier) isStillWaitingToRestart(ctx context.Context, next config.Shared, since cluster.Instant) bool {
 	if a.waitingVersion != 0 && a.waitingVersion == next.Version {
-		turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })
+		turn, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })
 		if err == nil && !turn {
 			return true
 		}
@@ -188,19 +188,19 @@ func (a *Applier) isStillWaitingForTurn(ctx context.Context, next config.Shared,
 	return false
 }
 
-// reportOutdated raises a condition that explains why this node does not run the latest
+// reportOutdatedSettings raises a condition that explains why this node does not run the latest
 // settings. An empty reason clears it.
-func (a *Applier) reportOutdated(why string) {
+func (a *Applier) reportOutdatedSettings(why string) {
 	a.opts.Loop.Post(func(n *node.Node) { n.Conditions.Set(cluster.SettingsOutdated, why) })
 }
 
-// restoreInStore writes this node's version of the settings to a store that was restored or
+// restoreSettingsInStore writes this node's version of the settings to a store that was restored or
 // recreated.
-func (a *Applier) restoreInStore(ctx context.Context, own config.Shared) time.Duration {
+func (a *Applier) restoreSettingsInStore(ctx context.Context, own config.Shared) time.Duration {
 	b, err := own.Encode()
 	if err == nil {
 		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
-		err = a.opts.Store.AddNote(call, storeEntryKind, versionName(own.Version), b, maxVersions)
+		err = a.opts.Store.CreateDocument(call, storeEntryKind, versionName(own.Version), b, maxVersions)
 		cancel()
 	}
 	if err != nil && !errors.Is(err, store.ErrConflict) {
@@ -229,8 +229,8 @@ func (a *Applier) saveAndActivate(next config.Shared, activate func() error) err
 	return err
 }
 
-// reloadWith applies a version without a restart.
-func (a *Applier) reloadWith(next config.Shared) error {
+// applyWithoutRestart applies a version without a restart.
+func (a *Applier) applyWithoutRestart(next config.Shared) error {
 	return a.saveAndActivate(next, func() error {
 		err := a.Reload()
 		if active := a.opts.Agent.ActiveConfig().Shared.Version; err == nil && active != next.Version {

@@ -94,7 +94,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 	}
 }
 
-func TestApplySettings_WaitingForTurnDoesNotParseSettingsAgain(t *testing.T) {
+func TestApplySettings_DoesNotReparseWhileWaitingToRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "baton.yaml")
 	err := os.WriteFile(file, []byte(`
 node: lb2
@@ -135,7 +135,7 @@ service: {ports: [80]}
 		t.Errorf("each poll allocates %.0f objects", allocations)
 	}
 	report(1)
-	if applier.isStillWaitingForTurn(t.Context(), next, clock.Now()) {
+	if applier.isStillWaitingToRestart(t.Context(), next, clock.Now()) {
 		t.Error("the node still waits although lb1 has the settings")
 	}
 }

@@ -18,9 +18,10 @@ import (
 
 // ChangeSettings implements server.SettingsManager.
 func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
-	// Root on a node can read the secret files anyway; an administrator on the network cannot.
+	// Only a caller on the unix socket may change where secrets are sent. Root on a node can read
+	// the secret files anyway, but a remote administrator cannot.
 	mayRedirect := auth.PrincipalFromContext(ctx).Method == auth.MethodSocket
-	return m.propose(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
+	return m.proposeSettingsChange(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
 		switch {
 		case q.RollbackTo != nil && *q.RollbackTo == 0:
 			return "", nil
@@ -49,16 +50,16 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 // ChangeNodes stores a new version of the cluster settings with the given list of nodes. The
 // skipped nodes do not validate that version.
 func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error {
-	const mayRedirect = true // a new node has a certificate from the cluster's CA
-	_, err := m.propose(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect,
+	const mayRedirect = true // a new node may receive secrets: it has a certificate from the cluster's CA
+	_, err := m.proposeSettingsChange(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect,
 		func(text string, _ []config.Shared) (string, error) { return config.SetSharedNodes(text, nodes) })
 	return err
 }
 
-// propose applies edit to the current settings, has every node validate the result, and
+// proposeSettingsChange applies edit to the current settings, has every node validate the result, and
 // stores it as a new version if no node rejects it. edit receives the current text and all
 // versions, newest first.
-func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool,
+func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
 	all, err := m.storedVersions(ctx)
@@ -84,13 +85,13 @@ func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRe
 	if err != nil {
 		return none, err
 	}
-	if err := checkVerdicts(verdicts, now.Version); err != nil {
+	if err := checkValidationResults(verdicts, now.Version); err != nil {
 		return none, err
 	}
-	if err := refuseSecretRedirects(verdicts); err != nil && !mayRedirect {
+	if err := rejectNewSecretDestinations(verdicts); err != nil && !mayRedirect {
 		return none, err
 	}
-	plan := planFromVerdicts(m.startupSettings.Nodes, verdicts)
+	plan := planFromValidationResults(m.startupSettings.Nodes, verdicts)
 	plan.Version = now.Version
 	if next.Text == text || next.Text == now.Text {
 		return plan, nil // the settings are unchanged
@@ -109,10 +110,10 @@ func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRe
 	return plan, m.addVersion(ctx, next)
 }
 
-// checkVerdicts returns an error that lists the nodes' objections to new settings, or nil if there
+// checkValidationResults returns an error that lists the nodes' objections to new settings, or nil if there
 // are none. All nodes must run the latest version, so that at most two versions are ever active.
-func checkVerdicts(verdicts map[cluster.NodeName]validationResult, newest int) error {
-	var reasons, objections, lagging []string // reasons are in node order
+func checkValidationResults(verdicts map[cluster.NodeName]validationResult, newest int) error {
+	var reasons, objections, lagging []string // the rejection reasons are sorted by node name
 	by := map[string][]cluster.NodeName{}
 	for _, n := range slices.Sorted(maps.Keys(verdicts)) {
 		v := verdicts[n]
@@ -139,8 +140,8 @@ func checkVerdicts(verdicts map[cluster.NodeName]validationResult, newest int) e
 	return nil
 }
 
-// refuseSecretRedirects returns an error if any node would send a secret to a new destination.
-func refuseSecretRedirects(verdicts map[cluster.NodeName]validationResult) error {
+// rejectNewSecretDestinations returns an error if any node would send a secret to a new destination.
+func rejectNewSecretDestinations(verdicts map[cluster.NodeName]validationResult) error {
 	var keys []string
 	for _, v := range verdicts {
 		keys = append(keys, v.Redirects...)
@@ -154,9 +155,9 @@ func refuseSecretRedirects(verdicts map[cluster.NodeName]validationResult) error
 		Hint:    "make this change as root on a node, without --server"}
 }
 
-// planFromVerdicts returns the effect of new settings on each node. A node without a verdict is
+// planFromValidationResults returns the effect of new settings on each node. A node without a verdict is
 // marked as skipped.
-func planFromVerdicts(nodes []cluster.Node, verdicts map[cluster.NodeName]validationResult) api.SettingsPlan {
+func planFromValidationResults(nodes []cluster.Node, verdicts map[cluster.NodeName]validationResult) api.SettingsPlan {
 	plan := api.SettingsPlan{Nodes: []api.SettingsEffect{}}
 	for _, n := range nodes {
 		v, validated := verdicts[n.Name]

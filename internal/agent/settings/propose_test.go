@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestCheckVerdicts_OneRejectionBlocksChange(t *testing.T) {
+func TestSettingsChange_IsRefusedIfOneNodeRejectsIt(t *testing.T) {
 	accepted := validationResult{Version: 3, Changes: []string{"timing.lease: 2s becomes 3s"}}
 	for name, tt := range map[string]struct {
 		of   map[cluster.NodeName]validationResult
@@ -22,7 +22,7 @@ func TestCheckVerdicts_OneRejectionBlocksChange(t *testing.T) {
 		"one node runs an older version": {map[cluster.NodeName]validationResult{"db1": accepted, "db2": {Version: 2}},
 			"nothing was changed: version 3 is not active on all nodes yet: db2 runs with version 2"},
 	} {
-		err := checkVerdicts(tt.of, 3)
+		err := checkValidationResults(tt.of, 3)
 		if (err == nil) != (tt.want == "") || err != nil && !strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)
 		}

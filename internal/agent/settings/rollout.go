@@ -25,7 +25,7 @@ const (
 func isTurnToRestart(local *node.Node, next config.Shared, since, now cluster.Instant) bool {
 	sortKey := func(n cluster.NodeName) string {
 		if n == local.Cache.Record.Primary {
-			return "~" + string(n) // sorts after all names
+			return "~" + string(n) // "~" sorts the primary after all other nodes
 		}
 		return string(n)
 	}
@@ -45,18 +45,18 @@ func isTurnToRestart(local *node.Node, next config.Shared, since, now cluster.In
 	return true
 }
 
-// versionAdoption describes how many nodes run a version of the settings.
-type versionAdoption int
+// rolloutState describes how many nodes run a version of the settings.
+type rolloutState int
 
 const (
-	adoptionUnknown versionAdoption = iota // too few nodes have reported their settings version
+	adoptionUnknown rolloutState = iota // too few nodes have reported their settings version
 	adoptedByMinority
 	adoptedByMajority
 )
 
-// adoptionOf returns whether a majority of the nodes, including this one, runs a version of the
+// rolloutStateOf returns whether a majority of the nodes, including this one, runs a version of the
 // settings.
-func adoptionOf(local *node.Node, version int, now cluster.Instant) versionAdoption {
+func rolloutStateOf(local *node.Node, version int, now cluster.Instant) rolloutState {
 	reporting, adopted := 1, 1
 	for _, n := range local.Settings.Nodes {
 		if seen, known := local.Cache.Facts[n.Name]; known && n.Name != local.Self && now.Sub(seen.At) < rolloutNodeTimeout {

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-func TestIsTurnToRestart_OneAtATimePrimaryLast(t *testing.T) {
+func TestRollingRestart_RestartsOneAgentAtATimeAndPrimaryLast(t *testing.T) {
 	const since = cluster.Instant(time.Hour)
 	type facts map[cluster.NodeName]decide.ObservedValue[cluster.Fact]
 	runs := func(version int, seen time.Duration) decide.ObservedValue[cluster.Fact] {
@@ -49,14 +49,14 @@ func TestIsTurnToRestart_OneAtATimePrimaryLast(t *testing.T) {
 
 // A recreated store gets the settings that a majority of the nodes runs. A host from another
 // cluster does not spread its own settings.
-func TestSettingsAdoption_RequiresMajority(t *testing.T) {
+func TestRecreatedStore_GetsSettingsThatMajorityOfNodesRuns(t *testing.T) {
 	now := cluster.Instant(time.Hour)
 	fact := func(version int, seen time.Duration) decide.ObservedValue[cluster.Fact] {
 		return decide.ObservedValue[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
 	}
 	for name, tt := range map[string]struct {
 		db2, db3 decide.ObservedValue[cluster.Fact]
-		want     versionAdoption
+		want     rolloutState
 	}{
 		"all nodes run the version":        {fact(7, 0), fact(7, 0), adoptedByMajority},
 		"two nodes run the version":        {fact(7, 0), fact(0, 0), adoptedByMajority},
@@ -67,7 +67,7 @@ func TestSettingsAdoption_RequiresMajority(t *testing.T) {
 		n := &node.Node{Self: "db1", Cache: node.NewClusterCache(), Settings: cluster.Settings{Nodes: []cluster.Node{
 			{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}}}
 		n.Cache.Facts = map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
-		if got := adoptionOf(n, 7, now); got != tt.want {
+		if got := rolloutStateOf(n, 7, now); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}
 	}

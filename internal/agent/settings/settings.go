@@ -18,13 +18,13 @@ import (
 
 // Store holds the versions of the settings.
 type Store interface {
-	NotesWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error)
-	WaitForNoteChange(ctx context.Context, kind string, after cluster.Revision) error
-	AddNote(ctx context.Context, kind, name string, value []byte, keep int) error
+	ListDocumentsWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error)
+	WaitForDocumentChange(ctx context.Context, kind string, after cluster.Revision) error
+	CreateDocument(ctx context.Context, kind, name string, value []byte, keep int) error
 }
 
-// Link is the authenticated connection to the other agents.
-type Link interface {
+// PeerLink is the authenticated connection to the other agents.
+type PeerLink interface {
 	Handle(path string, h peer.Handler)
 	Call(ctx context.Context, to cluster.NodeName, path string, request, response any) error
 }
@@ -48,7 +48,7 @@ type Options struct {
 type Manager struct {
 	opts            Options
 	startupSettings cluster.Settings // cluster settings that the agent started with
-	link            Link             // connection to the other agents; nil without certificates
+	link            PeerLink         // connection to the other agents; nil without certificates
 }
 
 // New returns a Manager that has no link to the other agents yet.

@@ -35,9 +35,9 @@ type validationResult struct {
 	Redirects []string `json:"redirects,omitempty"`
 }
 
-// AttachLink registers the peer handler that validates new settings, and lets the Manager call the
+// AttachPeerLink registers the peer handler that validates new settings, and lets the Manager call the
 // other agents. It must be called before the link or the API is served.
-func (m *Manager) AttachLink(link Link) {
+func (m *Manager) AttachPeerLink(link PeerLink) {
 	m.link = link
 	link.Handle(validatePath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (validationResult, error) {
 		return m.validate(ctx, s), nil

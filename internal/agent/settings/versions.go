@@ -30,7 +30,7 @@ func versionName(version int) string { return fmt.Sprintf("%08d", version) }
 // readVersions returns all stored versions of the settings, newest first. It returns an error
 // if this build cannot decode the newest one, and skips older ones that it cannot decode.
 func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster.Revision, err error) {
-	notes, at, err := s.NotesWithRevision(ctx, storeEntryKind)
+	notes, at, err := s.ListDocumentsWithRevision(ctx, storeEntryKind)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -113,10 +113,10 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.opts.StoreTimeout)
 	defer cancel()
-	err = s.AddNote(ctx, storeEntryKind, versionName(next.Version), b, maxVersions)
+	err = s.CreateDocument(ctx, storeEntryKind, versionName(next.Version), b, maxVersions)
 	switch {
 	case errors.Is(err, store.ErrConflict):
-		all, _, _ := readVersions(ctx, s) // only to name the author in the error
+		all, _, _ := readVersions(ctx, s) // ignore errors: the versions are read only to name the author of the conflict
 		return newConflictError(config.Shared{Version: next.Version, Author: newestVersion(all).Author, Reason: newestVersion(all).Reason})
 	case err != nil:
 		return api.NewStoreUnavailableError(err)

@@ -14,13 +14,13 @@ import (
 // agents share through the store, such as an API token or a settings version. This package does not
 // interpret notes, no failover decision depends on them, and Watch does not report them.
 func (s *Store) SharedNotes(ctx context.Context, kind string) (map[string][]byte, error) {
-	all, _, err := s.NotesWithRevision(ctx, kind)
+	all, _, err := s.ListDocumentsWithRevision(ctx, kind)
 	return all, err
 }
 
-// NotesWithRevision is like SharedNotes, but also returns the store revision at which the shared
+// ListDocumentsWithRevision is like SharedNotes, but also returns the store revision at which the shared
 // documents were read.
-func (s *Store) NotesWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
+func (s *Store) ListDocumentsWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
 	dir := s.fullKey(notesDir, kind, "/")
 	kvs, at, err := s.backend.List(ctx, dir)
 	if err != nil {
@@ -33,9 +33,9 @@ func (s *Store) NotesWithRevision(ctx context.Context, kind string) (map[string]
 	return all, at, nil
 }
 
-// WaitForNoteChange blocks until a shared document (note) of the given kind changes after the given
+// WaitForDocumentChange blocks until a shared document (note) of the given kind changes after the given
 // revision, or until the watch fails. In both cases the caller should read the documents again.
-func (s *Store) WaitForNoteChange(ctx context.Context, kind string, after cluster.Revision) error {
+func (s *Store) WaitForDocumentChange(ctx context.Context, kind string, after cluster.Revision) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for events := range s.backend.Watch(ctx, s.fullKey(notesDir, kind, "/"), after) {
@@ -56,9 +56,9 @@ func (s *Store) PutNote(ctx context.Context, kind, name string, value []byte, ke
 	return s.putNote(ctx, nil, kind, name, value, keep)
 }
 
-// AddNote is like PutNote, but returns ErrConflict if a shared document with that name already
+// CreateDocument is like PutNote, but returns ErrConflict if a shared document with that name already
 // exists.
-func (s *Store) AddNote(ctx context.Context, kind, name string, value []byte, keep int) error {
+func (s *Store) CreateDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putNote(ctx, []Guard{{s.fullKey(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
 }
 

@@ -37,19 +37,19 @@ func testSharedDocuments(t *testing.T, r *Harness) {
 		t.Errorf("unexpected shared documents (-want +got):\n%s", diff)
 	}
 
-	must(s.AddNote(ctx, "settings", "1", []byte("first"), 0))
-	if err := r.newStore(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
+	must(s.CreateDocument(ctx, "settings", "1", []byte("first"), 0))
+	if err := r.newStore(t, 1, store.Options{}).CreateDocument(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("adding an existing shared document: got %v, want ErrConflict", err)
 	}
-	there, at, err := s.NotesWithRevision(ctx, "settings")
+	there, at, err := s.ListDocumentsWithRevision(ctx, "settings")
 	must(err)
 	if string(there["1"]) != "first" {
 		t.Errorf("the shared document contains %q, want the first value", there["1"])
 	}
 	changed := make(chan error, 1)
-	go func() { changed <- s.WaitForNoteChange(ctx, "settings", at) }()
+	go func() { changed <- s.WaitForDocumentChange(ctx, "settings", at) }()
 	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // a document of another kind must not end the wait
-	must(s.AddNote(ctx, "settings", "2", nil, 0))
+	must(s.CreateDocument(ctx, "settings", "2", nil, 0))
 	must(<-changed)
-	must(s.WaitForNoteChange(ctx, "settings", at)) // returns immediately, because a document has already changed
+	must(s.WaitForDocumentChange(ctx, "settings", at)) // returns immediately, because a document has already changed
 }
