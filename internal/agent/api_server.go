@@ -45,7 +45,7 @@ type apiAgent struct {
 	*membership.Manager
 }
 
-// sharedKVStore implements auth.SharedNotes, the small key-value entries that all agents share through
+// sharedKVStore implements auth.ListDocuments, the small key-value entries that all agents share through
 // the store. Its methods fail until this node has joined the store.
 type sharedKVStore struct{ *Agent }
 
@@ -60,24 +60,24 @@ func (n sharedKVStore) withStore(ctx context.Context, do func(context.Context, *
 	return do(ctx, s)
 }
 
-// SharedNotes returns all shared authentication entries of one kind from the store, by name.
-func (n sharedKVStore) SharedNotes(ctx context.Context, kind string) (all map[string][]byte, err error) {
+// ListDocuments returns all shared authentication entries of one kind from the store, by name.
+func (n sharedKVStore) ListDocuments(ctx context.Context, kind string) (all map[string][]byte, err error) {
 	err = n.withStore(ctx, func(ctx context.Context, s *storeClient) error {
-		all, err = s.SharedNotes(ctx, kind)
+		all, err = s.ListDocuments(ctx, kind)
 		return err
 	})
 	return all, err
 }
 
-// PutNote writes a shared authentication entry to the store.
-func (n sharedKVStore) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
-	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutNote(ctx, kind, name, value, keep) })
+// PutDocument writes a shared authentication entry to the store.
+func (n sharedKVStore) PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutDocument(ctx, kind, name, value, keep) })
 }
 
-// ClaimNote deletes a shared authentication entry from the store. If several callers claim the same
+// DeleteDocumentIfPresent deletes a shared authentication entry from the store. If several callers claim the same
 // entry, only the first succeeds.
-func (n sharedKVStore) ClaimNote(ctx context.Context, kind, name string) error {
-	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.ClaimNote(ctx, kind, name) })
+func (n sharedKVStore) DeleteDocumentIfPresent(ctx context.Context, kind, name string) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteDocumentIfPresent(ctx, kind, name) })
 }
 
 // DeleteDocument deletes a shared authentication entry from the store.

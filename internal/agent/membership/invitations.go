@@ -45,7 +45,7 @@ func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 
 // invitations returns the valid invitations, keyed by node.
 func (m *Manager) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
-	all, err := m.opts.Notes.SharedNotes(ctx, invitationsKind)
+	all, err := m.opts.Notes.ListDocuments(ctx, invitationsKind)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (m *Manager) putInvitation(ctx context.Context, i join.Invitation) error {
 	m.pendingJoins.mu.Lock()
 	m.pendingJoins.checkedAt = 0 // invalidate the cache, so that the new host can connect at once
 	m.pendingJoins.mu.Unlock()
-	return m.opts.Notes.PutNote(ctx, invitationsKind, string(i.Node.Name), b, 0)
+	return m.opts.Notes.PutDocument(ctx, invitationsKind, string(i.Node.Name), b, 0)
 }
 
 // claimInvitation finds the invitation that a host presents. After its first use, an invitation is

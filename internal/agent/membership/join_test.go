@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/ops/join"
 )
 
-// fakeCluster implements Store, Settings and auth.SharedNotes for a cluster with an external store.
+// fakeCluster implements Store, Settings and auth.ListDocuments for a cluster with an external store.
 type fakeCluster struct {
 	Store         // calling any other method panics
 	active        *config.Config
@@ -31,11 +31,11 @@ func (c *fakeCluster) ChangeNodes(_ context.Context, _, _ string, nodes []config
 	return nil
 }
 
-func (c *fakeCluster) SharedNotes(_ context.Context, kind string) (map[string][]byte, error) {
+func (c *fakeCluster) ListDocuments(_ context.Context, kind string) (map[string][]byte, error) {
 	return c.notes[kind], nil
 }
 
-func (c *fakeCluster) PutNote(_ context.Context, kind, name string, value []byte, _ int) error {
+func (c *fakeCluster) PutDocument(_ context.Context, kind, name string, value []byte, _ int) error {
 	if c.notes[kind] == nil {
 		c.notes[kind] = map[string][]byte{}
 	}
@@ -43,7 +43,7 @@ func (c *fakeCluster) PutNote(_ context.Context, kind, name string, value []byte
 	return nil
 }
 
-func (c *fakeCluster) ClaimNote(ctx context.Context, kind, name string) error {
+func (c *fakeCluster) DeleteDocumentIfPresent(ctx context.Context, kind, name string) error {
 	return c.DeleteDocument(ctx, kind, name)
 }
 

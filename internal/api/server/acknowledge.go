@@ -45,7 +45,7 @@ func (s *Server) acknowledgeCondition(w http.ResponseWriter, r *http.Request) er
 	t.By, t.At = auth.PrincipalFromContext(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
 	value, err := json.Marshal(t)
 	if err == nil {
-		err = s.Notes.PutNote(r.Context(), acknowledgementStoreKind, acknowledgementKey(t), value, maxAcknowledgements)
+		err = s.Notes.PutDocument(r.Context(), acknowledgementStoreKind, acknowledgementKey(t), value, maxAcknowledgements)
 	}
 	if err != nil {
 		return storeUnavailableError(err)
@@ -61,7 +61,7 @@ func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, e
 	if !ok {
 		return all, nil
 	}
-	notes, err := s.Notes.SharedNotes(ctx, acknowledgementStoreKind)
+	notes, err := s.Notes.ListDocuments(ctx, acknowledgementStoreKind)
 	if err != nil {
 		return nil, storeUnavailableError(err)
 	}

@@ -52,7 +52,7 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 
 	value, err := json.Marshal(api.ScheduledRequest{ID: q.ID, At: at.UTC().Format(time.RFC3339), By: q.By, OperationRequest: op})
 	if err == nil {
-		err = s.Notes.PutNote(ctx, scheduledRequestStoreKind, q.ID, value, maxScheduledRequests)
+		err = s.Notes.PutDocument(ctx, scheduledRequestStoreKind, q.ID, value, maxScheduledRequests)
 	}
 	if err != nil {
 		return api.RequestState{}, true, storeUnavailableError(err)
@@ -62,7 +62,7 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 
 func (s *Server) listScheduledRequests(ctx context.Context) ([]api.ScheduledRequest, error) {
 	all := []api.ScheduledRequest{}
-	notes, err := s.Notes.SharedNotes(ctx, scheduledRequestStoreKind)
+	notes, err := s.Notes.ListDocuments(ctx, scheduledRequestStoreKind)
 	if err != nil {
 		return nil, storeUnavailableError(err)
 	}
@@ -124,7 +124,7 @@ func (s *Server) submitDueRequests(ctx context.Context, snap api.Snapshot) time.
 		if left := at.Sub(s.Now()); err == nil && left > 0 {
 			return left
 		}
-		if s.Notes.ClaimNote(ctx, scheduledRequestStoreKind, p.ID) != nil {
+		if s.Notes.DeleteDocumentIfPresent(ctx, scheduledRequestStoreKind, p.ID) != nil {
 			return schedulePollInterval // Another agent has claimed the request, or the next poll will retry.
 		}
 		s.submitScheduledRequest(ctx, snap, p, s.Now().Sub(at))

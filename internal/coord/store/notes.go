@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SharedNotes returns all notes of a kind, keyed by name. A note is a small document that the
+// ListDocuments returns all notes of a kind, keyed by name. A note is a small document that the
 // agents share through the store, such as an API token or a settings version. This package does not
 // interpret notes, no failover decision depends on them, and Watch does not report them.
-func (s *Store) SharedNotes(ctx context.Context, kind string) (map[string][]byte, error) {
+func (s *Store) ListDocuments(ctx context.Context, kind string) (map[string][]byte, error) {
 	all, _, err := s.ListDocumentsWithRevision(ctx, kind)
 	return all, err
 }
@@ -49,10 +49,10 @@ func (s *Store) WaitForDocumentChange(ctx context.Context, kind string, after cl
 	return ctx.Err()
 }
 
-// PutNote writes a shared document (note) to the store. The same transaction deletes the documents
+// PutDocument writes a shared document (note) to the store. The same transaction deletes the documents
 // of that kind whose names sort first, so that at most keep documents remain. If keep is 0, none is
 // deleted.
-func (s *Store) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
+func (s *Store) PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putNote(ctx, nil, kind, name, value, keep)
 }
 
@@ -88,9 +88,9 @@ func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, 
 	return nil
 }
 
-// ClaimNote deletes a shared document (note) atomically, so that only one of several concurrent
+// DeleteDocumentIfPresent deletes a shared document (note) atomically, so that only one of several concurrent
 // callers succeeds. The others get ErrConflict.
-func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
+func (s *Store) DeleteDocumentIfPresent(ctx context.Context, kind, name string) error {
 	key := s.fullKey(notesDir, kind, "/", name)
 	existing, err := s.backend.Get(ctx, key)
 	if err == nil && existing.Rev == 0 {

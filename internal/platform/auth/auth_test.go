@@ -49,7 +49,7 @@ func TestRole_IncludesLowerRoles(t *testing.T) {
 func TestToken_ValidUntilRevokedOrExpired(t *testing.T) {
 	b, s, c := newTokenStore()
 	secret := mustAdd(t, b, "ci", auth.Operator, time.Hour)
-	notes, err := s.SharedNotes(t.Context(), "tokens")
+	notes, err := s.ListDocuments(t.Context(), "tokens")
 	if err != nil || len(notes) != 1 || strings.Contains(string(notes["ci"]), secret) {
 		t.Errorf("the store must contain only the token's hash: %s, %v", notes, err)
 	}
@@ -184,7 +184,7 @@ func newRequest(from string, headers ...string) *http.Request {
 	return r
 }
 
-func TestAuthenticate(t *testing.T) {
+func TestAuthenticate_DerivesPrincipalFromRequest(t *testing.T) {
 	d, _, secret := newAuthenticator(t)
 	bearer := "Bearer " + secret
 	for name, tt := range map[string]struct {
@@ -246,7 +246,7 @@ func TestAuthenticate_RateLimitsInvalidTokens(t *testing.T) {
 	}
 }
 
-func TestAuthenticate_SessionCookie(t *testing.T) {
+func TestAuthenticate_AcceptsSessionCookie(t *testing.T) {
 	d, _, _ := newAuthenticator(t)
 	session, err := d.Tokens.CreateSession(t.Context(), "ci", auth.Operator, "ci")
 	if err != nil {

@@ -144,7 +144,7 @@ func (d *Authenticator) clientOrigin(r *http.Request) (from string, secure bool)
 	at = at.Unmap().WithZone("")
 	secure = r.TLS != nil || at.IsLoopback() && r.Header.Get("X-Forwarded-For") == ""
 	if !d.isTrustedProxy(at) {
-		return clientKey(at), secure
+		return rateLimitKey(at), secure
 	}
 
 	secure = r.Header.Get("X-Forwarded-Proto") == "https"
@@ -158,16 +158,16 @@ func (d *Authenticator) clientOrigin(r *http.Request) (from string, secure bool)
 			break
 		}
 	}
-	return clientKey(at), secure
+	return rateLimitKey(at), secure
 }
 
 func (d *Authenticator) isTrustedProxy(a netip.Addr) bool {
 	return slices.ContainsFunc(d.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// clientKey returns the string under which a client address is counted. For IPv6 it is the /64
+// rateLimitKey returns the string under which a client address is counted. For IPv6 it is the /64
 // network, because one client usually controls the whole network.
-func clientKey(a netip.Addr) string {
+func rateLimitKey(a netip.Addr) string {
 	if a.Is6() && !a.IsLoopback() {
 		if p, err := a.Prefix(64); err == nil {
 			return p.String()

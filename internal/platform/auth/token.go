@@ -27,8 +27,8 @@ type Token struct {
 	By      string `json:"by"`
 	Created string `json:"created"`           // creation time in RFC 3339 format
 	Expires string `json:"expires,omitempty"` // expiry time; empty if the token never expires
-	// Session is the name of the user, if this is a browser session. Of is the name of the token
-	// that the user logged in with; the session ends with that token.
+	// Session is the user's name if this token is a browser session. The field Of names the API
+	// token that the user logged in with. The session ends when that token expires or is revoked.
 	Session string `json:"session,omitempty"`
 	Of      string `json:"of,omitempty"`
 }

@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-// SharedNotes gives access to cluster-wide documents that no failover decision depends on, such as
+// ListDocuments gives access to cluster-wide documents that no failover decision depends on, such as
 // API tokens and the audit log.
-type SharedNotes interface {
-	// SharedNotes returns all stored documents of a kind, keyed by name.
-	SharedNotes(ctx context.Context, kind string) (map[string][]byte, error)
-	// PutNote writes a document and deletes the documents whose names sort first, so that at most
+type ListDocuments interface {
+	// ListDocuments returns all stored documents of a kind, keyed by name.
+	ListDocuments(ctx context.Context, kind string) (map[string][]byte, error)
+	// PutDocument writes a document and deletes the documents whose names sort first, so that at most
 	// keep remain. If keep is 0, no document is deleted.
-	PutNote(ctx context.Context, kind, name string, value []byte, keep int) error
-	// ClaimNote deletes a stored document. Of several concurrent callers, only the first succeeds.
-	ClaimNote(ctx context.Context, kind, name string) error
+	PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error
+	// DeleteDocumentIfPresent deletes a stored document. Of several concurrent callers, only the first succeeds.
+	DeleteDocumentIfPresent(ctx context.Context, kind, name string) error
 	// DeleteDocument deletes a stored document. It succeeds if the document does not exist.
 	DeleteDocument(ctx context.Context, kind, name string) error
 }
@@ -58,7 +58,7 @@ var (
 
 // TokenStore manages and caches the cluster's API tokens and browser sessions.
 type TokenStore struct {
-	documents SharedNotes
+	documents ListDocuments
 	now       func() time.Time
 
 	mu            sync.Mutex
@@ -68,7 +68,7 @@ type TokenStore struct {
 }
 
 // NewTokenStore returns a TokenStore that reads the tokens from n on demand.
-func NewTokenStore(n SharedNotes, now func() time.Time) *TokenStore {
+func NewTokenStore(n ListDocuments, now func() time.Time) *TokenStore {
 	return &TokenStore{documents: n, now: now}
 }
 
@@ -79,8 +79,8 @@ func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
 	hash, now := hashSecret(secret), b.now()
 	t, known := b.tokens[hash]
 	age := now.Sub(b.refreshedAt)
-	// A caller that waits for an unresponsive store blocks all other callers, so such reads are
-	// kept rare.
+	// Refresh the token cache rarely, because a read from an unresponsive store blocks all other
+	// token lookups.
 	if age >= tokenCacheTTL || age < 0 || !known && !b.refreshFailed && age >= minRefreshInterval {
 		b.refreshCache(ctx)
 		t, known = b.tokens[hash]
@@ -127,7 +127,7 @@ func (b *TokenStore) refreshCache(ctx context.Context) {
 func (b *TokenStore) listTokens(ctx context.Context) ([]Token, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeReadTimeout)
 	defer cancel()
-	notes, err := b.documents.SharedNotes(ctx, tokensKind)
+	notes, err := b.documents.ListDocuments(ctx, tokensKind)
 	if err != nil {
 		return nil, fmt.Errorf("read the tokens: %w", err)
 	}
@@ -183,7 +183,7 @@ func (b *TokenStore) putToken(ctx context.Context, t Token) error {
 	if err != nil {
 		return fmt.Errorf("write the token %s: %w", t.Name, err)
 	}
-	if err := b.documents.PutNote(ctx, tokensKind, t.Name, value, 0); err != nil {
+	if err := b.documents.PutDocument(ctx, tokensKind, t.Name, value, 0); err != nil {
 		return fmt.Errorf("write the token %s: %w", t.Name, err)
 	}
 	b.invalidateCache()

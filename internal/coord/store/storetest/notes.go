@@ -19,18 +19,18 @@ func testSharedDocuments(t *testing.T, r *Harness) {
 		}
 	}
 	for _, name := range []string{"a", "b", "c", "b", "d"} {
-		must(s.PutNote(ctx, "actions", name, []byte("of "+name), 3))
+		must(s.PutDocument(ctx, "actions", name, []byte("of "+name), 3))
 	}
-	must(s.PutNote(ctx, "tokens", "a", nil, 0))
+	must(s.PutDocument(ctx, "tokens", "a", nil, 0))
 	must(s.DeleteDocument(ctx, "actions", "c"))
 	must(s.DeleteDocument(ctx, "actions", "missing"))
-	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
-	must(s.ClaimNote(ctx, "planned", "x"))
-	if err := r.newStore(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
+	must(s.PutDocument(ctx, "planned", "x", []byte("once"), 0))
+	must(s.DeleteDocumentIfPresent(ctx, "planned", "x"))
+	if err := r.newStore(t, 1, store.Options{}).DeleteDocumentIfPresent(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("claiming a shared document twice: got %v, want ErrConflict", err)
 	}
 
-	got, err := r.newStore(t, 1, store.Options{}).SharedNotes(ctx, "actions")
+	got, err := r.newStore(t, 1, store.Options{}).ListDocuments(ctx, "actions")
 	must(err)
 	want := map[string][]byte{"b": []byte("of b"), "d": []byte("of d")}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -48,7 +48,7 @@ func testSharedDocuments(t *testing.T, r *Harness) {
 	}
 	changed := make(chan error, 1)
 	go func() { changed <- s.WaitForDocumentChange(ctx, "settings", at) }()
-	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // a document of another kind must not end the wait
+	must(s.PutDocument(ctx, "tokens", "b", nil, 0)) // a document of another kind must not end the wait
 	must(s.CreateDocument(ctx, "settings", "2", nil, 0))
 	must(<-changed)
 	must(s.WaitForDocumentChange(ctx, "settings", at)) // returns immediately, because a document has already changed

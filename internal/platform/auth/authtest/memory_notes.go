@@ -1,4 +1,4 @@
-// Package authtest provides an in-memory store of tokens and audit log entries (auth.SharedNotes)
+// Package authtest provides an in-memory store of tokens and audit log entries (auth.ListDocuments)
 // for tests. It behaves like the cluster's store.
 package authtest
 
@@ -13,7 +13,7 @@ import (
 // ErrUnavailable is the error that MemoryDocumentStore returns while it is unavailable.
 var ErrUnavailable = errors.New("the store has no quorum")
 
-// MemoryDocumentStore is an in-memory implementation of auth.SharedNotes. The zero value is an
+// MemoryDocumentStore is an in-memory implementation of auth.ListDocuments. The zero value is an
 // empty store.
 type MemoryDocumentStore struct {
 	mu          sync.Mutex
@@ -36,8 +36,8 @@ func (s *MemoryDocumentStore) ReadCount() int {
 	return s.reads
 }
 
-// SharedNotes returns all stored documents of a kind, keyed by name.
-func (s *MemoryDocumentStore) SharedNotes(_ context.Context, kind string) (map[string][]byte, error) {
+// ListDocuments returns all stored documents of a kind, keyed by name.
+func (s *MemoryDocumentStore) ListDocuments(_ context.Context, kind string) (map[string][]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads++
@@ -47,9 +47,9 @@ func (s *MemoryDocumentStore) SharedNotes(_ context.Context, kind string) (map[s
 	return maps.Clone(s.notes[kind]), nil
 }
 
-// PutNote stores a document. If keep is positive, it deletes the documents whose names sort first,
+// PutDocument stores a document. If keep is positive, it deletes the documents whose names sort first,
 // so that at most keep remain.
-func (s *MemoryDocumentStore) PutNote(_ context.Context, kind, name string, value []byte, keep int) error {
+func (s *MemoryDocumentStore) PutDocument(_ context.Context, kind, name string, value []byte, keep int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unavailable {
@@ -68,8 +68,8 @@ func (s *MemoryDocumentStore) PutNote(_ context.Context, kind, name string, valu
 	return nil
 }
 
-// ClaimNote deletes a stored document, and fails if the document does not exist.
-func (s *MemoryDocumentStore) ClaimNote(_ context.Context, kind, name string) error {
+// DeleteDocumentIfPresent deletes a stored document, and fails if the document does not exist.
+func (s *MemoryDocumentStore) DeleteDocumentIfPresent(_ context.Context, kind, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, there := s.notes[kind][name]; s.unavailable || !there {
