@@ -106,7 +106,7 @@ func checkImport(file, imported string) error {
 	return fmt.Errorf("%s has no import rule: add one to this test", from)
 }
 
-func TestImportRule(t *testing.T) {
+func TestPackages_ImportOnlyAllowedPackages(t *testing.T) {
 	seen := 0
 	forEachGoFile(t, func(name string, fset *token.FileSet, file *ast.File) {
 		seen++
@@ -183,7 +183,7 @@ func forEachGoFile(t *testing.T, visit func(name string, fset *token.FileSet, fi
 	}
 }
 
-func TestCheckImport(t *testing.T) {
+func TestCheckImport_RejectsForbiddenImports(t *testing.T) {
 	for _, tt := range []struct {
 		file, imported string
 		ok             bool
