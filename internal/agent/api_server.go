@@ -259,7 +259,7 @@ func (a *Agent) readLastPrimaryChange(ctx context.Context) *api.SwitchSummary {
 	}
 	all := make([]api.SwitchSummary, 0, len(switches))
 	for _, s := range switches {
-		all = append(all, api.SummarizeSwitch(s))
+		all = append(all, api.SummarizePrimaryChange(s))
 	}
 	slices.SortStableFunc(all, func(x, y api.SwitchSummary) int { return cmp.Compare(y.Epoch, x.Epoch) })
 	a.statusCache.primaryChanges.Store(&all)

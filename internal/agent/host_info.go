@@ -26,7 +26,7 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasPeerTLS()}
 	for _, check := range c.Service.Checks {
-		timing := api.CheckTiming{Name: check.Name, Every: check.Every, Timeout: check.Timeout, Fall: check.Fall}
+		timing := api.HealthCheckTiming{Name: check.Name, Every: check.Every, Timeout: check.Timeout, Fall: check.Fall}
 		if timing.DetectionTime() > s.SlowestCheck.DetectionTime() {
 			s.SlowestCheck = timing
 		}

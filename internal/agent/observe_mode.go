@@ -89,7 +89,7 @@ func electionPlanOf(o *decide.Outcome) *api.SwitchPlan {
 	}
 	var p api.SwitchPlan
 	if o.Choice != nil {
-		p = api.NewSwitchPlan(*o.Choice)
+		p = api.NewPrimaryChangePlan(*o.Choice)
 	}
 	if o.Next == nil {
 		p.Candidate, p.Refused = "", fmt.Sprintf("%s: %s", o.Why, o.Detail)

@@ -19,9 +19,9 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wallClock(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
-		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
+		Lease: api.ValueWithAge[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
 			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContact(l.Cache.Lease))},
-		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
+		Facts: map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{}, Views: map[cluster.NodeName]api.ValueWithAge[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.previewSwitchover(w, now), LastSwitch: l.lastPrimaryChange, ObservePlan: l.observeMode.plan,
 		World: &forecast, WorldAt: now,
@@ -31,15 +31,15 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	s.Store.Unreachable = w.StoreUnavailable
 	s.Addresses, s.Endpoints, s.EndpointCalls = l.addresses, l.endpointSettings, l.endpoints.CallStats()
 	for n, seen := range l.Cache.Facts {
-		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
+		s.Facts[n] = api.ValueWithAge[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
 
 	if own.Node != "" {
 		own.Seq = s.Facts[l.Self].Value.Seq
-		s.Facts[l.Self] = api.Aged[cluster.Fact]{Value: own}
+		s.Facts[l.Self] = api.ValueWithAge[cluster.Fact]{Value: own}
 	}
 	for n, seen := range l.Cache.Views {
-		s.Views[n] = api.Aged[cluster.View]{Value: seen.Value, Age: now.Sub(seen.At)}
+		s.Views[n] = api.ValueWithAge[cluster.View]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
 	for _, q := range l.Cache.SortedRequests() {
 		s.Requests = append(s.Requests, q.Value)
@@ -124,7 +124,7 @@ func (l *loop) previewSwitchover(w decide.World, now cluster.Instant) *api.Switc
 		plan.Refused = out.Detail
 	default:
 		choice, _ := decide.PreviewSwitchover(w, "", now)
-		plan = excludeLaggingCandidates(api.NewSwitchPlan(choice), w)
+		plan = excludeLaggingCandidates(api.NewPrimaryChangePlan(choice), w)
 	}
 	plan.Waits = []api.WaitCondition{
 		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,

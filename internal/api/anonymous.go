@@ -19,10 +19,10 @@ var publicFields = []string{
 	"readers", "server_version", "since", "site", "writes_stopped_at",
 }
 
-// VisibleTo returns a document as a role may see it. For anonymous callers that is a copy in
+// RedactForRole returns a document as a role may see it. For anonymous callers that is a copy in
 // which every field of type string that is not in publicFields is withheld, so that a new
 // field is private by default. Named types, such as node names and reasons, are kept.
-func VisibleTo[T any](role auth.Role, document T) T {
+func RedactForRole[T any](role auth.Role, document T) T {
 	if !role.Allows(auth.Viewer) {
 		redactFreeText(reflect.ValueOf(&document).Elem())
 	}

@@ -7,7 +7,7 @@
 package api
 
 import (
-	_ "embed" // for openapi.json
+	_ "embed" // needed to embed openapi.json
 	"strings"
 	"time"
 
@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Aged is a value from the store, together with the time since this node last saw the value change.
-type Aged[T any] struct {
+// ValueWithAge is a value from the store, together with the time since this node last saw the value change.
+type ValueWithAge[T any] struct {
 	Value T
 	Age   time.Duration
 }
@@ -38,10 +38,10 @@ type Snapshot struct {
 	Rev    cluster.Revision // The revision is 0 if no cluster record exists yet.
 	// Lease is the lease key as this node last saw it. An empty holder means that this node has
 	// never seen a lease.
-	Lease Aged[cluster.Lease]
+	Lease ValueWithAge[cluster.Lease]
 
-	Facts    map[cluster.NodeName]Aged[cluster.Fact]
-	Views    map[cluster.NodeName]Aged[cluster.View]
+	Facts    map[cluster.NodeName]ValueWithAge[cluster.Fact]
+	Views    map[cluster.NodeName]ValueWithAge[cluster.View]
 	Requests []cluster.Request
 	Store    StoreStatus
 
@@ -129,19 +129,19 @@ type RejectedCandidate struct {
 	Eligible bool `json:"possible,omitempty"`
 }
 
-// NewSwitchPlan converts the result of a candidate selection to a failover or switchover plan.
-func NewSwitchPlan(c candidate.Choice) SwitchPlan {
+// NewPrimaryChangePlan converts the result of a candidate selection to a failover or switchover plan.
+func NewPrimaryChangePlan(c candidate.Choice) SwitchPlan {
 	plan := SwitchPlan{Candidate: c.Winner, DecidedBy: c.DecidedBy}
 	for _, p := range c.Rejected {
 		plan.Rejected = append(plan.Rejected, RejectedCandidate{Node: p.Node, Reason: p.Reason, Detail: p.Detail,
-			Eligible: isEligibleByName(p.Reason)})
+			Eligible: isPromotableOnRequest(p.Reason)})
 	}
 	return plan
 }
 
-// isEligibleByName reports whether a node that was rejected for the given reason can still be
+// isPromotableOnRequest reports whether a node that was rejected for the given reason can still be
 // promoted if the operator names it.
-func isEligibleByName(why cluster.Reason) bool {
+func isPromotableOnRequest(why cluster.Reason) bool {
 	switch why {
 	case cluster.RejectedFartherSite, cluster.RejectedLessPreferred, cluster.RejectedLargerBacklog, cluster.RejectedByNameOrder,
 		cluster.RejectedFailedBefore, cluster.RejectedNetworkLost,
@@ -166,8 +166,8 @@ type SwitchSummary struct {
 	WritesStoppedAt string `json:"writes_stopped_at,omitempty"`
 }
 
-// SummarizeSwitch returns the summary of a failover or switchover.
-func SummarizeSwitch(s timeline.Switch) SwitchSummary {
+// SummarizePrimaryChange returns the summary of a failover or switchover.
+func SummarizePrimaryChange(s timeline.Switch) SwitchSummary {
 	last := SwitchSummary{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
 	if began, err := time.Parse(time.RFC3339, s.At); err == nil && !s.Ended && s.Stopped != nil && s.Writing == nil {
 		last.Ongoing, last.WritesStoppedAt = true, began.Add(s.Stopped.Duration()).UTC().Format(time.RFC3339Nano)

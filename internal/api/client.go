@@ -184,8 +184,8 @@ type CheckResult struct {
 	Reason string `json:"reason"`
 }
 
-// Check calls a health check of package public, such as /primary.
-func (c *Client) Check(ctx context.Context, path string) (CheckResult, error) {
+// RunHealthCheck calls a health check of package public, such as /primary.
+func (c *Client) RunHealthCheck(ctx context.Context, path string) (CheckResult, error) {
 	var result CheckResult
 	resp, err := c.send(ctx, http.MethodGet, path, nil, http.Header{"Accept": {"application/json"}})
 	if err != nil {

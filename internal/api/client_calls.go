@@ -31,13 +31,13 @@ func (c *Client) History(ctx context.Context) ([]timeline.Switch, error) {
 	return get[[]timeline.Switch](ctx, c, "/v1/history")
 }
 
-// Switch returns the failover or switchover that an epoch belongs to.
-func (c *Client) Switch(ctx context.Context, epoch cluster.Epoch) (timeline.Switch, error) {
+// PrimaryChangeTimeline returns the failover or switchover that an epoch belongs to.
+func (c *Client) PrimaryChangeTimeline(ctx context.Context, epoch cluster.Epoch) (timeline.Switch, error) {
 	return get[timeline.Switch](ctx, c, "/v1/history/"+strconv.FormatUint(uint64(epoch), 10))
 }
 
-// Submit submits a request and returns as soon as the request is in the store.
-func (c *Client) Submit(ctx context.Context, a OperationRequest) (RequestState, error) {
+// SubmitRequest submits a request and returns as soon as the request is in the store.
+func (c *Client) SubmitRequest(ctx context.Context, a OperationRequest) (RequestState, error) {
 	return post[RequestState](ctx, c, "/v1/requests", a)
 }
 
@@ -52,9 +52,9 @@ func (c *Client) Request(ctx context.Context, id string, wait time.Duration) (Re
 	return get[RequestState](ctx, c, "/v1/requests/"+url.PathEscape(id)+"?wait="+wait.String())
 }
 
-// Await waits until a request is final and returns its state. If ctx ends first, it returns the
+// WaitForRequest waits until a request is final and returns its state. If ctx ends first, it returns the
 // last known state and the error.
-func (c *Client) Await(ctx context.Context, id string) (RequestState, error) {
+func (c *Client) WaitForRequest(ctx context.Context, id string) (RequestState, error) {
 	last := RequestState{ID: id, Status: Pending}
 	for {
 		state, err := c.Request(ctx, id, MaxWait)
@@ -67,8 +67,8 @@ func (c *Client) Await(ctx context.Context, id string) (RequestState, error) {
 	}
 }
 
-// Acknowledge records that the caller is handling a condition.
-func (c *Client) Acknowledge(ctx context.Context, t Acknowledgement) (Acknowledgement, error) {
+// AcknowledgeCondition records that the caller is handling a condition.
+func (c *Client) AcknowledgeCondition(ctx context.Context, t Acknowledgement) (Acknowledgement, error) {
 	return post[Acknowledgement](ctx, c, "/v1/taken", t)
 }
 
@@ -82,8 +82,8 @@ func (c *Client) ConnectionTable(ctx context.Context) (ConnectionTable, error) {
 	return get[ConnectionTable](ctx, c, "/v1/connections")
 }
 
-// Logins returns the clients that are connected to the server of each data node.
-func (c *Client) Logins(ctx context.Context) ([]convergence.NodeLogins, error) {
+// ConnectedClients returns the clients that are connected to the server of each data node.
+func (c *Client) ConnectedClients(ctx context.Context) ([]convergence.NodeLogins, error) {
 	return get[[]convergence.NodeLogins](ctx, c, "/v1/logins")
 }
 
@@ -97,20 +97,20 @@ func (c *Client) Inventory(ctx context.Context) ([]Item, error) {
 	return get[[]Item](ctx, c, "/v1/inventory")
 }
 
-// LostReports lists the reports of lost transactions on the agent's host, newest first.
-func (c *Client) LostReports(ctx context.Context) ([]LostReport, error) {
+// LostTransactionReports lists the reports of lost transactions on the agent's host, newest first.
+func (c *Client) LostTransactionReports(ctx context.Context) ([]LostReport, error) {
 	return get[[]LostReport](ctx, c, "/v1/lost")
 }
 
-// CheckLostReport compares the rows in a report of lost transactions with the primary's current
+// CheckLostTransactionReport compares the rows in a report of lost transactions with the primary's current
 // rows.
-func (c *Client) CheckLostReport(ctx context.Context, name string) (LostReport, error) {
+func (c *Client) CheckLostTransactionReport(ctx context.Context, name string) (LostReport, error) {
 	return post[LostReport](ctx, c, "/v1/lost/"+url.PathEscape(name)+"/check", nil)
 }
 
-// DownloadLostReport writes a report of lost transactions to a writer, either as text or with all
+// DownloadLostTransactionReport writes a report of lost transactions to a writer, either as text or with all
 // its transactions as JSON.
-func (c *Client) DownloadLostReport(ctx context.Context, name string, transactions bool, to io.Writer) error {
+func (c *Client) DownloadLostTransactionReport(ctx context.Context, name string, transactions bool, to io.Writer) error {
 	path := "/v1/lost/" + url.PathEscape(name) + "/report"
 	if transactions {
 		path = "/v1/lost/" + url.PathEscape(name) + "/transactions"
@@ -131,15 +131,15 @@ func (c *Client) StoreMembers(ctx context.Context) ([]StoreMember, error) {
 	return get[[]StoreMember](ctx, c, "/v1/store/members")
 }
 
-// ReplaceMember permanently removes a node's store member and returns the new member that is
+// ReplaceStoreMember permanently removes a node's store member and returns the new member that is
 // invited in its place.
-func (c *Client) ReplaceMember(ctx context.Context, n cluster.NodeName) (StoreMember, error) {
+func (c *Client) ReplaceStoreMember(ctx context.Context, n cluster.NodeName) (StoreMember, error) {
 	return post[StoreMember](ctx, c, "/v1/store/members/"+url.PathEscape(string(n))+"/replace", nil)
 }
 
-// AwaitMember waits until a new member is a voter. If ctx ends first, it returns the member's last
+// WaitForStoreMember waits until a new member is a voter. If ctx ends first, it returns the member's last
 // known state and the error.
-func (c *Client) AwaitMember(ctx context.Context, m StoreMember) (StoreMember, error) {
+func (c *Client) WaitForStoreMember(ctx context.Context, m StoreMember) (StoreMember, error) {
 	q := url.Values{"id": {m.ID}, "wait": {MaxWait.String()}}
 	path := "/v1/store/members/" + url.PathEscape(string(m.Node)) + "/admit?" + q.Encode()
 	for {
@@ -163,8 +163,8 @@ func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRe
 	return post[NodeInvitation](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
 }
 
-// RemoveNode performs the next steps of a node's removal. again is true if the removal has already
-// started.
+// RemoveNode performs the next steps of a node's removal. Set the argument again to true if the
+// removal has already started.
 func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
 	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
 		"again": {strconv.FormatBool(again)}}
@@ -187,8 +187,8 @@ func (c *Client) ScheduledRequests(ctx context.Context) ([]ScheduledRequest, err
 	return get[[]ScheduledRequest](ctx, c, "/v1/planned")
 }
 
-// CancelScheduled cancels a scheduled request.
-func (c *Client) CancelScheduled(ctx context.Context, id string) error {
+// CancelScheduledRequest cancels a scheduled request.
+func (c *Client) CancelScheduledRequest(ctx context.Context, id string) error {
 	_, err := requestJSON[struct{}](ctx, c, http.MethodDelete, "/v1/planned/"+url.PathEscape(id), nil)
 	return err
 }
@@ -225,7 +225,7 @@ func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return err
 }
 
-// Withdraw cancels a switchover that has not started. On success the returned status is Refused.
-func (c *Client) Withdraw(ctx context.Context, id string) (RequestState, error) {
+// CancelRequest cancels a switchover that has not started. On success the returned status is Refused.
+func (c *Client) CancelRequest(ctx context.Context, id string) (RequestState, error) {
 	return requestJSON[RequestState](ctx, c, http.MethodDelete, "/v1/requests/"+url.PathEscape(id), nil)
 }

@@ -23,11 +23,11 @@ type ClientPath struct {
 	Tickle bool
 	// SlowestCheck is the health check of a service that takes longest to detect a failure. It is
 	// zero if there is no check.
-	SlowestCheck CheckTiming
+	SlowestCheck HealthCheckTiming
 }
 
-// CheckTiming has the settings of a health check that determine how fast it detects a failure.
-type CheckTiming struct {
+// HealthCheckTiming has the settings of a health check that determine how fast it detects a failure.
+type HealthCheckTiming struct {
 	Name           string
 	Every, Timeout time.Duration
 	Fall           int
@@ -35,12 +35,12 @@ type CheckTiming struct {
 
 // DetectionTime returns the longest time from a failure until the check counts as failing. That is
 // the time for a service that hangs, so that every run times out.
-func (c CheckTiming) DetectionTime() time.Duration {
+func (c HealthCheckTiming) DetectionTime() time.Duration {
 	return c.Every + time.Duration(c.Fall-1)*max(c.Every, c.Timeout) + c.Timeout
 }
 
-// inspectedHost returns the inspection result for a node's host, if there is one.
-func (s ClientPath) inspectedHost(n cluster.NodeName) (convergence.Host, bool) {
+// hostInspectionResult returns the inspection result for a node's host, if there is one.
+func (s ClientPath) hostInspectionResult(n cluster.NodeName) (convergence.Host, bool) {
 	for _, h := range s.Hosts {
 		if h.Node == n && h.ReadError == "" {
 			return h, true
@@ -66,25 +66,25 @@ func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
 // clientDelays returns the delays that some clients see after the new primary has started to serve.
 func clientDelays(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) (all []OutagePhase) {
 	if s.Settings.Durability == cluster.Lossless {
-		all = append(all, phaseFromHistory("first commit: wait for a replica's acknowledgement", firstAckDelay,
+		all = append(all, estimatePhaseFromHistory("first commit: wait for a replica's acknowledgement", firstAckDelay,
 			past, "switches that measured it"))
 	}
-	neighbours := summarizeNeighbours(clientPath.Hosts)
+	neighbours := summarizeARPNeighbours(clientPath.Hosts)
 	if len(neighbours.hosts) > 0 {
 		all = append(all, neighbours.outagePhases(past)...)
 	}
-	return append(all, idleClientPhases(clientPath, b, past)...)
+	return append(all, idleClientDelays(clientPath, b, past)...)
 }
 
-// neighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or
+// arpNeighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or
 // NDP, as clients in the same network do.
-type neighbourSummary struct {
+type arpNeighbourSummary struct {
 	hosts, hostsIgnoringAnnouncements []string
 	minStaleTime, maxStaleTime        time.Duration // The range of lifetimes of a stale ARP or NDP entry on these hosts.
 	staleTimeUnknown                  bool          // True if the lifetime of a stale ARP or NDP entry is unknown for any host.
 }
 
-func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
+func summarizeARPNeighbours(hosts []convergence.Host) (n arpNeighbourSummary) {
 	for _, h := range hosts {
 		isNeighbour, ignores := false, false
 		for _, p := range h.Paths {
@@ -113,8 +113,8 @@ func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
 	return n
 }
 
-func (n neighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase {
-	updated := phaseFromHistory("neighbours that accept the announcement", timeline.VerificationDelay, past, "switch observed by another node")
+func (n arpNeighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase {
+	updated := estimatePhaseFromHistory("neighbours that accept the announcement", timeline.VerificationDelay, past, "switch observed by another node")
 	updated.Source += fmt.Sprintf(", as seen from other nodes; the neighbours are %s", strings.Join(n.hosts, ", "))
 	if len(n.hostsIgnoringAnnouncements) > 0 {
 		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.hostsIgnoringAnnouncements, ", "))
@@ -128,15 +128,15 @@ func (n neighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase {
 	return []OutagePhase{updated, notUpdated}
 }
 
-// idleClientPhases returns the delays of clients whose connection was idle when the primary's host
+// idleClientDelays returns the delays of clients whose connection was idle when the primary's host
 // was lost.
-func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []OutagePhase {
-	h, known := clientPath.inspectedHost(b.Primary)
+func idleClientDelays(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []OutagePhase {
+	h, known := clientPath.hostInspectionResult(b.Primary)
 	if !known || len(h.Paths) == 0 {
 		return nil
 	}
 	phase := OutagePhase{Name: "idle connections to a lost host"}
-	switch measured := phaseFromHistory(phase.Name, tickleDuration, past, ""); {
+	switch measured := estimatePhaseFromHistory(phase.Name, clientConnResetDuration, past, ""); {
 	case !clientPath.Tickle:
 		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next " +
 			cluster.TerminologyFor(b.Service).SelectMessage("statement", "request")
@@ -149,15 +149,15 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 
 	all := []OutagePhase{phase}
 	if c := h.ClientConnections; c != nil {
-		all = append(all, clientKeepalivePhases(c)...)
+		all = append(all, clientKeepaliveDelays(c)...)
 	}
 	if b.Service {
 		return all
 	}
-	return append(all, serverKeepalivePhases(h)...)
+	return append(all, serverKeepaliveDelays(h)...)
 }
 
-func tickleDuration(s timeline.Switch) (timeline.Millis, bool) {
+func clientConnResetDuration(s timeline.Switch) (timeline.Millis, bool) {
 	for _, sp := range s.Spans {
 		if sp.Step == timeline.StepResetClientConnections && sp.Node == s.To && sp.Outcome == timeline.OutcomeOK {
 			return sp.Took, true
@@ -166,9 +166,9 @@ func tickleDuration(s timeline.Switch) (timeline.Millis, bool) {
 	return 0, false
 }
 
-// clientKeepalivePhases reports the keepalive probes that were observed from clients. A server
+// clientKeepaliveDelays reports the keepalive probes that were observed from clients. A server
 // cannot see a client's keepalive settings in any other way.
-func clientKeepalivePhases(c *convergence.ClientConnections) []OutagePhase {
+func clientKeepaliveDelays(c *convergence.ClientConnections) []OutagePhase {
 	p := OutagePhase{Name: "clients that were not notified: wait for their own keepalive"}
 	switch h := c.ClientProbes; {
 	case c.Connections == 0:
@@ -188,8 +188,8 @@ func clientKeepalivePhases(c *convergence.ClientConnections) []OutagePhase {
 	return []OutagePhase{p}
 }
 
-// serverKeepalivePhases reports how long a server takes to detect a dead client.
-func serverKeepalivePhases(h convergence.Host) []OutagePhase {
+// serverKeepaliveDelays reports how long a server takes to detect a dead client.
+func serverKeepaliveDelays(h convergence.Host) []OutagePhase {
 	c := h.ClientConnections
 	if c == nil || c.Connections == 0 {
 		return nil

@@ -55,9 +55,9 @@ type Explanation struct {
 type FailoverForecast struct {
 	// Held is the reason why the failover would not start automatically.
 	Held *Verdict `json:"held,omitempty"`
-	// Promoted is the node that would become primary, once automatic failover is allowed if Held is
-	// set. It is empty if a quorum would be missing or the election would wait; Blocked then gives
-	// the reason.
+	// Promoted is the node that would become primary. If Held is set, that happens only once
+	// automatic failover is allowed again. Promoted is empty if a quorum would be missing or the
+	// election would wait; Blocked then gives the reason.
 	Promoted  cluster.NodeName `json:"promoted,omitempty"`
 	DecidedBy cluster.Reason   `json:"by,omitempty"`
 	Blocked   *Verdict         `json:"stuck,omitempty"`
@@ -103,7 +103,7 @@ func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 	e := Explanation{
 		Schema: ExplanationSchema, Cluster: st.Cluster, Service: st.Service, Node: st.Node, At: st.At, Epoch: st.Epoch,
 		Phase: st.Phase, Primary: st.Primary,
-		Headline: st.Headline(), Verdict: s.Verdict, Evidence: primaryEvidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
+		Headline: st.Headline(), Verdict: s.Verdict, Evidence: primaryHealthEvidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
 	}
 
 	e.Meaning = reasons.Describe(s.Verdict.Reason, st.Service, "en")
@@ -128,15 +128,15 @@ func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 	return e
 }
 
-// primaryEvidence returns the observations from which this node evaluates the primary's health.
-func primaryEvidence(s Snapshot, st Status) []string {
+// primaryHealthEvidence returns the observations from which this node evaluates the primary's health.
+func primaryHealthEvidence(s Snapshot, st Status) []string {
 	p := s.Record.Primary
 	if p == "" {
 		return nil
 	}
 	row, isNode := st.findNode(p)
 	var lines []string
-	add := func(format string, args ...any) { lines = append(lines, st.Terms().Sprintf(format, args...)) }
+	add := func(format string, args ...any) { lines = append(lines, st.Terminology().Sprintf(format, args...)) }
 	age := time.Duration(st.Lease.AgeMS) * time.Millisecond
 	switch {
 	case st.Lease.Holder == "":
@@ -155,7 +155,7 @@ func primaryEvidence(s Snapshot, st Status) []string {
 		add("the agent of %s last reported %s ago", p, f.Age.Round(time.Millisecond))
 	default:
 		if st.Service {
-			lines = append(lines, serviceEvidence(row)...)
+			lines = append(lines, serviceHealthEvidence(row)...)
 		} else {
 			add("its own agent reports that the server is %s", f.Value.Server.State)
 		}
@@ -206,7 +206,7 @@ func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.
 	if len(o.MissingQuorums) > 0 {
 		g.Blocked = &Verdict{Reason: o.MissingQuorums[0].Reason, Detail: o.MissingQuorums[0].Detail}
 	}
-	for _, a := range NewSwitchPlan(o.Choice).Rejected {
+	for _, a := range NewPrimaryChangePlan(o.Choice).Rejected {
 		if a.Node != o.Primary {
 			g.Rejected = append(g.Rejected, a)
 		}

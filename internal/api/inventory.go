@@ -36,7 +36,7 @@ const (
 // ConfiguredAddresses are the host addresses and VIPs in a node's configuration.
 type ConfiguredAddresses struct {
 	Hosts            map[cluster.NodeName]netip.Addr
-	Writers, Readers []netip.Addr // VIPs
+	Writers, Readers []netip.Addr // the VIPs for writers and the VIPs for readers
 }
 
 // BuildInventory lists the hosts and then the endpoints. Configured values are always present.

@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// lagOf returns a node's lag as the agent measured it. A service has none.
+// lagOf returns a node's replication lag as the agent measured it. In a service cluster it returns
+// the zero value.
 func (s Snapshot) lagOf(n cluster.NodeName) cluster.Lag {
 	if s.World == nil || s.Settings.Service {
 		return cluster.Lag{}

@@ -9,8 +9,8 @@ type StoreMember struct {
 	State  MemberState      `json:"state"`
 	Leader bool             `json:"leader,omitempty"`
 	Error  string           `json:"error,omitempty"` // why the member does not respond; empty if it does
-	// Directory is the member data directory of the responding node. It is set for a new member,
-	// whose own node must have an empty data directory.
+	// Directory is the etcd data directory on the node that answered the request. It is set for a
+	// new member, because the same directory must be empty on that member's node.
 	Directory string `json:"directory,omitempty"`
 }
 

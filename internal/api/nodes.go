@@ -18,7 +18,8 @@ type AddNodeRequest struct {
 	Key  string `json:"key"`
 	// ValidFor is the lifetime of the invitation, such as 24h.
 	ValidFor string `json:"lasts,omitempty"`
-	// File requests that the response includes everything that the new host needs.
+	// File requests a join file in the response. That file contains everything that the new host
+	// needs for `baton join FILE`.
 	File bool `json:"file,omitempty"`
 	// DryRun only checks whether the node may be added. It needs no certificate.
 	DryRun bool `json:"dry_run,omitempty"`

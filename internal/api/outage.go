@@ -155,7 +155,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 
 	for _, old := range slices.Backward(past) {
 		if old.Ended && old.Kind != timeline.KindBootstrap && len(b.RecentSwitches) < maxRecentSwitches {
-			b.RecentSwitches = append(b.RecentSwitches, SummarizeSwitch(old))
+			b.RecentSwitches = append(b.RecentSwitches, SummarizePrimaryChange(old))
 		}
 	}
 
@@ -194,12 +194,12 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	lease := OutagePhase{Name: "wait for the lease to expire", Duration: &t.Lease,
 		Source:          fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
 		measureDuration: timeline.FencingDuration(gone...)}
-	noticed := phaseFromHistory("detect the crash and block clients",
+	noticed := estimatePhaseFromHistory("detect the crash and block clients",
 		timeline.FencingDuration(died...), past, "such failures")
 	hangTimeout := timeline.Millis(set.HangTimeout)
 	hangs := OutagePhase{Name: "detect the hang", Duration: &hangTimeout, Source: "timing.hang",
 		measureDuration: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
-	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
+	fenced := estimatePhaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
 
 	rest := phasesAfterFencing(set, t, past)
 	scenarios := []OutageScenario{
@@ -210,26 +210,26 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	case !set.Service:
 		scenarios = append(scenarios, newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)))
 	case clientPath.SlowestCheck.Name != "":
-		scenarios = append(scenarios, checkFailureScenario(clientPath.SlowestCheck, past, rest))
+		scenarios = append(scenarios, failedHealthCheckScenario(clientPath.SlowestCheck, past, rest))
 	}
 	if clientPath.Limits.Normal == 0 {
 		return scenarios
 	}
 	unreachable := []cluster.Reason{cluster.PrimaryUnreachable}
 	probed := probeDetectionPhase(set, clientPath)
-	gateClosed := phaseFromHistory("block clients",
+	gateClosed := estimatePhaseFromHistory("block clients",
 		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
 	probed.measureDuration = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
 	return append(scenarios, newScenario(scenarioServerUnreachable, timeline.FailoverDuration(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
 
-// checkFailureScenario returns the phases of a failover after a failed health check of a service.
+// failedHealthCheckScenario returns the phases of a failover after a failed health check of a service.
 // The history begins when the check has failed, so it does not show the time to detect that.
-func checkFailureScenario(check CheckTiming, past []timeline.Switch, afterFencing []OutagePhase) OutageScenario {
+func failedHealthCheckScenario(check HealthCheckTiming, past []timeline.Switch, afterFencing []OutagePhase) OutageScenario {
 	detected := OutagePhase{Name: "detect the failure", Duration: new(timeline.Millis(check.DetectionTime())),
 		Source: fmt.Sprintf("at most: check %s, fall %d, every %s, timeout %s", check.Name, check.Fall, check.Every, check.Timeout)}
-	fenced := phaseFromHistory("block clients", timeline.FencingDuration(cluster.CheckFailed), past, "such failures")
+	fenced := estimatePhaseFromHistory("block clients", timeline.FencingDuration(cluster.CheckFailed), past, "such failures")
 	return newScenario(ScenarioCheckFails, timeline.FailoverDuration(cluster.CheckFailed), past, append([]OutagePhase{detected, fenced}, afterFencing...))
 }
 
@@ -248,8 +248,9 @@ func maxProbeTime(l detect.Limits, deadline time.Duration) time.Duration {
 	return l.Normal + l.Suspect + time.Duration(max(l.Failures-2, 0))*l.Critical + time.Duration(l.Failures)*deadline
 }
 
-// subtractDuration returns a durationFunc that subtracts the time that an earlier phase already
-// covers. capDuration returns the complementary part.
+// subtractDuration returns a durationFunc for the part of a measured duration that exceeds known,
+// because an earlier outage phase already counts that much. capDuration returns the part up to
+// known.
 func subtractDuration(known timeline.Millis, took durationFunc) durationFunc {
 	return func(s timeline.Switch) (timeline.Millis, bool) {
 		t, ok := took(s)
@@ -267,16 +268,16 @@ func capDuration(most timeline.Millis, took durationFunc) durationFunc {
 // phasesAfterFencing returns the phases of a failover after the old primary is known to have
 // stopped.
 func phasesAfterFencing(set cluster.Settings, t DurationEstimate, past []timeline.Switch) []OutagePhase {
-	return applicablePhases(set, []OutagePhase{
-		phaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
-		backlogPhase(t, timeline.KindFailover),
+	return applicableOutagePhases(set, []OutagePhase{
+		estimatePhaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
+		relayLogApplyPhase(t, timeline.KindFailover),
 		commonOutagePhase(promotionPhaseName, past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		commonOutagePhase("open the gate and bind the VIPs", past, timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	})
 }
 
-// applicablePhases removes the phases that a service does not have.
-func applicablePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase {
+// applicableOutagePhases removes the phases that a service does not have.
+func applicableOutagePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase {
 	return slices.DeleteFunc(phases, func(p OutagePhase) bool {
 		return set.Service && (p.Name == backlogPhaseName || p.Name == promotionPhaseName)
 	})
@@ -286,10 +287,10 @@ func applicablePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase 
 // has no failover with this phase, the estimate comes from switchovers.
 func commonOutagePhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
 	failed := timeline.MilestoneDuration(timeline.KindFailover, milestones...)
-	if p := phaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
+	if p := estimatePhaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
 		return p
 	}
-	p := phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switches")
+	p := estimatePhaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switches")
 	p.measureDuration = failed
 	return p
 }
@@ -298,12 +299,12 @@ func commonOutagePhase(name string, past []timeline.Switch, milestones ...string
 // drained.
 func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timeline.Switch) OutageScenario {
 	reaching := func(name string, milestones ...string) OutagePhase {
-		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
+		return estimatePhaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
-	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicablePhases(set, []OutagePhase{
+	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicableOutagePhases(set, []OutagePhase{
 		reaching(set.Terminology().SelectMessage("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
 		reaching(set.Terminology().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
-		backlogPhase(t, ""),
+		relayLogApplyPhase(t, ""),
 		reaching(promotionPhaseName, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	}))
@@ -315,10 +316,10 @@ const promotionPhaseName = "promotion"
 // backlogPhaseName names the phase whose duration depends on the replica's current apply backlog.
 const backlogPhaseName = "apply the relay log"
 
-// backlogPhase returns the outage phase in which the candidate applies its relay log. kind selects
+// relayLogApplyPhase returns the outage phase in which the candidate applies its relay log. kind selects
 // whether the phase is measured in failovers or in switchovers; if kind is empty, it is not
 // measured.
-func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
+func relayLogApplyPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
 	if kind != "" {
 		p.measureDuration = timeline.MilestoneDuration(kind, timeline.MilestoneRelayLogApplied)
@@ -334,8 +335,8 @@ func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 	return p
 }
 
-// phaseFromHistory returns a phase whose duration is estimated from the history.
-func phaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
+// estimatePhaseFromHistory returns a phase whose duration is estimated from the history.
+func estimatePhaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
 	t := timeline.ComputeStats(past, took)
 	if t.Runs == 0 {
 		return OutagePhase{Name: name, Source: "the history has no " + of, measureDuration: took, fromHistory: true}

@@ -51,7 +51,7 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 		a.addAdvice(0, "", "the duration of a switch in this cluster is unknown: run one switchover (baton switchover) to measure most of it")
 	}
 	if len(b.Scenarios) > 0 {
-		a.addLongestPhase(b)
+		a.reportLongestOutagePhase(b)
 	}
 	slices.SortStableFunc(a.suggestions, func(x, y Advice) int { return cmp.Compare(y.Saves, x.Saves) })
 	return a.suggestions
@@ -89,7 +89,7 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAckThreshold {
 		a.addAdvice(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
-	if h, ok := clientPath.inspectedHost(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
+	if h, ok := clientPath.hostInspectionResult(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
 		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAckThreshold {
 			a.addAdvice(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.FormatDuration(wait))
 		}
@@ -117,10 +117,10 @@ func (a *advisor) checkEndpoints(b OutageEstimate) {
 }
 
 func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
-	if n := summarizeNeighbours(clientPath.Hosts); len(n.hostsIgnoringAnnouncements) > 0 && n.maxStaleTime > 0 {
+	if n := summarizeARPNeighbours(clientPath.Hosts); len(n.hostsIgnoringAnnouncements) > 0 && n.maxStaleTime > 0 {
 		a.addAdvice(n.maxStaleTime, "clients on such hosts", "announcements of a new primary are ignored on %s (drop_gratuitous_arp, drop_unsolicited_na, or a static entry)", strings.Join(n.hostsIgnoringAnnouncements, ", "))
 	}
-	h, known := clientPath.inspectedHost(b.Primary)
+	h, known := clientPath.hostInspectionResult(b.Primary)
 	if !known || len(h.Paths) == 0 || clientPath.Tickle {
 		return
 	}
@@ -132,8 +132,9 @@ func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
 		"connections.tickle is off, so idle clients are not notified that their connection is dead (%s)", why)
 }
 
-// addLongestPhase reports the longest phase of the first scenario, which is the worst.
-func (a *advisor) addLongestPhase(b OutageEstimate) {
+// reportLongestOutagePhase adds advice that names the longest phase of the worst outage scenario,
+// which is the first in the list.
+func (a *advisor) reportLongestOutagePhase(b OutageEstimate) {
 	w := b.Scenarios[0]
 	if w.Total == nil {
 		return

@@ -30,7 +30,7 @@ func TestRemoteClient_SendsNoTokenInPlainText(t *testing.T) {
 		if _, err := c.Status(t.Context()); (err == nil) != sends {
 			t.Errorf("%s: status: %v", address, err)
 		}
-		if _, err := c.Check(t.Context(), "/health"); err != nil {
+		if _, err := c.RunHealthCheck(t.Context(), "/health"); err != nil {
 			t.Errorf("%s: a health check needs no token: %v", address, err)
 		}
 		if (len(recorder.sent) > 0) != sends {

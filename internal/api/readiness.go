@@ -19,9 +19,10 @@ func assessReadiness(s Snapshot) *cluster.Readiness {
 	return new(decide.AssessReadiness(*s.World, s.WorldAt))
 }
 
-// buildPreview adds the failover plans to the agent's preview. They require several simulated
-// elections, so they are computed for each reader and not in the agent's main loop.
-func buildPreview(s Snapshot) *SwitchPreview {
+// addFailoverPlansToPreview adds the failover plans to the agent's switchover preview. They require
+// several simulated elections, so they are computed per API request and not in the agent's main
+// loop.
+func addFailoverPlansToPreview(s Snapshot) *SwitchPreview {
 	if s.Preview == nil || s.World == nil {
 		return s.Preview
 	}
@@ -42,7 +43,7 @@ func failoverPlan(s Snapshot, force bool) SwitchPlan {
 		return SwitchPlan{Refused: p.Refused}
 	}
 
-	plan := NewSwitchPlan(p.Choice)
+	plan := NewPrimaryChangePlan(p.Choice)
 	plan.MayLoseWrites = p.MayLoseWrites
 	plan.Rejected = slices.DeleteFunc(plan.Rejected, func(a RejectedCandidate) bool { return a.Node == primary })
 	for i, a := range plan.Rejected {
@@ -66,9 +67,10 @@ func failoverPlan(s Snapshot, force bool) SwitchPlan {
 	return plan
 }
 
-// lastSwitchSummary returns the newest failover or switchover. If that is blocked, its history ends
-// at its last event, so the outage is extended to the time of the snapshot.
-func lastSwitchSummary(s Snapshot) *SwitchSummary {
+// lastPrimaryChangeSummary returns the summary of the latest failover or switchover. If that
+// operation is blocked, its history ends at its last event, so the reported outage is extended to
+// the time of the snapshot.
+func lastPrimaryChangeSummary(s Snapshot) *SwitchSummary {
 	if s.LastSwitch == nil || !s.LastSwitch.Ongoing {
 		return s.LastSwitch
 	}

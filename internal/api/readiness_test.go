@@ -45,7 +45,7 @@ func TestFailoverReadiness_IsSameInAllAPIResponses(t *testing.T) {
 
 func TestStatus_OutageTimeGrowsWhileElectionIsBlocked(t *testing.T) {
 	s := apitest.BrokenCluster()
-	s.LastSwitch = new(api.SummarizeSwitch(timeline.Switch{Epoch: 8, Kind: timeline.KindFailover, From: "db1",
+	s.LastSwitch = new(api.SummarizePrimaryChange(timeline.Switch{Epoch: 8, Kind: timeline.KindFailover, From: "db1",
 		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),
 		Stopped: new(timeline.Millis(-time.Second)), Took: timeline.Millis(1130 * time.Millisecond)}))
 	if got := api.NewStatus(s).LastSwitch; !got.Ongoing || got.Took.Duration() != 27*time.Second {

@@ -15,8 +15,9 @@ type CheckName string
 // CheckStatus is the state of one health check of a service on one node.
 type CheckStatus struct {
 	Name CheckName `json:"name"`
-	// State is pending (no result yet), passing, inconclusive (no evidence), suspect (fewer than
-	// fall failures) or failing.
+	// State is one of: pending (no result yet), passing, inconclusive (the check could not
+	// determine the health), suspect (fewer consecutive failures than the fall threshold) or
+	// failing.
 	State    cluster.CheckState `json:"state"`
 	Failures int                `json:"failures,omitempty"` // The number of consecutive failed runs.
 	Detail   string             `json:"detail,omitempty"`   // The result of the last run that did not pass. It is withheld from anonymous callers.
@@ -34,22 +35,25 @@ func (c CheckStatus) String() string {
 	return text
 }
 
-// DatabaseOnlyError returns the refusal of an operation that a service cluster does not have.
+// DatabaseOnlyError returns the error for an operation that is available only in a database
+// cluster, and not in a service cluster.
 func DatabaseOnlyError(operation, clusterName string) *Error {
 	return &Error{Status: http.StatusConflict,
 		Message: fmt.Sprintf("%s is only for database clusters, and %s is a service cluster", operation, clusterName)}
 }
 
-// Terms returns the terms for messages about the cluster.
-func (st Status) Terms() cluster.Terminology { return cluster.TerminologyFor(st.Service) }
+// Terminology returns the terminology for messages about this cluster, such as "primary" for a
+// database and "active node" for a service.
+func (st Status) Terminology() cluster.Terminology { return cluster.TerminologyFor(st.Service) }
 
-// RoleName returns the word with which operators of this cluster know a role.
+// RoleName returns the display name of a role, which differs between a database cluster and a
+// service cluster.
 func (st Status) RoleName(role RuntimeRole) string {
 	switch role {
 	case RolePrimary:
-		return st.Terms().PrimaryRoleName()
+		return st.Terminology().PrimaryRoleName()
 	case RoleReplica:
-		return st.Terms().ReplicaRoleName()
+		return st.Terminology().ReplicaRoleName()
 	}
 	return string(role)
 }
@@ -90,14 +94,15 @@ func (r NodeStatus) ChecksNotPassing() []CheckStatus {
 	return slices.DeleteFunc(slices.Clone(r.Checks), func(c CheckStatus) bool { return c.State == cluster.CheckPassing })
 }
 
-// IsServiceHealthy reports whether a node's service listens and no check gives evidence against it.
+// IsServiceHealthy reports whether a node's service is listening and none of its health checks
+// indicates a failure.
 func (r NodeStatus) IsServiceHealthy() bool {
 	return r.Server == cluster.ServerUp &&
 		!slices.ContainsFunc(r.Checks, func(c CheckStatus) bool { return !cluster.CheckResult{State: c.State}.IsHealthy() })
 }
 
-// serviceEvidence returns what the agent of the active node reports about its service.
-func serviceEvidence(r NodeStatus) []string {
+// serviceHealthEvidence returns what the agent of the active node reports about its service.
+func serviceHealthEvidence(r NodeStatus) []string {
 	var lines []string
 	if text := r.ListeningText(); text != "" {
 		lines = append(lines, "its own agent reports that the service is "+text)

@@ -11,14 +11,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestStatus_ServiceAddsFieldsAndKeepsValues(t *testing.T) {
+func TestServiceStatus_AddsJSONFieldsWithoutChangingExistingValues(t *testing.T) {
 	st := api.NewStatus(apitest.WithFailingCheck(apitest.HealthyService(), "lb2", "status 503"))
 	for role, wants := range map[auth.Role][]string{
 		auth.Viewer: {`"service":true`, `"primary":"lb1"`, `"part":"primary"`, `"part":"replica"`, `{"port":443,"listening":true}`,
 			`{"name":"page","state":"failing","failures":3,"detail":"status 503"}`},
 		auth.Anonymous: {`{"name":"page","state":"failing","failures":3,"detail":"(withheld)"}`},
 	} {
-		text, err := json.Marshal(api.VisibleTo(role, st))
+		text, err := json.Marshal(api.RedactForRole(role, st))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,8 +49,8 @@ func TestIsSettled_ServiceMustBeHealthyOnAllNodes(t *testing.T) {
 	}
 }
 
-func TestCheckTiming_DetectionTime(t *testing.T) {
-	for want, check := range map[time.Duration]api.CheckTiming{
+func TestHealthCheckTiming_ComputesFailureDetectionTime(t *testing.T) {
+	for want, check := range map[time.Duration]api.HealthCheckTiming{
 		3500 * time.Millisecond: {Every: 500 * time.Millisecond, Timeout: time.Second, Fall: 3},
 		7 * time.Second:         {Every: 2 * time.Second, Timeout: time.Second, Fall: 3},
 		0:                       {},

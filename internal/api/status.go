@@ -129,7 +129,8 @@ type NodeStatus struct {
 	// Lag is the age of the oldest transaction that the node has not applied. It is absent if
 	// unknown.
 	Lag *timeline.Millis `json:"lag_ms,omitempty"`
-	// LagAtLeast marks the lag as a lower bound: that transaction is older than every running agent.
+	// LagAtLeast is true if Lag is only a lower bound, because the oldest unapplied transaction was
+	// committed before any of the running agents started.
 	LagAtLeast bool `json:"lag_at_least,omitempty"`
 
 	Acks      bool          `json:"acks,omitempty"` // the node is in the ack set
@@ -153,7 +154,7 @@ type NodeStatus struct {
 	// agent would do in active mode, and what would prevent that.
 	PlannedSteps         []string `json:"would,omitempty"`
 	MissingPrerequisites []string `json:"lacks,omitempty"`
-	// Unreachable lists the observers that report this node's server as down.
+	// Unreachable lists the nodes whose probes find this node's server down.
 	Unreachable []cluster.NodeName `json:"unreachable_from,omitempty"`
 }
 
@@ -170,12 +171,12 @@ func NewStatus(s Snapshot) Status {
 		Lease: leaseStatus(s), Store: s.Store,
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining},
 		Endpoints: endpointStatuses(s),
-		Waiting:   s.Waiting, Requests: s.Requests, Preview: buildPreview(s), LastSwitch: lastSwitchSummary(s), ObservePlan: s.ObservePlan,
+		Waiting:   s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
 		Readiness: assessReadiness(s), Applying: newApplyProgress(s),
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
-		st.Detail = st.Terms().Text("this cluster's first primary") // The cluster record's detail describes the state before the bootstrap.
+		st.Detail = st.Terminology().Text("this cluster's first primary") // The cluster record's detail describes the state before the bootstrap.
 	}
 	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict
@@ -262,7 +263,7 @@ func agentTimeout(s cluster.Settings) time.Duration {
 	return max(3*s.HeartbeatInterval, s.AckLeaveTimeout)
 }
 
-func runtimeRoleOf(s Snapshot, n cluster.Node, seen Aged[cluster.Fact]) RuntimeRole {
+func runtimeRoleOf(s Snapshot, n cluster.Node, seen ValueWithAge[cluster.Fact]) RuntimeRole {
 	f, r := seen.Value, s.Record
 	switch {
 	case seen.Age > agentTimeout(s.Settings):
@@ -316,13 +317,13 @@ func (st Status) Headline() string {
 	case !st.HasRecord:
 		return "no record yet"
 	case st.Primary == "":
-		return st.Terms().Sprintf("%s, no primary", st.Phase)
+		return st.Terminology().Sprintf("%s, no primary", st.Phase)
 	case st.Phase == cluster.PhaseHandoff:
 		return fmt.Sprintf("%s from %s to %s", st.Phase, st.Primary, st.Candidate)
 	case st.Phase == cluster.PhasePromoting:
 		return fmt.Sprintf("%s %s", st.Phase, st.Primary)
 	}
-	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terms().PrimaryRoleName(), st.Primary)
+	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terminology().PrimaryRoleName(), st.Primary)
 }
 
 // IsSettled reports whether the cluster is stable: a primary serves and every other server

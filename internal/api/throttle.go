@@ -10,15 +10,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DefaultThrottleLag returns the throttle check's limit for callers that give none. Lag is sampled
+// DefaultThrottleLagLimit returns the throttle check's limit for callers that give none. Lag is sampled
 // once per heartbeat, so a lower limit would react to single samples.
-func DefaultThrottleLag(s cluster.Settings) time.Duration {
+func DefaultThrottleLagLimit(s cluster.Settings) time.Duration {
 	return max(2*time.Second, 2*s.HeartbeatInterval)
 }
 
-// CheckThrottle reports whether a batch job may continue: a primary serves, and no relevant replica
+// CheckBatchJobThrottle reports whether a batch job may continue: a primary serves, and no relevant replica
 // lags by more than limit. The reason has no free text, so anonymous callers may see it.
-func CheckThrottle(s Snapshot, limit time.Duration) CheckResult {
+func CheckBatchJobThrottle(s Snapshot, limit time.Duration) CheckResult {
 	r := s.Record
 	primary := s.Facts[r.Primary]
 	switch {
@@ -34,7 +34,7 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckResult {
 	var ignored []string
 	anyFailed := false
 	for _, n := range s.Settings.DataNodesExcept(r.Primary) {
-		why, failed := throttleExclusion(s, n)
+		why, failed := whyIgnoredByThrottleCheck(s, n)
 		if anyFailed = anyFailed || failed; why != "" {
 			ignored = append(ignored, fmt.Sprintf("%s (%s)", n, why))
 		} else {
@@ -67,9 +67,9 @@ func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration)
 		FormatLag(lag.Time, false), worst, limit)}
 }
 
-// throttleExclusion returns why the throttle check ignores a replica's lag, or "" if the lag
+// whyIgnoredByThrottleCheck returns why the throttle check ignores a replica's lag, or "" if the lag
 // counts. failed is true if the cause is a fault and not the operator's choice.
-func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool) {
+func whyIgnoredByThrottleCheck(s Snapshot, n cluster.NodeName) (why string, failed bool) {
 	seen, known := s.Facts[n]
 	f := seen.Value
 	unreachable := !known || seen.Age > agentTimeout(s.Settings)

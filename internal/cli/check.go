@@ -71,7 +71,7 @@ func newHealthCheckCommand(e *Env, use, short, long, example string, path func()
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			result, err := c.Check(ctx, path())
+			result, err := c.RunHealthCheck(ctx, path())
 			if err != nil {
 				return err
 			}

@@ -82,7 +82,7 @@ func fetchHistoryEntry(ctx context.Context, c *api.Client, arg string) (timeline
 	if firstErr != nil || err != nil {
 		return timeline.Switch{}, UsageErrorf("%q is not an epoch; use a number from `baton history`, or last", arg)
 	}
-	return c.Switch(ctx, cluster.Epoch(epoch))
+	return c.PrimaryChangeTimeline(ctx, cluster.Epoch(epoch))
 }
 
 func (e *Env) showHistoryEntry(s timeline.Switch, svg string, verbose bool) error {

@@ -161,7 +161,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		if plan, err := c.PlanRejoin(ctx, op); err != nil || plan.Refused != "" {
 			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
 		}
-		_, err := c.Submit(ctx, op)
+		_, err := c.SubmitRequest(ctx, op)
 		*replace = err != nil
 		return "a reclone of the server was requested", nil
 	case st.Rejoined != nil && st.Rejoined.Node == n && st.Rejoined.Failed != "":

@@ -37,16 +37,16 @@ The rows are compared with the primary once, soon after the transactions are fou
 		},
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if check {
-				one, err := c.CheckLostReport(ctx, args[0])
+				one, err := c.CheckLostTransactionReport(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				return e.printResult(one, func(b *strings.Builder) { printLostReports(b, []api.LostReport{one}) })
 			}
 			if len(args) == 1 {
-				return c.DownloadLostReport(ctx, args[0], e.JSON(), e.Out)
+				return c.DownloadLostTransactionReport(ctx, args[0], e.JSON(), e.Out)
 			}
-			all, err := c.LostReports(ctx)
+			all, err := c.LostTransactionReports(ctx)
 			if err != nil {
 				return err
 			}

@@ -41,7 +41,7 @@ func newPlannedCommand(e *Env) *cobra.Command {
 		Example: "  baton planned cancel switchover-7c3kd0x2ab",
 		Args:    argsBetween(1, 1, "%s takes the ID of a scheduled operation, got %d arguments"),
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
-			if err := c.CancelScheduled(ctx, args[0]); err != nil {
+			if err := c.CancelScheduledRequest(ctx, args[0]); err != nil {
 				return err
 			}
 			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is cancelled\n", Printable(args[0])) })

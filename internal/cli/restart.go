@@ -72,7 +72,7 @@ func (e *Env) restartAgent(ctx context.Context, c *api.Client) error {
 		if e.JSON() {
 			return e.PrintJSON(map[string]string{"node": string(now.Node), "build": now.Build, "agent": now.Agent})
 		}
-		return e.printText(now.Terms().Sprintf("%s runs %s now; the primary is %s\n", now.Node, OrDash(now.Build),
+		return e.printText(now.Terminology().Sprintf("%s runs %s now; the primary is %s\n", now.Node, OrDash(now.Build),
 			OrDash(string(now.Primary))))
 	}
 }

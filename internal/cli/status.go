@@ -166,7 +166,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", Printable(lastPrimaryChangeText(*l, st.Terms())))
+		line("last switch", Printable(lastPrimaryChangeText(*l, st.Terminology())))
 	}
 }
 
@@ -373,7 +373,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 				return o.Mode == cluster.ModeActive && o.RuntimeRole != api.RoleUnreachable
 			}) {
 			add("", "its agent is in observe mode (mode: observe): the node is never promoted"+
-				st.Terms().SelectMessage(", and its acknowledgements do not count", ""))
+				st.Terminology().SelectMessage(", and its acknowledgements do not count", ""))
 		}
 		for _, lack := range r.MissingPrerequisites {
 			add("prevents active mode: ", lack)
@@ -385,7 +385,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 		if r.ConfigDiffers {
 			add("its settings differ from those of ", string(st.Node))
 		}
-		add(st.Terms().Text("its server is unreachable from "), api.JoinNames(r.Unreachable))
+		add(st.Terminology().Text("its server is unreachable from "), api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
 			add("", timeline.FormatReason(c.Reason, c.Detail))
 		}

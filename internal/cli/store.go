@@ -79,7 +79,7 @@ func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeNa
 	if err := e.confirm(yes, fmt.Sprintf("Replace the store member of %s? Its old data can never be used again.", n)); err != nil {
 		return err
 	}
-	m, err := c.ReplaceMember(ctx, n)
+	m, err := c.ReplaceStoreMember(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeNa
 		}
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
-		m, err = c.AwaitMember(waiting, m)
+		m, err = c.WaitForStoreMember(waiting, m)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 			return exitErrorf(exitTimeout, "%s is invited but is not a voter after %s (%s): check that baton is running there with an empty store directory, then run this command again", n, p.timeout, m.State)

@@ -84,7 +84,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 		if err != nil || state.Status != api.Done || e.JSON() {
 			return err
 		}
-		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terms().PrimaryRoleName(), state.Epoch)); err != nil {
+		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terminology().PrimaryRoleName(), state.Epoch)); err != nil {
 			return err
 		}
 		return e.reportFinishedPrimaryChange(ctx, c, state.Epoch, verbose)
@@ -105,9 +105,9 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 }
 
 func failoverPrompt(st api.Status, force bool) string {
-	question := st.Terms().Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
+	question := st.Terminology().Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
 	if st.Primary == "" {
-		question = st.Terms().Sprintf("Elect a primary for cluster %s", st.Cluster)
+		question = st.Terminology().Sprintf("Elect a primary for cluster %s", st.Cluster)
 	}
 	if force && !st.Service {
 		question += ", although acknowledged writes may be lost"
@@ -123,14 +123,14 @@ func (e *Env) submitRequest(ctx context.Context, c *api.Client, a api.OperationR
 
 // runRequest is like submitRequest, and also returns the last state of the request.
 func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) (api.RequestState, error) {
-	state, err := c.Submit(ctx, a)
+	state, err := c.SubmitRequest(ctx, a)
 	if err != nil {
 		return state, err
 	}
 	if p.wait && state.Status != api.Scheduled {
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
-		if state, err = c.Await(waiting, state.ID); err != nil {
+		if state, err = c.WaitForRequest(waiting, state.ID); err != nil {
 			if isInterrupted(ctx) && a.Kind == cluster.RequestSwitchover {
 				e.withdrawSwitchover(ctx, c, state.ID)
 			}
@@ -250,7 +250,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 		}
 		return plan.Candidate, ""
 	case to == st.Primary:
-		return "", st.Terms().Sprintf("%s is already the primary", to)
+		return "", st.Terminology().Sprintf("%s is already the primary", to)
 	}
 
 	for _, a := range plan.Rejected {
@@ -264,7 +264,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == to && r.Role == cluster.DataRole }) {
 		return resolveCandidate(plan, st, "") // the election would stop before it compares the nodes
 	}
-	return "", st.Terms().Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
+	return "", st.Terminology().Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
 }
 
 func printSwitchPlan(b *strings.Builder, p dryRunResult) {

@@ -39,7 +39,7 @@ func (e *Env) reportFinishedPrimaryChange(ctx context.Context, c *api.Client, ep
 	defer cancel()
 	var latest timeline.Switch
 	for {
-		if s, err := c.Switch(ctx, epoch); err == nil {
+		if s, err := c.PrimaryChangeTimeline(ctx, epoch); err == nil {
 			latest = s
 		}
 		if latest.HasCompleteSummary() || !clock.Sleep(ctx, 2*pollInterval) {

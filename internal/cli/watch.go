@@ -55,7 +55,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		if e.JSON() {
 			err = e.PrintJSONLine(event)
 		} else {
-			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event, st.Terms())))
+			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event, st.Terminology())))
 		}
 	}
 	return err

@@ -16,7 +16,7 @@ const withdrawTimeout = 3 * time.Second
 func (e *Env) withdrawSwitchover(ctx context.Context, c *api.Client, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
-	if state, err := c.Withdraw(ctx, id); err == nil && state.Status == api.Refused {
+	if state, err := c.CancelRequest(ctx, id); err == nil && state.Status == api.Refused {
 		fmt.Fprintf(e.Err, "request %s is withdrawn\n", id)
 		return
 	}

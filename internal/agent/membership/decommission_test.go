@@ -49,7 +49,7 @@ func TestStopNodeReplication_SkipsNodeInObserveMode(t *testing.T) {
 	fact := cluster.Fact{Mode: cluster.ModeObserve}
 	fact.Server.Replica.Started = true
 	snap := api.Snapshot{Mode: cluster.ModeActive, Settings: c.Settings(),
-		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{"db2": {Value: fact}}}
+		Facts: map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{"db2": {Value: fact}}}
 	snap.Record.Maintenance = []cluster.Maintenance{{Node: "db2"}}
 	if waits, err := New(Options{Config: c}).stopNodeReplication(t.Context(), snap, "db2", false); waits != "" || err != nil {
 		t.Errorf("the removal waits until %q, %v; want it to leave the server alone", waits, err)

@@ -35,9 +35,9 @@ func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 		Missing: []string{"connection tracking: permission denied"}}
 	w1 := convergence.Host{Node: "w1", Paths: []convergence.AddressPath{
 		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Sysctls: settings(0)}}, TCP: tcp}
-	var slowest api.CheckTiming
+	var slowest api.HealthCheckTiming
 	if c.Snapshot().Settings.Service {
-		db1.ServerLimits, slowest = nil, api.CheckTiming{Name: "page", Every: 500 * time.Millisecond, Timeout: time.Second, Fall: 3}
+		db1.ServerLimits, slowest = nil, api.HealthCheckTiming{Name: "page", Every: 500 * time.Millisecond, Timeout: time.Second, Fall: 3}
 	}
 	return api.ClientPath{
 		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "call db3 (surroundings): context deadline exceeded"}, w1},

@@ -22,7 +22,7 @@ func HealthyService() api.Snapshot {
 	s.Preview.Switchover.Candidate, s.Preview.Switchover.DecidedBy, s.Preview.Switchover.Rejected = "lb2", cluster.OnlyCandidate, nil
 	s.LastSwitch.From, s.LastSwitch.To = "lb2", "lb1"
 	s.Addresses = api.ConfiguredAddresses{Writers: []netip.Addr{netip.MustParseAddr("10.77.0.60")}}
-	s.Facts = map[cluster.NodeName]api.Aged[cluster.Fact]{"w1": s.Facts["w1"]}
+	s.Facts = map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{"w1": s.Facts["w1"]}
 	for _, n := range s.Settings.DataNodes() {
 		f := newNodeFact(n, cluster.ServerUp, "")
 		f.Server = cluster.ServerFact{State: cluster.ServerUp, ReadOnly: n != "lb1"}

@@ -65,7 +65,7 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 		plan.Nodes = append(plan.Nodes, e)
 		f := s.Facts[n.Name]
 		f.Value.SettingsVersion = plan.Version
-		s.Facts[n.Name] = api.Aged[cluster.Fact](f)
+		s.Facts[n.Name] = api.ValueWithAge[cluster.Fact](f)
 	}
 	if !q.DryRun {
 		c.settings = slices.Insert(c.settings, 0, api.SettingsVersion{Version: plan.Version, By: by, Why: q.Why,

@@ -42,10 +42,10 @@ func HealthyCluster() api.Snapshot {
 			Quorums: []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}},
 		},
 		Rev: 101,
-		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{SchemaVersion: 1, Epoch: 7, Holder: "db1", Seq: 55},
+		Lease: api.ValueWithAge[cluster.Lease]{Value: cluster.Lease{SchemaVersion: 1, Epoch: 7, Holder: "db1", Seq: 55},
 			Age: 90 * time.Millisecond},
-		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{},
-		Views: map[cluster.NodeName]api.Aged[cluster.View]{},
+		Facts: map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{},
+		Views: map[cluster.NodeName]api.ValueWithAge[cluster.View]{},
 		Store: api.StoreStatus{Leader: "db1", Members: 4, Healthy: 4},
 		Preview: &api.SwitchPreview{
 			Switchover: api.SwitchPlan{
@@ -167,7 +167,7 @@ func BrokenCluster() api.Snapshot {
 	db3 := newNodeFact("db3", cluster.ServerStopped, "")
 	db3.HoldReason, db3.Errant = "it has transactions that the primary does not: 0-3-17", mustParseGTIDs("0-3-17")
 	s.Facts["db3"] = nodeFactWithAge(db3, 100*time.Millisecond)
-	s.Views["w1"] = api.Aged[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
+	s.Views["w1"] = api.ValueWithAge[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
 		Nodes: map[cluster.NodeName]cluster.NodeView{
 			"db1": {Server: cluster.HealthResult{State: cluster.HealthDown, Evidence: "i/o timeout"}},
 		}}, Age: time.Second}
@@ -180,7 +180,7 @@ func BrokenCluster() api.Snapshot {
 func ObserveModePrimaryDown() api.Snapshot {
 	s := HealthyCluster()
 	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.ModeObserve, 0, cluster.Record{},
-		api.Aged[cluster.Lease]{}, nil, nil
+		api.ValueWithAge[cluster.Lease]{}, nil, nil
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "these nodes have not reported, or their server does not respond: db1"}
 	s.ObservePlan = &api.ObserveModePlan{
 		Inferred: true, Primary: "db1", Replicas: []cluster.NodeName{"db2", "db3"},
@@ -236,8 +236,8 @@ func computeLags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	return all
 }
 
-func nodeFactWithAge(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
-	return api.Aged[cluster.Fact]{Value: f, Age: age}
+func nodeFactWithAge(f cluster.Fact, age time.Duration) api.ValueWithAge[cluster.Fact] {
+	return api.ValueWithAge[cluster.Fact]{Value: f, Age: age}
 }
 
 func newNodeFact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {

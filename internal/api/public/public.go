@@ -16,7 +16,7 @@
 // /active and /standby are other names for /primary and /replica, in the words of a service.
 // HEAD and OPTIONS return the same status without a body. The first four routes respond with one
 // line of text, or with JSON if the client accepts only JSON. Anonymous callers get no free text
-// (api.VisibleTo).
+// (api.RedactForRole).
 package public
 
 import (
@@ -319,14 +319,14 @@ func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 		if switches == nil {
 			switches = []api.SwitchSummary{}
 		}
-		h.writeJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, switches))
+		h.writeJSON(w, r, api.RedactForRole(auth.PrincipalFromContext(r.Context()).Role, switches))
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
 			h.writeResult(w, r, http.StatusServiceUnavailable, failedCheck(agentStartingMessage))
 			return
 		}
-		h.writeJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
+		h.writeJSON(w, r, api.RedactForRole(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
 	}
 }
 

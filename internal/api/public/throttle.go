@@ -24,9 +24,9 @@ func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
 		result.Reason = agentStartingMessage
 	case stale == "":
 		if limit == noLagLimit {
-			limit = api.DefaultThrottleLag(s.Settings)
+			limit = api.DefaultThrottleLagLimit(s.Settings)
 		}
-		result = api.CheckThrottle(s, limit)
+		result = api.CheckBatchJobThrottle(s, limit)
 	}
 
 	status := http.StatusOK

@@ -15,7 +15,7 @@ func TestThrottle_StatusAndReason(t *testing.T) {
 	lag := func(of cluster.NodeName, l cluster.Lag) change {
 		return func(n *fakeNode) { n.snapshot.World.Lags[of] = l }
 	}
-	fact := func(of cluster.NodeName, edit func(*api.Aged[cluster.Fact])) change {
+	fact := func(of cluster.NodeName, edit func(*api.ValueWithAge[cluster.Fact])) change {
 		return func(n *fakeNode) {
 			f := n.snapshot.Facts[of]
 			edit(&f)
@@ -24,7 +24,7 @@ func TestThrottle_StatusAndReason(t *testing.T) {
 	}
 	view := func(by cluster.NodeName, state cluster.HealthState, age time.Duration) change {
 		return func(n *fakeNode) {
-			n.snapshot.Views[by] = api.Aged[cluster.View]{Age: age,
+			n.snapshot.Views[by] = api.ValueWithAge[cluster.View]{Age: age,
 				Value: cluster.View{Nodes: map[cluster.NodeName]cluster.NodeView{"db3": {Server: cluster.HealthResult{State: state}}}}}
 		}
 	}
@@ -35,8 +35,8 @@ func TestThrottle_StatusAndReason(t *testing.T) {
 	}
 	lagging := lag("db3", cluster.Lag{Known: true, Time: 15 * time.Second, Transactions: 5597})
 	unknown := lag("db3", cluster.Lag{})
-	unreachable := func(f *api.Aged[cluster.Fact]) { f.Age = time.Minute }
-	stopped := func(f *api.Aged[cluster.Fact]) { f.Value.Server.State = cluster.ServerStopped }
+	unreachable := func(f *api.ValueWithAge[cluster.Fact]) { f.Age = time.Minute }
+	stopped := func(f *api.ValueWithAge[cluster.Fact]) { f.Value.Server.State = cluster.ServerStopped }
 
 	for name, tt := range map[string]struct {
 		changes []change
@@ -53,15 +53,15 @@ func TestThrottle_StatusAndReason(t *testing.T) {
 		"unknown lag":                 {[]change{unknown}, "?lag=1h", 429, "the lag of db3 is unknown"},
 		"a lower bound": {[]change{lag("db3", cluster.Lag{Known: true, LowerBound: true, Time: time.Second})}, "?lag=1h", 429,
 			"the lag of db3 is unknown"},
-		"a broken applier counts": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) {
+		"a broken applier counts": {[]change{lagging, fact("db3", func(f *api.ValueWithAge[cluster.Fact]) {
 			f.Value.Server.Replica.Broken = true
 		})}, "", 429, "the lag of db3"},
 
 		"maintenance": {[]change{lagging, maintenance("db3")}, "", 200, "; ignored: db3 (maintenance)"},
-		"a delayed replica": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) {
+		"a delayed replica": {[]change{lagging, fact("db3", func(f *api.ValueWithAge[cluster.Fact]) {
 			f.Value.Server.Replica.Delay = 3600
 		})}, "", 200, "ignored: db3 (delayed)"},
-		"a held replica": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) { f.Value.HoldReason = "secret" })},
+		"a held replica": {[]change{lagging, fact("db3", func(f *api.ValueWithAge[cluster.Fact]) { f.Value.HoldReason = "secret" })},
 			"", 200, "ignored: db3 (held)"},
 		"a reclone": {[]change{unknown, func(n *fakeNode) { n.snapshot.Record.Rejoin = &cluster.Rejoin{Node: "db3"} }},
 			"", 200, "ignored: db3 (rejoining)"},
@@ -75,7 +75,7 @@ func TestThrottle_StatusAndReason(t *testing.T) {
 
 		"a switchover": {[]change{func(n *fakeNode) { n.snapshot.Record.Phase = cluster.PhaseHandoff }}, "", 429, "phase handoff"},
 		"an election":  {[]change{func(n *fakeNode) { n.snapshot.Record.Primary = "" }}, "", 429, "no primary is serving"},
-		"a fenced primary": {[]change{fact("db1", func(f *api.Aged[cluster.Fact]) { f.Value.ServingEpoch = 0 })}, "", 429,
+		"a fenced primary": {[]change{fact("db1", func(f *api.ValueWithAge[cluster.Fact]) { f.Value.ServingEpoch = 0 })}, "", 429,
 			"no primary is serving"},
 		"an unreachable primary agent": {[]change{fact("db1", unreachable)}, "", 429, "no current data from the primary db1"},
 		"an expired lease":             {[]change{func(n *fakeNode) { n.snapshot.Lease.Age = time.Second }}, "", 429, "no current data"},

@@ -20,8 +20,8 @@ func TestServer_WithoutNotesRefusesWritesAndListsNothing(t *testing.T) {
 	s := server.NewServer(server.Options{Live: &live, Now: apitest.WallTime, Log: slog.New(slog.DiscardHandler)})
 	client, ctx := s.As(auth.Principal{Name: "ann", Role: auth.Administrator}), t.Context()
 
-	_, scheduleErr := client.Submit(ctx, api.OperationRequest{Kind: cluster.RequestPause, At: timeAfter(time.Hour)})
-	_, acknowledgeErr := client.Acknowledge(ctx, api.Acknowledgement{Reason: cluster.ReplicaBroken, Node: "db2"})
+	_, scheduleErr := client.SubmitRequest(ctx, api.OperationRequest{Kind: cluster.RequestPause, At: timeAfter(time.Hour)})
+	_, acknowledgeErr := client.AcknowledgeCondition(ctx, api.Acknowledgement{Reason: cluster.ReplicaBroken, Node: "db2"})
 	_, tokenErr := client.AddToken(ctx, api.CreateTokenRequest{Name: "ci", Role: auth.Viewer})
 	for name, err := range map[string]error{"schedule": scheduleErr, "acknowledge": acknowledgeErr, "create a token": tokenErr} {
 		if apiErr, ok := errors.AsType[*api.Error](err); !ok || apiErr.Status != http.StatusServiceUnavailable {

@@ -16,14 +16,14 @@ func TestSchedule_SubmitsRequestWhenDue(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	plan := func(after time.Duration) api.RequestState {
 		t.Helper()
-		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db2", Why: "patch", At: timeAfter(after)})
+		state, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db2", Why: "patch", At: timeAfter(after)})
 		if err != nil || state.Status != api.Scheduled {
 			t.Fatalf("schedule a switchover: %+v, %v", state, err)
 		}
 		return state
 	}
 	soon, never := plan(time.Hour), plan(2*time.Hour)
-	if err := client.CancelScheduled(t.Context(), never.ID); err != nil {
+	if err := client.CancelScheduledRequest(t.Context(), never.ID); err != nil {
 		t.Fatal(err)
 	}
 	all, err := client.ScheduledRequests(t.Context())
@@ -49,7 +49,7 @@ func TestSchedule_SubmitsRequestWhenDue(t *testing.T) {
 
 func TestSchedule_DropsOverdueRequest(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
-	if _, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, At: timeAfter(time.Minute)}); err != nil {
+	if _, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, At: timeAfter(time.Minute)}); err != nil {
 		t.Fatal(err)
 	}
 	c.AdvanceClock(time.Hour)
@@ -71,7 +71,7 @@ func TestSchedule_RejectsInvalidRequests(t *testing.T) {
 		"more than a year ahead":       {Kind: cluster.RequestSwitchover, At: timeAfter(400 * 24 * time.Hour)},
 		"failover cannot be scheduled": {Kind: cluster.RequestFailover, At: timeAfter(time.Hour)},
 	} {
-		if _, err := client.Submit(t.Context(), op); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := client.SubmitRequest(t.Context(), op); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", op, err, want)
 		}
 	}

@@ -75,11 +75,11 @@ func TestRequest_FinalStates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, client := startServer(t, apitest.HealthyCluster())
 			c.SetBehaviour(tt.behaviour)
-			first, err := client.Submit(t.Context(), tt.op)
+			first, err := client.SubmitRequest(t.Context(), tt.op)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := client.Await(t.Context(), first.ID)
+			got, err := client.WaitForRequest(t.Context(), first.ID)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -101,7 +101,7 @@ func TestRequest_FinalStates(t *testing.T) {
 func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	c.SetBehaviour(apitest.IgnoreRequests)
-	first, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
+	first, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	}
 	s.Rev, s.Requests = s.Rev+1, nil // the request is gone, and the record has another cause
 	c.SetSnapshot(s)
-	if got, err := client.Await(t.Context(), first.ID); err != nil || got.Status != api.Failed {
+	if got, err := client.WaitForRequest(t.Context(), first.ID); err != nil || got.Status != api.Failed {
 		t.Errorf("superseded request: got %+v, %v", got, err)
 	}
 }
@@ -147,7 +147,7 @@ func TestSubmit_RejectsInvalidInput(t *testing.T) {
 		"a rejoin without a node": {api.OperationRequest{Kind: cluster.RequestRejoin}, "name one of"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := client.Submit(t.Context(), tt.op)
+			_, err := client.SubmitRequest(t.Context(), tt.op)
 			var apiErr *api.Error
 			if !errors.As(err, &apiErr) || apiErr.Status != http.StatusBadRequest || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want 400 with %q", err, tt.want)
@@ -230,7 +230,7 @@ func TestStatus_UnavailableBeforeFirstSnapshot(t *testing.T) {
 func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	c.SetBehaviour(apitest.StoreUnavailable)
-	_, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
+	_, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
 	var apiErr *api.Error
 	if !errors.As(err, &apiErr) || apiErr.Status != http.StatusServiceUnavailable ||
 		!strings.Contains(err.Error(), "no quorum") {
@@ -252,7 +252,7 @@ func TestHistory_MergesNodeParts(t *testing.T) {
 	if err != nil || len(all) != 1 || all[0].To != "db2" {
 		t.Fatalf("got %+v, %v", all, err)
 	}
-	one, err := client.Switch(t.Context(), 8)
+	one, err := client.PrimaryChangeTimeline(t.Context(), 8)
 	if err != nil {
 		t.Fatal(err)
 	}

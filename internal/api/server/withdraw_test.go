@@ -16,7 +16,7 @@ func TestWithdraw(t *testing.T) {
 	submit := func(t *testing.T) (*apitest.Cluster, *api.Client, string) {
 		c, client := startServer(t, apitest.HealthyCluster())
 		c.SetBehaviour(apitest.IgnoreRequests)
-		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
+		state, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +27,7 @@ func TestWithdraw(t *testing.T) {
 		c, client, id := submit(t)
 		var other server.LiveState
 		other.Publish(c.Snapshot())
-		if state, err := client.Withdraw(t.Context(), id); err != nil || state.Status != api.Refused {
+		if state, err := client.CancelRequest(t.Context(), id); err != nil || state.Status != api.Refused {
 			t.Fatalf("got %+v, %v; want a refusal", state, err)
 		}
 		other.Publish(c.Snapshot())
@@ -38,7 +38,7 @@ func TestWithdraw(t *testing.T) {
 
 	t.Run("the audit log names the request", func(t *testing.T) {
 		_, client, id := submit(t)
-		if _, err := client.Withdraw(t.Context(), id); err != nil {
+		if _, err := client.CancelRequest(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		all, err := client.Actions(t.Context())
@@ -50,7 +50,7 @@ func TestWithdraw(t *testing.T) {
 	t.Run("the handoff begins first", func(t *testing.T) {
 		c, client, id := submit(t)
 		c.SetBehaviour(apitest.AcceptRequests)
-		if state, err := client.Withdraw(t.Context(), id); err == nil || !strings.Contains(err.Error(), "has begun") {
+		if state, err := client.CancelRequest(t.Context(), id); err == nil || !strings.Contains(err.Error(), "has begun") {
 			t.Errorf("got %+v, %v; want a conflict", state, err)
 		}
 	})

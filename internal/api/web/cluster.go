@@ -115,7 +115,7 @@ func (s *site) buildClusterView(role auth.Role) clusterView {
 		return clusterView{Tone: "busy"}
 	}
 	e := api.NewExplanation(snap, s.cachedHistory())
-	v := clusterView{Status: api.VisibleTo(role, api.NewStatus(snap)), Forecast: api.VisibleTo(role, e.Forecast), Steps: s.progress.recentSteps()}
+	v := clusterView{Status: api.RedactForRole(role, api.NewStatus(snap)), Forecast: api.RedactForRole(role, e.Forecast), Steps: s.progress.recentSteps()}
 	v.Alerts = s.addAcknowledgements(groupAlerts(v.Nodes), role)
 	for _, r := range v.Nodes {
 		switch {
@@ -150,7 +150,7 @@ func (s *site) addAcknowledgements(all []alertGroup, role auth.Role) []alertGrou
 	for i, t := range all {
 		for _, x := range p.acknowledgements {
 			if x.Reason == t.Reason && slices.Contains(t.Nodes, x.Node) {
-				all[i].Acknowledgements = append(all[i].Acknowledgements, api.VisibleTo(role, x))
+				all[i].Acknowledgements = append(all[i].Acknowledgements, api.RedactForRole(role, x))
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func groupAlerts(nodes []api.NodeStatus) []alertGroup {
 func (s *site) showCluster(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	view := s.buildClusterView(v.Who.Role)
 	if state, ok := s.API.Live.Request(r.FormValue("asked")); ok {
-		view.Request = api.VisibleTo(v.Who.Role, &state)
+		view.Request = api.RedactForRole(v.Who.Role, &state)
 	}
 	v.View = view
 	return s.render(w, http.StatusOK, "cluster", v)

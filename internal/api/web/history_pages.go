@@ -35,7 +35,7 @@ func (s *site) findHistoryEntry(r *http.Request, v *pageContext) (timeline.Switc
 		return timeline.Switch{}, &api.Error{Status: http.StatusBadRequest,
 			Message: fmt.Sprintf("%q is not an epoch", r.FormValue("epoch")), Hint: "choose a switch from the list"}
 	}
-	return v.client.Switch(r.Context(), cluster.Epoch(epoch))
+	return v.client.PrimaryChangeTimeline(r.Context(), cluster.Epoch(epoch))
 }
 
 func (s *site) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *pageContext) error {
@@ -87,7 +87,7 @@ func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pag
 
 // showLostReports lists the reports of transactions that only this host's server had.
 func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	all, err := v.client.LostReports(r.Context())
+	all, err := v.client.LostTransactionReports(r.Context())
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageCo
 // showLostReport shows one report of lost transactions with its rows.
 func (s *site) showLostReport(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var b bytes.Buffer
-	if err := v.client.DownloadLostReport(r.Context(), r.FormValue("name"), false, &b); err != nil {
+	if err := v.client.DownloadLostTransactionReport(r.Context(), r.FormValue("name"), false, &b); err != nil {
 		return err
 	}
 	v.View = b.String()
@@ -114,7 +114,7 @@ type auditView struct {
 
 // cancelScheduledRequest cancels a scheduled request.
 func (s *site) cancelScheduledRequest(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	if err := v.client.CancelScheduled(r.Context(), r.PostFormValue("id")); err != nil {
+	if err := v.client.CancelScheduledRequest(r.Context(), r.PostFormValue("id")); err != nil {
 		return err
 	}
 	redirectRelative(w, "actions")

@@ -79,7 +79,7 @@ func (s *site) withRequestState(sections map[string]string, v *pageContext, id s
 		return sections, nil
 	}
 	var b bytes.Buffer
-	if err := s.templates[v.wording].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
+	if err := s.templates[v.wording].ExecuteTemplate(&b, "part-asked", api.RedactForRole(v.Who.Role, state)); err != nil {
 		return nil, fmt.Errorf("render the request state: %w", err)
 	}
 	sections = maps.Clone(sections) // Clone the map, because the cached one is shared with other viewers.

@@ -124,7 +124,7 @@ func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageCo
 		return &api.Error{Status: http.StatusConflict, Message: "the cluster has changed since this page was loaded: nothing was done",
 			Hint: "check the cluster page and try again"}
 	}
-	state, err := v.client.Submit(r.Context(), op)
+	state, err := v.client.SubmitRequest(r.Context(), op)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageCo
 func (s *site) acknowledgeCondition(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	reason := cluster.Reason(r.PostFormValue("reason")) // PostFormValue also parses the form, which the loop below needs.
 	for _, n := range r.PostForm["node"] {
-		if _, err := v.client.Acknowledge(r.Context(), api.Acknowledgement{Reason: reason, Node: cluster.NodeName(n)}); err != nil {
+		if _, err := v.client.AcknowledgeCondition(r.Context(), api.Acknowledgement{Reason: reason, Node: cluster.NodeName(n)}); err != nil {
 			return err
 		}
 	}

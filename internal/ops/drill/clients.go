@@ -112,7 +112,7 @@ func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
 	st, err := d.Agent.Status(limited)
 	if err == nil {
 		l.primary = st.Primary
-		l.logins, err = d.Agent.Logins(limited)
+		l.logins, err = d.Agent.ConnectedClients(limited)
 	}
 	if ctx.Err() != nil {
 		return

@@ -89,7 +89,7 @@ func (f Fault) inject(ctx context.Context, d *drill) error {
 func (d *drill) switchOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	state, err := d.Agent.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.initialStatus.Epoch})
+	state, err := d.Agent.SubmitRequest(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.initialStatus.Epoch})
 	if err == nil {
 		state, err = d.awaitSwitchover(ctx, state.ID)
 	}
@@ -102,13 +102,13 @@ func (d *drill) switchOver(ctx context.Context) error {
 // awaitSwitchover waits for a switchover to finish. It withdraws the request if the drill is
 // interrupted or times out, so that the primary does not change later.
 func (d *drill) awaitSwitchover(ctx context.Context, id string) (api.RequestState, error) {
-	state, err := d.Agent.Await(ctx, id)
+	state, err := d.Agent.WaitForRequest(ctx, id)
 	if err == nil || ctx.Err() == nil {
 		return state, err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
-	if _, failed := d.Agent.Withdraw(ctx, id); failed != nil {
+	if _, failed := d.Agent.CancelRequest(ctx, id); failed != nil {
 		err = fmt.Errorf("%w; request %s could not be withdrawn and may go on: %w", err, id, failed)
 	}
 	return state, err

@@ -17,7 +17,7 @@ func TestSwitchoverRequest_WithdrawnIfDrillIsInterrupted(t *testing.T) {
 	c.SetBehaviour(apitest.IgnoreRequests)
 	d := &drill{Options: Options{Agent: api.NewClient(c.Socket)}}
 	defer d.Agent.Close()
-	state, err := d.Agent.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
+	state, err := d.Agent.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
 	}
