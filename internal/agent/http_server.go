@@ -29,12 +29,12 @@ import (
 )
 
 // statusCache holds the agent's public status, which can be read without blocking the agent. It
-// implements public.Source.
+// implements public.StatusSource.
 type statusCache struct {
 	liveState      *server.LiveState
 	lateRenewals   *atomic.Int64
 	renewer        atomic.Pointer[leaseRenewer] // nil until the main loop is created
-	observation    atomic.Pointer[public.Observation]
+	observation    atomic.Pointer[public.HostObservation]
 	primaryChanges atomic.Pointer[[]api.SwitchSummary]
 }
 
@@ -47,7 +47,7 @@ func (w *statusCache) LeaseState() public.LeaseState {
 	return public.LeaseState{}
 }
 
-func (w *statusCache) LastObservation() *public.Observation { return w.observation.Load() }
+func (w *statusCache) LastObservation() *public.HostObservation { return w.observation.Load() }
 
 func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.liveState.Snapshot() }
 
@@ -81,7 +81,7 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 	if l.statusCache == nil {
 		return
 	}
-	observation := &public.Observation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
+	observation := &public.HostObservation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		Service:    l.Settings.Service,
 		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
 	if lag, known := l.LagForReadRouting(l.Self, in.LocalFact.Server.Executed, in.Now); known {
@@ -131,7 +131,7 @@ func (p *listenErrors) update(address, problem string) string {
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
 func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
+		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkConnLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
 	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.serveHTTPOn(ctx, address, h, listening)
@@ -260,4 +260,4 @@ func (c *reloadingCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, erro
 	return c.cert, nil
 }
 
-var _ public.Source = (*statusCache)(nil)
+var _ public.StatusSource = (*statusCache)(nil)

@@ -77,7 +77,7 @@ func startHTTPAgent(t *testing.T, http config.HTTP) (conditions <-chan string) {
 		events: make(chan event, 64), liveState: &server.LiveState{}}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.apiServer = a.newAPIServer()
-	a.statusCache.observation.Store(&public.Observation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
+	a.statusCache.observation.Store(&public.HostObservation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
 		NotPrimary: "the primary is db1, this is db2"})
 	ctx, stop := context.WithCancel(t.Context())
 	done, details := make(chan struct{}), make(chan string, 1) // the second channel keeps only the latest value

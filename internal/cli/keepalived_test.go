@@ -28,10 +28,10 @@ type vrrpHost struct {
 	output     bytes.Buffer
 }
 
-func (h *vrrpHost) becomePrimary() { h.agent.SetObservation(public.Observation{}) }
+func (h *vrrpHost) becomePrimary() { h.agent.SetObservation(public.HostObservation{}) }
 
 func (h *vrrpHost) becomeReplica() {
-	h.agent.SetObservation(public.Observation{NotPrimary: "the other one is primary"})
+	h.agent.SetObservation(public.HostObservation{NotPrimary: "the other one is primary"})
 }
 
 // hasAddress reports whether the address is configured on the host's interface.

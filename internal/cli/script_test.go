@@ -126,9 +126,9 @@ func TestScripts(t *testing.T) {
 				case "one-host-down":
 					c.SetSnapshot(apitest.OneHostDown())
 				case "primary":
-					c.SetObservation(public.Observation{Node: "db1", NotReplica: "this node is primary"})
+					c.SetObservation(public.HostObservation{Node: "db1", NotReplica: "this node is primary"})
 				case "replica":
-					c.SetObservation(public.Observation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
+					c.SetObservation(public.HostObservation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
 				case "service":
 					c.SetSnapshot(apitest.HealthyService())
 				case "service-check-fails":

@@ -62,7 +62,7 @@ func runOnService(t *testing.T, line string) (code exitCode, output string, c *a
 	t.Helper()
 	dir := t.TempDir()
 	c = apitest.Start(t, filepath.Join(dir, "edge.sock"), apitest.HealthyService())
-	c.SetObservation(public.Observation{Node: "lb1", Service: true})
+	c.SetObservation(public.HostObservation{Node: "lb1", Service: true})
 	file := filepath.Join(dir, "baton.yaml")
 	if err := os.WriteFile(file, []byte(`node: lb1
 cluster: edge

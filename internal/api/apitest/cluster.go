@@ -48,7 +48,7 @@ type Cluster struct {
 	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
 
 	mu                sync.Mutex
-	observation       *public.Observation
+	observation       *public.HostObservation
 	snapshot          api.Snapshot
 	timelineParts     []timeline.NodePart
 	behaviour         RequestBehaviour
@@ -117,11 +117,11 @@ func (c *Cluster) SetBehaviour(b RequestBehaviour) { c.withLock(func() { c.behav
 
 // SetObservation sets the observation that the health checks use. The fake agent always holds the
 // lease.
-func (c *Cluster) SetObservation(o public.Observation) {
+func (c *Cluster) SetObservation(o public.HostObservation) {
 	c.withLock(func() { c.observation = &o })
 }
 
-// publicSource implements public.Source for a fake cluster. Its clock is fixed at 0.
+// publicSource implements public.StatusSource for a fake cluster. Its clock is fixed at 0.
 type publicSource struct{ c *Cluster }
 
 func (w publicSource) LeaseState() public.LeaseState {
@@ -131,7 +131,7 @@ func (w publicSource) Snapshot() (api.Snapshot, bool) { return w.c.Live.Snapshot
 func (w publicSource) Switches() []api.SwitchSummary  { return nil }
 func (w publicSource) LateRenewals() int64            { return 0 }
 
-func (w publicSource) LastObservation() *public.Observation {
+func (w publicSource) LastObservation() *public.HostObservation {
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
 	return w.c.observation

@@ -83,8 +83,8 @@ func metricCatalogue() []metricSpec {
 		{"baton_endpoint_calls_total", counter, "Number of this agent's endpoint calls; result is ok or failed.",
 			[]string{"endpoint", "kind", "call", "result"}},
 
-		{"baton_endpoint_repaired", gauge, deprecatedHelp("baton_endpoint_repairs_total"), []string{"endpoint", "kind", "host"}},
-		{"baton_endpoint_calls_seconds_total", counter, deprecatedHelp("baton_endpoint_call_seconds_sum"),
+		{"baton_endpoint_repaired", gauge, deprecatedMetricHelp("baton_endpoint_repairs_total"), []string{"endpoint", "kind", "host"}},
+		{"baton_endpoint_calls_seconds_total", counter, deprecatedMetricHelp("baton_endpoint_call_seconds_sum"),
 			[]string{"endpoint", "kind", "call"}},
 	}
 }
@@ -95,19 +95,19 @@ var databaseMetrics = []string{
 	"baton_node_receiving", "baton_node_server_read_only", "baton_replica_lag_seconds",
 }
 
-// deprecatedHelp returns the help text for the old name of a renamed metric. Old names are still
+// deprecatedMetricHelp returns the help text for the old name of a renamed metric. Old names are still
 // exported so that existing dashboards keep working.
-func deprecatedHelp(newName string) string { return "Deprecated; use " + newName + "." }
+func deprecatedMetricHelp(newName string) string { return "Deprecated; use " + newName + "." }
 
-// allPhases returns all phases that a cluster can be in.
-func allPhases() []cluster.Phase {
+// allClusterPhases returns all phases that a cluster can be in.
+func allClusterPhases() []cluster.Phase {
 	return []cluster.Phase{cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,
 		cluster.PhaseElecting, cluster.PhasePromoting}
 }
 
 // metricsHandler returns the handler for /metrics. It uses its own registry, because the default
 // registry contains the embedded store's metrics.
-func metricsHandler(name string, source Source, now func() cluster.Instant, log *slog.Logger) http.Handler {
+func metricsHandler(name string, source StatusSource, now func() cluster.Instant, log *slog.Logger) http.Handler {
 	c := &collector{source: source, now: now, descs: map[string]metricDesc{}}
 	for _, m := range metricCatalogue() {
 		c.descs[m.name] = metricDesc{m.kind, prometheus.NewDesc(m.name, m.help, m.labels, nil)}
@@ -129,7 +129,7 @@ type metricDesc struct {
 
 // collector computes the metrics on each scrape.
 type collector struct {
-	source Source
+	source StatusSource
 	now    func() cluster.Instant
 	descs  map[string]metricDesc
 }
@@ -227,7 +227,7 @@ func quantiles(d convergence.Distribution) map[float64]float64 {
 
 func collectStatus(emit emitFunc, st api.Status) {
 	emit("baton_cluster_epoch", float64(st.Epoch))
-	for _, p := range allPhases() {
+	for _, p := range allClusterPhases() {
 		emit("baton_cluster_phase", boolToFloat(p == st.Phase), string(p))
 	}
 	if st.Primary != "" {

@@ -57,7 +57,7 @@ func scrapeSeries(t *testing.T, n *fakeNode) map[string]string {
 	return found
 }
 
-func TestMetrics_Values(t *testing.T) {
+func TestMetrics_HaveExpectedValues(t *testing.T) {
 	got := scrapeSeries(t, withAllMetrics(primaryNode()))
 	for name, value := range map[string]string{
 		"baton_primary": "1", "baton_lease_remaining_seconds": "1", "baton_lease_late_renewals_total": "3",

@@ -45,8 +45,8 @@ type LeaseState struct {
 	LowestRemaining time.Duration
 }
 
-// Observation is the result of the main loop's latest check of this host.
-type Observation struct {
+// HostObservation is the result of the main loop's latest check of this host.
+type HostObservation struct {
 	At     cluster.Instant
 	MaxAge time.Duration // age after which the observation is stale
 	Node   cluster.NodeName
@@ -56,21 +56,22 @@ type Observation struct {
 	// NotPrimary and NotReplica explain why writers or readers must not be routed here. Each is
 	// empty if they may be. Unhealthy describes what is wrong with this node.
 	NotPrimary, NotReplica, Unhealthy string
-	// AppliedAt is At minus this server's lag (node.ReadLag), or 0 if the lag is unknown.
+	// AppliedAt is the time up to which this server has applied the primary's transactions: At
+	// minus the replication lag (node.LagForReadRouting). It is 0 if the lag is unknown.
 	AppliedAt cluster.Instant
 	// Interval is the longest regular time until the next observation.
 	Interval time.Duration
 }
 
 // lag returns this server's lag at the time now. It grows while the next observation is overdue.
-func (o *Observation) lag(now cluster.Instant) time.Duration {
+func (o *HostObservation) lag(now cluster.Instant) time.Duration {
 	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }
 
-// Source provides the data for the responses. Its methods must not block.
-type Source interface {
+// StatusSource provides the data for the responses. Its methods must not block.
+type StatusSource interface {
 	LeaseState() LeaseState
-	LastObservation() *Observation // The result is nil until the agent has first checked its host.
+	LastObservation() *HostObservation // The result is nil until the agent has first checked its host.
 	Snapshot() (api.Snapshot, bool)
 	// Switches returns the cached list of past failovers and switchovers, newest first.
 	Switches() []api.SwitchSummary
@@ -80,7 +81,7 @@ type Source interface {
 
 // Handler returns the HTTP handler for the named cluster, with data from source. now is this host's
 // clock.
-func Handler(name string, source Source, now func() cluster.Instant, log *slog.Logger) http.Handler {
+func Handler(name string, source StatusSource, now func() cluster.Instant, log *slog.Logger) http.Handler {
 	h := &handler{
 		clusterName: name, source: source, now: now, documentSlots: make(chan struct{}, 2), textContentType: []string{"text/plain; charset=utf-8"},
 		jsonContentType: []string{"application/json"},
@@ -92,7 +93,7 @@ func Handler(name string, source Source, now func() cluster.Instant, log *slog.L
 
 type handler struct {
 	clusterName   string
-	source        Source
+	source        StatusSource
 	now           func() cluster.Instant
 	metrics       http.Handler
 	documentSlots chan struct{} // semaphore that limits concurrent document requests
@@ -125,15 +126,15 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	switch r.URL.Path {
 	case "/primary", "/active":
-		h.writeCheck(w, r, h.checkPrimary())
+		h.writeHealthCheckResponse(w, r, h.checkPrimary())
 	case "/replica", "/standby":
-		h.serveReplica(w, r)
+		h.serveReplicaCheck(w, r)
 	case "/throttle":
-		h.serveThrottle(w, r)
+		h.serveThrottleCheck(w, r)
 	case "/health":
-		h.writeCheck(w, r, h.checkHealth())
+		h.writeHealthCheckResponse(w, r, h.checkHealth())
 	case "/cluster", "/history", "/metrics":
-		h.serveDocument(w, r)
+		h.serveWithConcurrencyLimit(w, r)
 	default:
 		h.writeResult(w, r, http.StatusNotFound, checkResult{
 			text: "not found; use /primary, /replica?lag=10s, /throttle, /health, /cluster, /history or /metrics"})
@@ -175,7 +176,7 @@ const agentStartingMessage = "this agent has not checked its host yet"
 
 // freshObservation returns the main loop's latest observation, or the reason why there is no
 // current one.
-func (h *handler) freshObservation() (obs *Observation, why string) {
+func (h *handler) freshObservation() (obs *HostObservation, why string) {
 	if obs = h.source.LastObservation(); obs == nil {
 		return nil, agentStartingMessage
 	}
@@ -185,20 +186,20 @@ func (h *handler) freshObservation() (obs *Observation, why string) {
 	return obs, ""
 }
 
-// serveReplica serves /replica, with the lag limit from the query if there is one.
-func (h *handler) serveReplica(w http.ResponseWriter, r *http.Request) {
+// serveReplicaCheck serves /replica, with the lag limit from the query if there is one.
+func (h *handler) serveReplicaCheck(w http.ResponseWriter, r *http.Request) {
 	limit, err := parseLagLimit(r.URL)
 	if err != nil {
 		h.writeResult(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
-	if limit == noLagLimit || !h.refuseForService(w, r, "a lag limit") {
-		h.writeCheck(w, r, h.checkReplica(limit))
+	if limit == noLagLimit || !h.refuseIfServiceCluster(w, r, "a lag limit") {
+		h.writeHealthCheckResponse(w, r, h.checkReplica(limit))
 	}
 }
 
-// refuseForService refuses an operation if the cluster is a service, and reports whether it did.
-func (h *handler) refuseForService(w http.ResponseWriter, r *http.Request, operation string) bool {
+// refuseIfServiceCluster refuses an operation if the cluster is a service, and reports whether it did.
+func (h *handler) refuseIfServiceCluster(w http.ResponseWriter, r *http.Request, operation string) bool {
 	obs := h.source.LastObservation()
 	if obs == nil || !obs.Service {
 		return false
@@ -253,7 +254,7 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 	return checkResult{true, string(obs.Node) + " is a replica"}
 }
 
-func (h *handler) writeCheck(w http.ResponseWriter, r *http.Request, v checkResult) {
+func (h *handler) writeHealthCheckResponse(w http.ResponseWriter, r *http.Request, v checkResult) {
 	if !auth.PrincipalFromContext(r.Context()).Role.Allows(auth.Viewer) {
 		v.text, _, _ = strings.Cut(v.text, ": ") // Remove the free text after the colon, which anonymous callers may not see.
 	}
@@ -293,9 +294,9 @@ func (h *handler) writeResult(w http.ResponseWriter, r *http.Request, status int
 // such requests are being served.
 const documentSlotTimeout = 2 * time.Second
 
-// serveDocument serves the expensive routes /cluster, /history and /metrics. It builds only a few
+// serveWithConcurrencyLimit serves the expensive routes /cluster, /history and /metrics. It builds only a few
 // responses at a time, so that many such requests delay each other but not the health checks.
-func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
+func (h *handler) serveWithConcurrencyLimit(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions {
 		w.WriteHeader(http.StatusOK)
 		return

@@ -28,19 +28,19 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeNode is a public.Source with fixed state and a fixed clock.
+// fakeNode is a public.StatusSource with fixed state and a fixed clock.
 type fakeNode struct {
 	serving     public.LeaseState
-	observation *public.Observation
+	observation *public.HostObservation
 	snapshot    *api.Snapshot
 	switches    []api.SwitchSummary
 	now         cluster.Instant
 }
 
-func (n *fakeNode) LeaseState() public.LeaseState        { return n.serving }
-func (n *fakeNode) LastObservation() *public.Observation { return n.observation }
-func (n *fakeNode) Switches() []api.SwitchSummary        { return n.switches }
-func (n *fakeNode) LateRenewals() int64                  { return 3 }
+func (n *fakeNode) LeaseState() public.LeaseState            { return n.serving }
+func (n *fakeNode) LastObservation() *public.HostObservation { return n.observation }
+func (n *fakeNode) Switches() []api.SwitchSummary            { return n.switches }
+func (n *fakeNode) LateRenewals() int64                      { return 3 }
 
 func (n *fakeNode) Snapshot() (api.Snapshot, bool) {
 	if n.snapshot == nil {
@@ -59,13 +59,13 @@ const second = cluster.Instant(time.Second)
 // at 102 s.
 func primaryNode() *fakeNode {
 	return &fakeNode{now: 101 * second, serving: public.LeaseState{Epoch: 7, Until: 102 * second, GateOpen: true},
-		observation: &public.Observation{At: 100 * second, MaxAge: 4 * time.Second, Node: "db1", Epoch: 7,
+		observation: &public.HostObservation{At: 100 * second, MaxAge: 4 * time.Second, Node: "db1", Epoch: 7,
 			NotReplica: "this node is primary"}}
 }
 
 // replicaNode returns a replica that has applied everything that the primary had at 98 s.
 func replicaNode() *fakeNode {
-	return &fakeNode{now: 101 * second, observation: &public.Observation{At: 100 * second, MaxAge: 4 * time.Second, Node: "db2", Epoch: 7,
+	return &fakeNode{now: 101 * second, observation: &public.HostObservation{At: 100 * second, MaxAge: 4 * time.Second, Node: "db2", Epoch: 7,
 		NotPrimary: "the primary is db1, this is db2", AppliedAt: 98 * second}}
 }
 
@@ -77,7 +77,7 @@ func doRequest(h http.Handler, method, path string, accept ...string) *httptest.
 	return w
 }
 
-func TestHealthChecks_StatusAndReason(t *testing.T) {
+func TestHealthChecks_ReturnHTTPStatusAndReason(t *testing.T) {
 	with := func(n *fakeNode, change func(*fakeNode)) *fakeNode { change(n); return n }
 	for name, tt := range map[string]struct {
 		fakeNode *fakeNode
@@ -160,7 +160,7 @@ func TestHealthChecks_ReturnJSONWhenAccepted(t *testing.T) {
 	}
 }
 
-func TestHandler_ServesDocuments(t *testing.T) {
+func TestHandler_ServesStatusHistoryAndMetrics(t *testing.T) {
 	n := primaryNode()
 	for path, want := range map[string]int{"/cluster": 503, "/history": 200, "/metrics": 200} {
 		if got := doRequest(n.handler(), "GET", path); got.Code != want {
@@ -389,7 +389,7 @@ func TestServe_TLSAndPlainHTTPOnOnePort(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- public.Serve(ctx, l, certs.TLS, true, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprint(w, r.TLS != nil, public.MarkLongLived(r))
+			fmt.Fprint(w, r.TLS != nil, public.MarkConnLongLived(r))
 		}), slog.New(slog.DiscardHandler))
 	}()
 	silent, err := net.Dial("tcp", l.Addr().String()) // an idle client must not block the others

@@ -46,7 +46,7 @@ func Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config, plain boo
 		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withConn,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	return server.ServeUntilDone(ctx, httpServer, l, func() { _ = httpServer.Close() }) // disconnecting read-only clients loses no data
+	return server.ServeUntilDone(ctx, httpServer, l, func() { _ = httpServer.Close() }) // closing abruptly is safe for read-only requests
 }
 
 type connKey struct{}
@@ -61,9 +61,9 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// MarkLongLived moves a request's connection to the separate quota for long-lived connections, so
+// MarkConnLongLived moves a request's connection to the separate quota for long-lived connections, so
 // that it does not take capacity from short requests. It returns false if that quota is full.
-func MarkLongLived(r *http.Request) bool {
+func MarkConnLongLived(r *http.Request) bool {
 	g, ok := r.Context().Value(connKey{}).(*limitedConn)
 	return ok && g.listener.markLongLived(g)
 }

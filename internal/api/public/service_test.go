@@ -15,7 +15,7 @@ func inService(n *fakeNode, s api.Snapshot) *fakeNode {
 	return n
 }
 
-func TestHealthChecks_OfService(t *testing.T) {
+func TestHealthChecks_ReportStateOfServiceNode(t *testing.T) {
 	active, standby := inService(primaryNode(), apitest.HealthyService()), inService(replicaNode(), apitest.HealthyService())
 	for _, tt := range []struct {
 		node *fakeNode
@@ -38,7 +38,7 @@ func TestHealthChecks_OfService(t *testing.T) {
 	}
 }
 
-func TestMetrics_OfService(t *testing.T) {
+func TestMetrics_DescribeServiceCluster(t *testing.T) {
 	s := apitest.WithClosedPort(apitest.WithFailingCheck(apitest.HealthyService(), "lb1", "status 503"), "lb2")
 	got := scrapeSeries(t, inService(replicaNode(), s))
 	for name, want := range map[string]string{

@@ -6,9 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// serveThrottle responds with 200 if a batch job may continue, and with 429 if it should pause.
-func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
-	if h.refuseForService(w, r, "the throttle check") {
+// serveThrottleCheck responds with 200 if a batch job may continue, and with 429 if it should pause.
+func (h *handler) serveThrottleCheck(w http.ResponseWriter, r *http.Request) {
+	if h.refuseIfServiceCluster(w, r, "the throttle check") {
 		return
 	}
 	limit, err := parseLagLimit(r.URL)

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestThrottle_StatusAndReason(t *testing.T) {
+func TestThrottleCheck_Returns429IfReplicaLagExceedsLimit(t *testing.T) {
 	type change func(*fakeNode)
 	lag := func(of cluster.NodeName, l cluster.Lag) change {
 		return func(n *fakeNode) { n.snapshot.World.Lags[of] = l }

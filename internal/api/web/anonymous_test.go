@@ -13,15 +13,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// fixedSource is a public.Source with one snapshot and a broken replica.
+// fixedSource is a public.StatusSource with one snapshot and a broken replica.
 type fixedSource struct{ snapshot api.Snapshot }
 
 func (fixedSource) LeaseState() public.LeaseState    { return public.LeaseState{} }
 func (fixedSource) Switches() []api.SwitchSummary    { return nil }
 func (fixedSource) LateRenewals() int64              { return 0 }
 func (s fixedSource) Snapshot() (api.Snapshot, bool) { return s.snapshot, true }
-func (fixedSource) LastObservation() *public.Observation {
-	return &public.Observation{NotReplica: "replication has stopped: PRIVATE", Unhealthy: "the store cannot be read: PRIVATE"}
+func (fixedSource) LastObservation() *public.HostObservation {
+	return &public.HostObservation{NotReplica: "replication has stopped: PRIVATE", Unhealthy: "the store cannot be read: PRIVATE"}
 }
 
 func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
