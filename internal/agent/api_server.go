@@ -103,8 +103,8 @@ func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	return err
 }
 
-// Refuse implements server.Agent.
-func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
+// RefuseRequest implements server.Agent.
+func (a *Agent) RefuseRequest(ctx context.Context, q cluster.Request) error {
 	s, err := a.joinedStore()
 	if err != nil {
 		return err
@@ -127,8 +127,8 @@ func (a *Agent) joinedStore() (*storeClient, error) {
 	return a.store, nil
 }
 
-// TimelineParts implements server.Agent.
-func (a *Agent) TimelineParts(ctx context.Context) ([]timeline.NodePart, error) {
+// NodeTimelines implements server.Agent.
+func (a *Agent) NodeTimelines(ctx context.Context) ([]timeline.NodePart, error) {
 	s, err := a.joinedStore()
 	if err != nil {
 		return nil, err

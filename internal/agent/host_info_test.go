@@ -103,7 +103,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 	if db3.Node != "db3" || db3.ReadError == "" || len(db3.TCP) > 0 {
 		t.Errorf("unreachable host: %+v", db3)
 	}
-	logins := local.Logins(t.Context())
+	logins := local.ConnectedClients(t.Context())
 	if len(logins) != 3 || logins[0].Node != "db2" || len(logins[0].Clients) != 1 || logins[1].Node != "db3" || logins[1].ReadError == "" {
 		t.Errorf("logins of the local and the unreachable server: %+v", logins)
 	}

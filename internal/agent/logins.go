@@ -14,8 +14,8 @@ import (
 // server.
 const loginsPath = "logins"
 
-// Logins implements server.Agent.
-func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
+// ConnectedClients implements server.Agent.
+func (a *Agent) ConnectedClients(ctx context.Context) []convergence.NodeLogins {
 	servers := slices.DeleteFunc(slices.Clone(a.activeConfig().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })
 	return queryAllAgents(ctx, a, servers, loginsPath, a.listLocalClientLogins, func(n cluster.NodeName, err error) convergence.NodeLogins {

@@ -49,8 +49,8 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 	}
 }
 
-// LostReports implements server.Agent.
-func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
+// LostTransactionReports implements server.Agent.
+func (a *Agent) LostTransactionReports(context.Context) ([]api.LostReport, error) {
 	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
 		return nil, err
@@ -84,8 +84,8 @@ func errantAuditToAPI(a errant.TransactionReport) api.LostReport {
 	return one
 }
 
-// CheckLostReport implements server.Agent.
-func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
+// CheckLostTransactionReport implements server.Agent.
+func (a *Agent) CheckLostTransactionReport(ctx context.Context, name string) (api.LostReport, error) {
 	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
 		return api.LostReport{}, err
@@ -118,8 +118,8 @@ func errAuditNotFound(name string) error {
 		Hint: "`baton lost` lists this node's audits; every node keeps its own"}
 }
 
-// OpenLostReport implements server.Agent.
-func (a *Agent) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+// OpenLostTransactionReport implements server.Agent.
+func (a *Agent) OpenLostTransactionReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	file := txreport.ReportFile
 	if transactions {
 		file = txreport.TransactionsFile

@@ -70,8 +70,8 @@ func memberStateOf(member store.Member) api.MemberState {
 	return api.MemberVoter
 }
 
-// InviteMember implements server.Agent.
-func (m *Manager) InviteMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error) {
+// InviteStoreMember implements server.Agent.
+func (m *Manager) InviteStoreMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error) {
 	own, err := m.localStoreMember()
 	if err != nil {
 		return api.StoreMember{}, err
@@ -93,8 +93,8 @@ func (m *Manager) isMemberResponding(ctx context.Context, n cluster.NodeName) bo
 	return err == nil && s.EmbeddedMember() != nil && s.EmbeddedMember().Ping(ctx, n) == nil
 }
 
-// AdmitMember implements server.Agent.
-func (m *Manager) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
+// AdmitStoreMember implements server.Agent.
+func (m *Manager) AdmitStoreMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	own, err := m.localStoreMember()
 	if err != nil {
 		return api.StoreMember{}, err

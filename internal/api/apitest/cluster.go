@@ -156,16 +156,16 @@ func (c *Cluster) DeletedRequests() []string {
 	return append([]string(nil), c.deletedRequestIDs...)
 }
 
-// TimelineParts returns the per-node timelines that were passed to SetHistory.
-func (c *Cluster) TimelineParts(context.Context) ([]timeline.NodePart, error) {
+// NodeTimelines returns the per-node timelines that were passed to SetHistory.
+func (c *Cluster) NodeTimelines(context.Context) ([]timeline.NodePart, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.timelineParts, nil
 }
 
-// Refuse stores the refusal of a request. With AcceptRequests, the fake cluster has already begun
+// RefuseRequest stores the refusal of a request. With AcceptRequests, the fake cluster has already begun
 // the switchover when it sees the refusal.
-func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
+func (c *Cluster) RefuseRequest(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.snapshot

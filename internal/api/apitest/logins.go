@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// Logins implements server.Agent. It reports three connections of the user shop on the primary.
-func (c *Cluster) Logins(context.Context) []convergence.NodeLogins {
+// ConnectedClients implements server.Agent. It reports three connections of the user shop on the primary.
+func (c *Cluster) ConnectedClients(context.Context) []convergence.NodeLogins {
 	s := c.Snapshot()
 	var all []convergence.NodeLogins
 	for _, n := range s.Settings.Nodes {

@@ -25,8 +25,8 @@ func (c *Cluster) StoreMembers(context.Context) ([]api.StoreMember, error) {
 	}, nil
 }
 
-// InviteMember succeeds only for the unreachable member.
-func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.StoreMember, error) {
+// InviteStoreMember succeeds only for the unreachable member.
+func (c *Cluster) InviteStoreMember(_ context.Context, n cluster.NodeName) (api.StoreMember, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -43,9 +43,9 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 	return api.StoreMember{Node: n, ID: "d4", State: api.MemberInvited, Directory: "/var/lib/baton/shop/store"}, nil
 }
 
-// AdmitMember promotes the new store member to a voter. With any behaviour other than
+// AdmitStoreMember promotes the new store member to a voter. With any behaviour other than
 // AcceptRequests, it simulates a node that never starts.
-func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
+func (c *Cluster) AdmitStoreMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	c.mu.Lock()
 	succeeds := c.behaviour == AcceptRequests
 	c.mu.Unlock()
@@ -56,8 +56,8 @@ func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string
 	return api.StoreMember{Node: n, ID: id, State: api.MemberInvited}, nil
 }
 
-// LostReports returns one fixed report of lost transactions.
-func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
+// LostTransactionReports returns one fixed report of lost transactions.
+func (c *Cluster) LostTransactionReports(context.Context) ([]api.LostReport, error) {
 	return []api.LostReport{{
 		Name: "6", Directory: "/var/lib/baton/lost/shop/6", At: "2026-03-01T12:00:00Z", Node: "db3",
 		Primary: "db1", Epoch: 6, GTIDs: "0-3-17",
@@ -69,14 +69,14 @@ func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 	}}, nil
 }
 
-// CheckLostReport returns a fixed result in which both rows of the lost transaction have changed on
+// CheckLostTransactionReport returns a fixed result in which both rows of the lost transaction have changed on
 // the primary.
-func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
+func (c *Cluster) CheckLostTransactionReport(ctx context.Context, name string) (api.LostReport, error) {
 	if name != "6" {
 		return api.LostReport{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
 			Hint: "`baton lost` lists this node's audits"}
 	}
-	all, err := c.LostReports(ctx)
+	all, err := c.LostTransactionReports(ctx)
 	if err != nil {
 		return api.LostReport{}, err
 	}
@@ -86,8 +86,8 @@ func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostRep
 	return one, nil
 }
 
-// OpenLostReport returns a fixed one-line report of lost transactions.
-func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+// OpenLostTransactionReport returns a fixed one-line report of lost transactions.
+func (c *Cluster) OpenLostTransactionReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	switch {
 	case name != "6":
 		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),

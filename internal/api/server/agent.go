@@ -17,24 +17,24 @@ type Agent interface {
 	// Submit writes a request to the store. It returns when the request is visible to every node,
 	// not when it has been executed.
 	Submit(ctx context.Context, q cluster.Request) error
-	// Refuse writes the refusal reason in q to the store. It fails if the request is no longer in
-	// the store.
-	Refuse(ctx context.Context, q cluster.Request) error
+	// RefuseRequest marks the operator request q as refused in the store, with the reason that q
+	// contains. It fails if the request is no longer in the store.
+	RefuseRequest(ctx context.Context, q cluster.Request) error
 	// DeleteRequest deletes a refused request after the requester has read the reason.
 	DeleteRequest(ctx context.Context, id string) error
 
-	// TimelineParts returns each node's timelines of failovers and switchovers from the store, in
+	// NodeTimelines returns each node's timelines of failovers and switchovers from the store, in
 	// any order.
-	TimelineParts(ctx context.Context) ([]timeline.NodePart, error)
+	NodeTimelines(ctx context.Context) ([]timeline.NodePart, error)
 
 	// StoreMembers lists the members of the store, by node.
 	StoreMembers(ctx context.Context) ([]api.StoreMember, error)
-	// InviteMember permanently removes a node's old store member and adds a new, non-voting one. A
+	// InviteStoreMember permanently removes a node's old store member and adds a new, non-voting one. A
 	// repeated call returns the same new member.
-	InviteMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error)
-	// AdmitMember promotes a new store member to a voter as soon as it has caught up. If ctx ends
+	InviteStoreMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error)
+	// AdmitStoreMember promotes a new store member to a voter as soon as it has caught up. If ctx ends
 	// first, it returns the member's current state and no error.
-	AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error)
+	AdmitStoreMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error)
 
 	// Nodes lists the cluster's nodes and the invited nodes.
 	Nodes(ctx context.Context) ([]api.NodeInfo, error)
@@ -49,14 +49,14 @@ type Agent interface {
 	// process and returns only on failure.
 	PrepareRestart(ctx context.Context) (replace func() error, err error)
 
-	// LostReports lists this host's reports of transactions that only its server had, newest first.
-	LostReports(ctx context.Context) ([]api.LostReport, error)
-	// OpenLostReport opens a report of lost transactions, either as text or with all its
+	// LostTransactionReports lists this host's reports of transactions that only its server had, newest first.
+	LostTransactionReports(ctx context.Context) ([]api.LostReport, error)
+	// OpenLostTransactionReport opens a report of lost transactions, either as text or with all its
 	// transactions as JSON.
-	OpenLostReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
-	// CheckLostReport compares the rows in a report of lost transactions with the primary's current
+	OpenLostTransactionReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
+	// CheckLostTransactionReport compares the rows in a report of lost transactions with the primary's current
 	// rows.
-	CheckLostReport(ctx context.Context, name string) (api.LostReport, error)
+	CheckLostTransactionReport(ctx context.Context, name string) (api.LostReport, error)
 
 	// ConnectionTable returns the client connections known to this node, sorted by client.
 	ConnectionTable(ctx context.Context) (api.ConnectionTable, error)
@@ -65,7 +65,7 @@ type Agent interface {
 	// enough for interactive use, and reports the agents that did not respond.
 	InspectClientPath(ctx context.Context) api.ClientPath
 
-	// Logins makes all agents list the clients of their servers, with the same timeout as
+	// ConnectedClients makes all agents list the clients of their servers, with the same timeout as
 	// InspectClientPath.
-	Logins(ctx context.Context) []convergence.NodeLogins
+	ConnectedClients(ctx context.Context) []convergence.NodeLogins
 }

@@ -18,8 +18,8 @@ import (
 // does not block the action, because this node's log also records it.
 const auditWriteTimeout = time.Second
 
-// beginAction records the start of an action in the audit log.
-func (s *Server) beginAction(r *http.Request, a auth.Action) auth.Action {
+// auditActionStart records the start of an action in the audit log.
+func (s *Server) auditActionStart(r *http.Request, a auth.Action) auth.Action {
 	snap, _ := s.Live.Snapshot()
 	a.Who, a.Node, a.At = auth.PrincipalFromContext(r.Context()), string(snap.Node), auth.FormatTimestamp(s.Now())
 	a.ID = cmp.Or(a.ID, strings.ToLower(rand.Text()[:10]))
@@ -29,8 +29,8 @@ func (s *Server) beginAction(r *http.Request, a auth.Action) auth.Action {
 	return a
 }
 
-// endAction records the result of an action in the audit log.
-func (s *Server) endAction(ctx context.Context, a auth.Action, err error) {
+// auditActionResult records the result of an action in the audit log.
+func (s *Server) auditActionResult(ctx context.Context, a auth.Action, err error) {
 	a.Result = string(api.Done)
 	var apiErr *api.Error
 	if err != nil {

@@ -23,7 +23,7 @@ func (s *Server) rawStoreContents(context.Context) (api.RawFacts, error) {
 }
 
 func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
-	parts, err := s.Agent.TimelineParts(ctx)
+	parts, err := s.Agent.NodeTimelines(ctx)
 	if err != nil {
 		return nil, &api.Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("read the history from the store: %v", err)}
@@ -34,7 +34,7 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 // History returns all recorded failovers and switchovers, oldest first.
 func (s *Server) History(ctx context.Context) ([]timeline.Switch, error) { return s.readHistory(ctx) }
 
-func (s *Server) listSwitches(ctx context.Context) ([]timeline.Switch, error) {
+func (s *Server) listPrimaryChanges(ctx context.Context) ([]timeline.Switch, error) {
 	all, err := s.readHistory(ctx)
 	return append([]timeline.Switch{}, all...), err // Return an empty slice, so that the JSON is [] and not null.
 }
@@ -53,7 +53,7 @@ func (s *Server) snapshotAndHistory(ctx context.Context) (api.Snapshot, []timeli
 	return snap, past, nil
 }
 
-func (s *Server) handleSwitch(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) handleGetPrimaryChange(w http.ResponseWriter, r *http.Request) error {
 	epoch, err := strconv.ParseUint(r.PathValue("epoch"), 10, 64)
 	if err != nil {
 		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not an epoch", r.PathValue("epoch")),
@@ -71,11 +71,11 @@ func (s *Server) handleSwitch(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, one)
 }
 
-func (s *Server) listLogins(ctx context.Context) ([]convergence.NodeLogins, error) {
-	return s.Agent.Logins(ctx), nil
+func (s *Server) listClientLogins(ctx context.Context) ([]convergence.NodeLogins, error) {
+	return s.Agent.ConnectedClients(ctx), nil
 }
 
-func (s *Server) explain(ctx context.Context) (api.Explanation, error) {
+func (s *Server) explainClusterState(ctx context.Context) (api.Explanation, error) {
 	snap, past, err := s.snapshotAndHistory(ctx)
 	return api.NewExplanation(snap, past), err
 }

@@ -46,7 +46,7 @@ func (l *LiveState) Publish(s api.Snapshot) {
 	l.current, l.hasSnapshot = s, true
 	var events []api.Event
 	if had {
-		events = changesBetween(before, s)
+		events = eventsBetweenSnapshots(before, s)
 	}
 	l.appendEvents(s.Wall, append(events, l.updateRequests(s)...))
 }
@@ -92,8 +92,8 @@ func (l *LiveState) EventsSince(after uint64) ([]api.Event, <-chan struct{}) {
 	return slices.Clone(l.events[i:]), l.eventSignal
 }
 
-// changesBetween returns the events for the changes from snapshot a to snapshot b.
-func changesBetween(a, b api.Snapshot) []api.Event {
+// eventsBetweenSnapshots returns the events for the changes from snapshot a to snapshot b.
+func eventsBetweenSnapshots(a, b api.Snapshot) []api.Event {
 	var events []api.Event
 	if b.Rev != a.Rev {
 		events = append(events, api.Event{Kind: api.RecordChanged, Record: new(timeline.SummarizeRecord(b.Record)), Paused: b.Record.Paused != nil})

@@ -5,25 +5,25 @@ import (
 	"net/http"
 )
 
-func (s *Server) handleLostReport(w http.ResponseWriter, r *http.Request) error {
-	return s.serveLostReportFile(w, r, "text/plain; charset=utf-8", false)
+func (s *Server) handleLostTxReport(w http.ResponseWriter, r *http.Request) error {
+	return s.serveLostTxReportFile(w, r, "text/plain; charset=utf-8", false)
 }
 
 func (s *Server) handleLostTransactions(w http.ResponseWriter, r *http.Request) error {
-	return s.serveLostReportFile(w, r, "application/json", true)
+	return s.serveLostTxReportFile(w, r, "application/json", true)
 }
 
-func (s *Server) handleCheckLostReport(w http.ResponseWriter, r *http.Request) error {
-	one, err := s.Agent.CheckLostReport(r.Context(), r.PathValue("name"))
+func (s *Server) handleCheckLostTxReport(w http.ResponseWriter, r *http.Request) error {
+	one, err := s.Agent.CheckLostTransactionReport(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, one)
 }
 
-// serveLostReportFile streams a report of lost transactions, which may be larger than memory.
-func (s *Server) serveLostReportFile(w http.ResponseWriter, r *http.Request, kind string, transactions bool) error {
-	f, err := s.Agent.OpenLostReport(r.Context(), r.PathValue("name"), transactions)
+// serveLostTxReportFile streams a report of lost transactions, which may be larger than memory.
+func (s *Server) serveLostTxReportFile(w http.ResponseWriter, r *http.Request, kind string, transactions bool) error {
+	f, err := s.Agent.OpenLostTransactionReport(r.Context(), r.PathValue("name"), transactions)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const inviteTimeout = 15 * time.Second
 func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), inviteTimeout)
 	defer cancel()
-	m, err := s.Agent.InviteMember(ctx, cluster.NodeName(r.PathValue("node")))
+	m, err := s.Agent.InviteStoreMember(ctx, cluster.NodeName(r.PathValue("node")))
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (s *Server) admitMember(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), max(wait, time.Second))
 	defer cancel()
-	m, err := s.Agent.AdmitMember(ctx, cluster.NodeName(r.PathValue("node")), r.FormValue("id"))
+	m, err := s.Agent.AdmitStoreMember(ctx, cluster.NodeName(r.PathValue("node")), r.FormValue("id"))
 	if err != nil {
 		return err
 	}

@@ -7,17 +7,17 @@ import (
 
 var errNoSharedStorage = errors.New("this agent has no shared storage for tokens, acknowledgements and scheduled operations")
 
-// noSharedStorage implements auth.ListDocuments for a server without shared storage. It is always
+// noopSharedStorage implements auth.ListDocuments for a server without shared storage. It is always
 // empty and refuses every write.
-type noSharedStorage struct{}
+type noopSharedStorage struct{}
 
-func (noSharedStorage) ListDocuments(context.Context, string) (map[string][]byte, error) {
+func (noopSharedStorage) ListDocuments(context.Context, string) (map[string][]byte, error) {
 	return nil, nil
 }
-func (noSharedStorage) PutDocument(context.Context, string, string, []byte, int) error {
+func (noopSharedStorage) PutDocument(context.Context, string, string, []byte, int) error {
 	return errNoSharedStorage
 }
-func (noSharedStorage) DeleteDocumentIfPresent(context.Context, string, string) error {
+func (noopSharedStorage) DeleteDocumentIfPresent(context.Context, string, string) error {
 	return errNoSharedStorage
 }
-func (noSharedStorage) DeleteDocument(context.Context, string, string) error { return nil }
+func (noopSharedStorage) DeleteDocument(context.Context, string, string) error { return nil }

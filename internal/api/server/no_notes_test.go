@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestServer_WithoutNotesRefusesWritesAndListsNothing(t *testing.T) {
+func TestServer_RefusesWritesAndListsNothingWithoutDocumentStore(t *testing.T) {
 	var live server.LiveState
 	live.Publish(apitest.BrokenCluster())
 	s := server.NewServer(server.Options{Live: &live, Now: apitest.WallTime, Log: slog.New(slog.DiscardHandler)})

@@ -38,11 +38,11 @@ func (s *Server) addNode(w http.ResponseWriter, r *http.Request) error {
 func runAudited[T any](s *Server, w http.ResponseWriter, r *http.Request, what string, audit bool, do func() (T, error)) error {
 	var a auth.Action
 	if audit {
-		a = s.beginAction(r, auth.Action{What: what})
+		a = s.auditActionStart(r, auth.Action{What: what})
 	}
 	done, err := do()
 	if audit {
-		s.endAction(r.Context(), a, err)
+		s.auditActionResult(r.Context(), a, err)
 	}
 	if err != nil {
 		return err

@@ -19,9 +19,9 @@ func (l *LiveState) Request(id string) (api.RequestState, bool) {
 	return t.RequestState, true
 }
 
-// TrackSubmitted registers a request that was just written to the store, before the store watch
+// TrackSubmittedRequest registers a request that was just written to the store, before the store watch
 // delivers the request to this node.
-func (l *LiveState) TrackSubmitted(q cluster.Request) {
+func (l *LiveState) TrackSubmittedRequest(q cluster.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trackRequest(q)

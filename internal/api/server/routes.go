@@ -40,8 +40,8 @@ type Parameter struct{ Name, Description string }
 
 var waitParameter = Parameter{"wait", "wait until the state is final, for at most this duration, such as 10s"}
 
-// documentRoute returns a GET route that responds with the result of calling fetch on source.
-func documentRoute[P, T any](path string, minRole auth.Role, summary string, source P, fetch func(P, context.Context) (T, error)) Route {
+// jsonGetRoute returns a GET route that responds with the result of calling fetch on source.
+func jsonGetRoute[P, T any](path string, minRole auth.Role, summary string, source P, fetch func(P, context.Context) (T, error)) Route {
 	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, ResponseType: reflect.TypeFor[T](),
 		handle: func(w http.ResponseWriter, r *http.Request) error {
 			v, err := fetch(source, r.Context())
@@ -70,8 +70,8 @@ func actionRoute[In, Out any](method, path string, minRole auth.Role, summary st
 		ResponseType: reflect.TypeFor[Out](), handle: handle, Query: query}
 }
 
-// auditedAs returns the route with the given name for the audit log.
-func (r Route) auditedAs(name string) Route { r.AuditName = name; return r }
+// withAuditName returns the route with the given name for the audit log.
+func (r Route) withAuditName(name string) Route { r.AuditName = name; return r }
 
 // databaseOnly returns the route marked as refused in a service cluster.
 func (r Route) databaseOnly() Route { r.DatabaseOnly = true; return r }
@@ -81,49 +81,49 @@ func (s *Server) Routes() []Route {
 	const viewer, operator, administrator = auth.Viewer, auth.Operator, auth.Administrator
 	type none = struct{}
 	return []Route{
-		documentRoute("/v1/status", viewer, "get the cluster status as seen by this node", s, (*Server).status),
-		documentRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explain),
-		documentRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
-		documentRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),
-		documentRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).rawStoreContents),
-		documentRoute("/v1/history", viewer, "list all failovers and switchovers, oldest first", s, (*Server).listSwitches),
-		jsonRoute[timeline.Switch]("/v1/history/{epoch}", viewer, "get one failover or switchover by any of its epochs", s.handleSwitch),
+		jsonGetRoute("/v1/status", viewer, "get the cluster status as seen by this node", s, (*Server).status),
+		jsonGetRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explainClusterState),
+		jsonGetRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
+		jsonGetRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),
+		jsonGetRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).rawStoreContents),
+		jsonGetRoute("/v1/history", viewer, "list all failovers and switchovers, oldest first", s, (*Server).listPrimaryChanges),
+		jsonRoute[timeline.Switch]("/v1/history/{epoch}", viewer, "get one failover or switchover by any of its epochs", s.handleGetPrimaryChange),
 		rawRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
 			Parameter{"after", "the ID of the last event that the client has received"}),
-		documentRoute("/v1/connections", viewer, "list the client connections known to this node", s.Agent, Agent.ConnectionTable),
-		documentRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listLogins).databaseOnly(),
-		documentRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
-		documentRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
+		jsonGetRoute("/v1/connections", viewer, "list the client connections known to this node", s.Agent, Agent.ConnectionTable),
+		jsonGetRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listClientLogins).databaseOnly(),
+		jsonGetRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
+		jsonGetRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
 		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
 		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleCurrentUser),
 
 		actionRoute[api.OperationRequest, api.RequestState](http.MethodPost, "/v1/requests", operator,
 			"request a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submitRequest),
-		documentRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduledRequests),
+		jsonGetRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduledRequests),
 		actionRoute[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "cancel a scheduled operation",
-			s.cancelScheduledRequest).auditedAs("cancel"),
+			s.cancelScheduledRequest).withAuditName("cancel"),
 		jsonRoute[api.RequestState]("/v1/requests/{id}", viewer, "get the state of a request", s.handleRequestState, waitParameter),
 		actionRoute[none, api.RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
-			s.withdrawSwitchover).auditedAs("withdraw"),
+			s.cancelSwitchover).withAuditName("withdraw"),
 		actionRoute[api.OperationRequest, api.RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
 			"get the plan of a rejoin without starting it", s.planRejoin).databaseOnly(),
 
-		documentRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
+		jsonGetRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
 		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
-			"acknowledge a condition", s.acknowledgeCondition).auditedAs("acknowledge a condition"),
+			"acknowledge a condition", s.acknowledgeCondition).withAuditName("acknowledge a condition"),
 
-		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports).databaseOnly(),
-		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport).databaseOnly(),
+		jsonGetRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostTransactionReports).databaseOnly(),
+		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostTxReport).databaseOnly(),
 		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions).databaseOnly(),
 		actionRoute[none, api.LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
-			"compare the rows of a report with the primary's current rows", s.handleCheckLostReport).databaseOnly(),
+			"compare the rows of a report with the primary's current rows", s.handleCheckLostTxReport).databaseOnly(),
 
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
-			"permanently remove a node's store member and invite a new one", s.replaceMember).auditedAs("replace the store member of"),
+			"permanently remove a node's store member and invite a new one", s.replaceMember).withAuditName("replace the store member of"),
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
 			"promote a new store member to a voter once it has caught up", s.admitMember,
 			Parameter{"id", "the member ID"}, waitParameter),
-		documentRoute("/v1/nodes", viewer, "list the cluster's nodes and the invited nodes", s.Agent, Agent.Nodes),
+		jsonGetRoute("/v1/nodes", viewer, "list the cluster's nodes and the invited nodes", s.Agent, Agent.Nodes),
 		actionRoute[api.AddNodeRequest, api.NodeInvitation](http.MethodPost, "/v1/nodes/{node}", administrator,
 			"invite a new node; only this response contains the invitation", s.addNode),
 		actionRoute[none, api.RemovalStatus](http.MethodDelete, "/v1/nodes/{node}", administrator,
@@ -132,17 +132,17 @@ func (s *Server) Routes() []Route {
 			Parameter{"dry_run", "only report the consequences"},
 			Parameter{"again", "the removal has already started"}),
 		actionRoute[none, none](http.MethodPost, "/v1/agent/restart", administrator,
-			"restart this node's agent in place", s.restartAgent).auditedAs("restart the agent"),
+			"restart this node's agent in place", s.restartAgent).withAuditName("restart the agent"),
 
-		documentRoute("/v1/settings", viewer, "get the shared settings and the version that each node uses", s, (*Server).settings),
-		documentRoute("/v1/settings/versions", viewer, "list all versions of the shared settings, newest first", s, (*Server).settingsVersions),
+		jsonGetRoute("/v1/settings", viewer, "get the shared settings and the version that each node uses", s, (*Server).settings),
+		jsonGetRoute("/v1/settings/versions", viewer, "list all versions of the shared settings, newest first", s, (*Server).settingsVersions),
 		actionRoute[api.SettingsChangeRequest, api.SettingsPlan](http.MethodPost, "/v1/settings", administrator,
 			"change the shared settings on all nodes, or perform a dry run", s.changeSettings),
 
-		documentRoute("/v1/tokens", administrator, "list the API tokens", s, (*Server).listTokens),
+		jsonGetRoute("/v1/tokens", administrator, "list the API tokens", s, (*Server).listTokens),
 		actionRoute[api.CreateTokenRequest, api.IssuedToken](http.MethodPost, "/v1/tokens", administrator,
-			"create an API token; only this response contains the secret", s.addToken).auditedAs("create a token"),
-		actionRoute[none, none](http.MethodDelete, "/v1/tokens/{name}", administrator, "revoke a token", s.revokeToken).auditedAs("revoke the token"),
+			"create an API token; only this response contains the secret", s.addToken).withAuditName("create a token"),
+		actionRoute[none, none](http.MethodDelete, "/v1/tokens/{name}", administrator, "revoke a token", s.revokeToken).withAuditName("revoke the token"),
 	}
 }
 
@@ -203,9 +203,9 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, route Route,
 	}
 
 	subject := cmp.Or(r.PathValue("node"), r.PathValue("name"), r.PathValue("id"))
-	a := s.beginAction(r, auth.Action{What: strings.TrimSpace(route.AuditName + " " + subject)})
+	a := s.auditActionStart(r, auth.Action{What: strings.TrimSpace(route.AuditName + " " + subject)})
 	err = route.handle(w, r)
-	s.endAction(r.Context(), a, err)
+	s.auditActionResult(r.Context(), a, err)
 	return err
 }
 

@@ -142,10 +142,10 @@ func (s *Server) submitScheduledRequest(ctx context.Context, snap api.Snapshot, 
 		s.writeAuditEntry(ctx, a)
 		s.trackPendingAction(q.ID, a)
 		if err = s.Agent.Submit(ctx, q); err == nil {
-			s.Live.TrackSubmitted(q)
+			s.Live.TrackSubmittedRequest(q)
 			return
 		}
 	}
-	s.endAction(ctx, a, err)
+	s.auditActionResult(ctx, a, err)
 	s.Log.WarnContext(ctx, "failed to submit a scheduled operation", "id", p.ID, "what", a.What, "err", err)
 }

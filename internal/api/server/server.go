@@ -49,7 +49,7 @@ type Server struct {
 // NewServer returns a server that does not listen yet.
 func NewServer(o Options) *Server {
 	if o.Notes == nil {
-		o.Notes = noSharedStorage{}
+		o.Notes = noopSharedStorage{}
 	}
 	s := &Server{Options: o, Tokens: auth.NewTokenStore(o.Notes, o.Now)}
 	s.localHandler = s.newMux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
@@ -61,7 +61,7 @@ func NewServer(o Options) *Server {
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// Long-running calls (event streams, waits for requests) end when ctx is canceled.
 	h := &http.Server{
-		Handler: s.Handler(), ConnContext: withPeer, ReadHeaderTimeout: 5 * time.Second,
+		Handler: s.Handler(), ConnContext: withPeerCredentials, ReadHeaderTimeout: 5 * time.Second,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
 	}

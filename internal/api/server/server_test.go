@@ -49,7 +49,7 @@ func TestStatus_RoundTripsThroughClient(t *testing.T) {
 	}
 }
 
-func TestRequest_FinalStates(t *testing.T) {
+func TestRequest_ReachesExpectedFinalState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		behaviour apitest.RequestBehaviour
 		op        api.OperationRequest
@@ -183,7 +183,7 @@ func rawRequest(t *testing.T, socket, method, path, body string) (int, string) {
 	return resp.StatusCode, b.String()
 }
 
-func TestServer_RawHTTPRequests(t *testing.T) {
+func TestServer_RejectsMalformedHTTPRequests(t *testing.T) {
 	c, _ := startServer(t, apitest.HealthyCluster())
 	for name, tt := range map[string]struct {
 		method, path, body string
@@ -238,7 +238,7 @@ func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestHistory_MergesNodeParts(t *testing.T) {
+func TestHistory_MergesTimelinesOfAllNodes(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	now := cluster.Instant(1000)
 	r := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "x",
@@ -404,7 +404,7 @@ func TestListen_KeepsRegularFile(t *testing.T) {
 	}
 }
 
-func TestClient_UnreachableAgent(t *testing.T) {
+func TestClient_ReportsUnreachableAgent(t *testing.T) {
 	client := api.NewClient(filepath.Join(t.TempDir(), "s"))
 	defer client.Close()
 	if _, err := client.Status(t.Context()); !errors.Is(err, api.ErrUnreachable) {

@@ -120,12 +120,12 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 		return writeJSON(w, http.StatusOK, plan)
 	}
 
-	a := s.beginAction(r, auth.Action{What: describeSettingsChange(q), Why: q.Why})
+	a := s.auditActionStart(r, auth.Action{What: describeSettingsChange(q), Why: q.Why})
 	plan, err := change()
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}
-	s.endAction(r.Context(), a, err)
+	s.auditActionResult(r.Context(), a, err)
 	if err != nil {
 		return err
 	}

@@ -107,14 +107,14 @@ type PeerCredentials struct {
 	PID  int
 }
 
-type peerKey struct{}
+type peerCredentialsKey struct{}
 
-func withPeer(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, peerKey{}, readPeerCredentials(conn))
+func withPeerCredentials(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, peerCredentialsKey{}, readPeerCredentials(conn))
 }
 
 func peerFromContext(ctx context.Context) PeerCredentials {
-	if p, ok := ctx.Value(peerKey{}).(PeerCredentials); ok {
+	if p, ok := ctx.Value(peerCredentialsKey{}).(PeerCredentials); ok {
 		return p
 	}
 	return PeerCredentials{User: "unknown", UID: -1}

@@ -51,14 +51,14 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a := s.beginAction(r, auth.Action{ID: q.ID, What: describeRequest(q), Why: q.Why, Epoch: uint64(q.Epoch)})
+	a := s.auditActionStart(r, auth.Action{ID: q.ID, What: describeRequest(q), Why: q.Why, Epoch: uint64(q.Epoch)})
 	if err := Authorize(a.Who, requiredRole(q)); err != nil {
-		s.endAction(r.Context(), a, err)
+		s.auditActionResult(r.Context(), a, err)
 		return err
 	}
 	if state, later, err := s.scheduleRequest(r.Context(), q, op); later {
 		a.What += " at " + op.At
-		s.endAction(r.Context(), a, err)
+		s.auditActionResult(r.Context(), a, err)
 		if err != nil {
 			return err
 		}
@@ -69,10 +69,10 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 		err = &api.Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("write request %s into the store: %v", q.ID, err),
 			Hint:    "the request was not submitted; see `baton status` on another node"}
-		s.endAction(r.Context(), a, err)
+		s.auditActionResult(r.Context(), a, err)
 		return err
 	}
-	s.Live.TrackSubmitted(q)
+	s.Live.TrackSubmittedRequest(q)
 	state, _ := s.Live.Request(q.ID)
 	return writeJSON(w, http.StatusAccepted, state)
 }

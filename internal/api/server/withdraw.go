@@ -18,9 +18,9 @@ import (
 // for the candidate to catch up.
 const withdrawTimeout = 2 * time.Second
 
-// withdrawSwitchover cancels a switchover request that still waits for its candidate or for hooks.
+// cancelSwitchover cancels a switchover request that still waits for its candidate or for hooks.
 // It stores the request as refused, so that a command that waits for the request on any node ends.
-func (s *Server) withdrawSwitchover(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) cancelSwitchover(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	switch state, known := s.Live.Request(id); {
 	case !known:
@@ -32,22 +32,22 @@ func (s *Server) withdrawSwitchover(w http.ResponseWriter, r *http.Request) erro
 	}
 	q := s.Live.submittedRequest(id)
 	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
-	if err := s.Agent.Refuse(r.Context(), q); err != nil {
+	if err := s.Agent.RefuseRequest(r.Context(), q); err != nil {
 		if _, isAPIError := errors.AsType[*api.Error](err); isAPIError {
 			return err
 		}
 		return storeUnavailableError(err)
 	}
-	if err := s.confirmWithdrawal(r.Context(), id); err != nil {
+	if err := s.awaitSwitchoverCancelled(r.Context(), id); err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, s.Live.markWithdrawn(q))
+	return writeJSON(w, http.StatusOK, s.Live.markRequestCancelled(q))
 }
 
-// confirmWithdrawal waits until the switchover request is no longer pending and the primary has
+// awaitSwitchoverCancelled waits until the switchover request is no longer pending and the primary has
 // stopped waiting for the candidate to catch up. The wait is needed because the primary can begin
 // the switchover before it sees the withdrawal.
-func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
+func (s *Server) awaitSwitchoverCancelled(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; clock.Sleep(ctx, 10*time.Millisecond) {
@@ -73,10 +73,10 @@ func (l *LiveState) submittedRequest(id string) cluster.Request {
 	return l.trackRequest(cluster.Request{ID: id}).request
 }
 
-// markWithdrawn returns the state of a withdrawn request. It marks the request as refused if it is
+// markRequestCancelled returns the state of a withdrawn request. It marks the request as refused if it is
 // still pending, which happens when another node read and deleted the refusal before this node saw
 // it.
-func (l *LiveState) markWithdrawn(q cluster.Request) api.RequestState {
+func (l *LiveState) markRequestCancelled(q cluster.Request) api.RequestState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.trackRequest(q)

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestWithdraw(t *testing.T) {
+func TestWithdrawRequest_CancelsPendingSwitchover(t *testing.T) {
 	submit := func(t *testing.T) (*apitest.Cluster, *api.Client, string) {
 		c, client := startServer(t, apitest.HealthyCluster())
 		c.SetBehaviour(apitest.IgnoreRequests)
