@@ -263,7 +263,7 @@ test-browser: export BATON_BROWSER := $(CURDIR)/.cache/browser
 test-browser: build
 	scripts/setup.sh test-browser
 	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
-	$(RUN_TESTS) -v -run TestSSO_RealBrowserAndProvider ./internal/api/web -- -count 1
+	$(RUN_TESTS) -v -run TestSSO_WorksWithRealBrowserAndProvider ./internal/api/web -- -count 1
 	$(WITH_BINARY) $(RUN_TESTS) -v -run TestWebUI_WorksInRealBrowser $(E2E) -- -count 1
 
 test-examples:

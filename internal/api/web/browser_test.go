@@ -16,9 +16,9 @@ import (
 // browserEnvVar names the directory in which `make test-browser` installs the browser test's dependencies.
 const browserEnvVar = "BATON_BROWSER"
 
-// TestSSO_RealBrowserAndProvider logs in with a real browser through a third-party identity
+// TestSSO_WorksWithRealBrowserAndProvider logs in with a real browser through a third-party identity
 // provider.
-func TestSSO_RealBrowserAndProvider(t *testing.T) {
+func TestSSO_WorksWithRealBrowserAndProvider(t *testing.T) {
 	programs := os.Getenv(browserEnvVar)
 	if programs == "" {
 		t.Skip("run `make test-browser` for this test")

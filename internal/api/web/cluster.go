@@ -69,7 +69,7 @@ const (
 
 // cachedHistory returns the cached failovers and switchovers. It starts a background refresh if the
 // cache is old or the primary has changed.
-func (s *site) cachedHistory() []timeline.Switch {
+func (s *webUI) cachedHistory() []timeline.Switch {
 	p := &s.progress.history
 	var newest cluster.Epoch
 	if snap, ok := s.API.Live.Snapshot(); ok && snap.LastSwitch != nil {
@@ -109,7 +109,7 @@ func (s *site) cachedHistory() []timeline.Switch {
 
 // buildClusterView builds the cluster page's data from the newest snapshot, as visible to the given
 // role.
-func (s *site) buildClusterView(role auth.Role) clusterView {
+func (s *webUI) buildClusterView(role auth.Role) clusterView {
 	snap, ok := s.API.Live.Snapshot()
 	if !ok {
 		return clusterView{Tone: "busy"}
@@ -143,7 +143,7 @@ func (s *site) buildClusterView(role auth.Role) clusterView {
 }
 
 // addAcknowledgements adds the matching acknowledgements to each alert.
-func (s *site) addAcknowledgements(all []alertGroup, role auth.Role) []alertGroup {
+func (s *webUI) addAcknowledgements(all []alertGroup, role auth.Role) []alertGroup {
 	p := &s.progress.history
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -179,7 +179,7 @@ func groupAlerts(nodes []api.NodeStatus) []alertGroup {
 }
 
 // showCluster renders the cluster page, which is the home page.
-func (s *site) showCluster(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showCluster(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	view := s.buildClusterView(v.Who.Role)
 	if state, ok := s.API.Live.Request(r.FormValue("asked")); ok {
 		view.Request = api.RedactForRole(v.Who.Role, &state)

@@ -14,7 +14,7 @@ import (
 )
 
 // showFailoverHistory lists the past failovers and switchovers, newest first.
-func (s *site) showFailoverHistory(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
+func (s *webUI) showFailoverHistory(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
 	all := slices.Clone(s.cachedHistory())
 	slices.Reverse(all)
 	v.View = all
@@ -29,7 +29,7 @@ type historyEntryView struct {
 	Text   string
 }
 
-func (s *site) findHistoryEntry(r *http.Request, v *pageContext) (timeline.Switch, error) {
+func (s *webUI) findHistoryEntry(r *http.Request, v *pageContext) (timeline.Switch, error) {
 	epoch, err := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 	if err != nil {
 		return timeline.Switch{}, &api.Error{Status: http.StatusBadRequest,
@@ -38,7 +38,7 @@ func (s *site) findHistoryEntry(r *http.Request, v *pageContext) (timeline.Switc
 	return v.client.PrimaryChangeTimeline(r.Context(), cluster.Epoch(epoch))
 }
 
-func (s *site) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	one, err := s.findHistoryEntry(r, v)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *site) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *pageC
 
 // serveTimelineSVG draws the timeline of a failover or switchover. The image has inline styles and
 // no scripts.
-func (s *site) serveTimelineSVG(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) serveTimelineSVG(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	one, err := s.findHistoryEntry(r, v)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (s *site) serveTimelineSVG(w http.ResponseWriter, r *http.Request, v *pageC
 }
 
 // showOutageEstimate shows the estimated outage time and how to reduce it.
-func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	estimate, err := v.client.OutageEstimate(r.Context())
 	if err != nil {
 		return err
@@ -85,8 +85,8 @@ func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pag
 	return s.render(w, http.StatusOK, "outage", v)
 }
 
-// showLostReports lists the reports of transactions that only this host's server had.
-func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+// showLostTxReports lists the reports of transactions that only this host's server had.
+func (s *webUI) showLostTxReports(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	all, err := v.client.LostTransactionReports(r.Context())
 	if err != nil {
 		return err
@@ -95,8 +95,8 @@ func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageCo
 	return s.render(w, http.StatusOK, "lost", v)
 }
 
-// showLostReport shows one report of lost transactions with its rows.
-func (s *site) showLostReport(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+// showLostTxReport shows one report of lost transactions with its rows.
+func (s *webUI) showLostTxReport(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var b bytes.Buffer
 	if err := v.client.DownloadLostTransactionReport(r.Context(), r.FormValue("name"), false, &b); err != nil {
 		return err
@@ -113,7 +113,7 @@ type auditView struct {
 }
 
 // cancelScheduledRequest cancels a scheduled request.
-func (s *site) cancelScheduledRequest(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) cancelScheduledRequest(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	if err := v.client.CancelScheduledRequest(r.Context(), r.PostFormValue("id")); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ type settingsView struct {
 	Versions []api.SettingsVersion
 }
 
-func (s *site) showSettings(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showSettings(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var view settingsView
 	var err error
 	if view.Settings, err = v.client.Settings(r.Context()); err != nil {
@@ -140,7 +140,7 @@ func (s *site) showSettings(w http.ResponseWriter, r *http.Request, v *pageConte
 	return s.render(w, http.StatusOK, "settings", v)
 }
 
-func (s *site) showAuditLog(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showAuditLog(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var view auditView
 	var err error
 	if view.Actions, err = v.client.Actions(r.Context()); err != nil {

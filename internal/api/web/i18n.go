@@ -40,13 +40,15 @@ func translate(language, text string) string {
 	return text
 }
 
-// wording selects the texts of a page: their language, and the words of a database or a service.
+// wording selects the texts of a page: the language, and either the database or the service
+// terminology.
 type wording struct {
 	Language string
 	Service  bool
 }
 
-// format returns a UI text in this wording, formatted with the given values.
+// format returns a UI text in the selected language and terminology, formatted with the given
+// values.
 func (w wording) format(text string, values ...any) string {
 	if w.Service {
 		text = translateForService(w.Language, text)
@@ -69,7 +71,7 @@ func parseTemplates() map[wording]*template.Template {
 	return all
 }
 
-// templateFuncs returns the functions that the templates of one wording can call.
+// templateFuncs returns the template functions for one combination of language and terminology.
 func templateFuncs(w wording) template.FuncMap {
 	return template.FuncMap{
 		"t":         w.format,

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// The cluster status is polled at the first interval during a failover or switchover, and at
-	// the second one otherwise.
+	// Intervals at which the cluster status is polled: switchPollInterval during a failover or
+	// switchover, and idlePollInterval otherwise.
 	switchPollInterval = 50 * time.Millisecond
 	idlePollInterval   = time.Second
 	// streamWriteTimeout is how long a browser may take to read an update.
@@ -25,33 +25,33 @@ const (
 // liveSections are the sections of the cluster page that are updated while it is open.
 var liveSections = []string{"banner", "going", "nodes", "endpoints", "wrong"}
 
-// renderedSections is the HTML of one cluster state, shared by all viewers with the same viewerKey.
+// renderedSections is the HTML of one cluster state, shared by all viewers with the same renderCacheKey.
 type renderedSections struct {
 	generation uint64 // The number of the status poll from which the HTML was rendered.
 	sections   map[string]string
 }
 
-// viewerKey has the properties of a viewer that affect the rendered HTML.
-type viewerKey struct {
+// renderCacheKey has the properties of a viewer that affect the rendered HTML.
+type renderCacheKey struct {
 	wording wording
 	role    auth.Role
 }
 
-// renderCache keeps the newest HTML for each viewerKey, so that two hundred open pages cost little
+// renderCache keeps the newest HTML for each renderCacheKey, so that two hundred open pages cost little
 // more than one.
 type renderCache struct {
 	mu       sync.Mutex
-	byViewer map[viewerKey]renderedSections
+	byViewer map[renderCacheKey]renderedSections
 }
 
-func (s *site) renderSections(v *pageContext) (map[string]string, error) {
-	generation := s.progress.generation()
+func (s *webUI) renderSections(v *pageContext) (map[string]string, error) {
+	generation := s.progress.numPolls()
 	s.progress.renders.mu.Lock()
 	defer s.progress.renders.mu.Unlock()
 	if snap, ok := s.API.Live.Snapshot(); ok { // The stream may have begun before the agent's first snapshot.
 		v.Service = snap.Settings.Service
 	}
-	key := viewerKey{v.wording, v.Who.Role}
+	key := renderCacheKey{v.wording, v.Who.Role}
 	if d, ok := s.progress.renders.byViewer[key]; ok && d.generation == generation {
 		return d.sections, nil
 	}
@@ -66,14 +66,14 @@ func (s *site) renderSections(v *pageContext) (map[string]string, error) {
 		sections[name] = b.String()
 	}
 	if s.progress.renders.byViewer == nil {
-		s.progress.renders.byViewer = map[viewerKey]renderedSections{}
+		s.progress.renders.byViewer = map[renderCacheKey]renderedSections{}
 	}
 	s.progress.renders.byViewer[key] = renderedSections{generation, sections}
 	return sections, nil
 }
 
 // withRequestState adds the state of the request that this viewer is waiting for.
-func (s *site) withRequestState(sections map[string]string, v *pageContext, id string) (map[string]string, error) {
+func (s *webUI) withRequestState(sections map[string]string, v *pageContext, id string) (map[string]string, error) {
 	state, ok := s.API.Live.Request(id)
 	if !ok {
 		return sections, nil
@@ -88,7 +88,7 @@ func (s *site) withRequestState(sections map[string]string, v *pageContext, id s
 }
 
 // streamSections sends the sections of the cluster page as server-sent events whenever they change.
-func (s *site) streamSections(w http.ResponseWriter, r *http.Request) {
+func (s *webUI) streamSections(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w)
 	v, err := s.pageContext(r)
 	if err == nil && !s.MarkLongLived(r) {

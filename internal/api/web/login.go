@@ -8,12 +8,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func (s *site) showLogin(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
+func (s *webUI) showLogin(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
 	return s.render(w, http.StatusOK, "login", v)
 }
 
 // submitLogin validates a token and gives the browser a session, which ends when the token does.
-func (s *site) submitLogin(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) submitLogin(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	t, err := s.Authenticator.CheckToken(r, strings.TrimSpace(r.PostFormValue("token")))
 	if err != nil {
 		v.Error = toAPIError(err)
@@ -28,19 +28,19 @@ func (s *site) submitLogin(w http.ResponseWriter, r *http.Request, v *pageContex
 
 // startSession creates a session and sets its cookie. tokenName is the token that the user logged
 // in with, if any.
-func (s *site) startSession(w http.ResponseWriter, r *http.Request, who string, role auth.Role, tokenName string) error {
+func (s *webUI) startSession(w http.ResponseWriter, r *http.Request, who string, role auth.Role, tokenName string) error {
 	session, err := s.API.Tokens.CreateSession(r.Context(), who, role, tokenName)
 	if err != nil {
 		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again, or use another node"}
 	}
-	// A cookie without a path applies to all sibling pages, under any path prefix of a reverse
-	// proxy.
+	// The cookie sets no path, so the browser sends it for all pages in the login page's directory.
+	// That works under any path prefix of a reverse proxy.
 	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, Value: session, HttpOnly: true, Secure: true,
 		SameSite: http.SameSiteStrictMode})
 	return nil
 }
 
-func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *pageContext) error {
+func (s *webUI) logOut(w http.ResponseWriter, r *http.Request, _ *pageContext) error {
 	if c, err := r.Cookie(s.Authenticator.CookieName); err == nil {
 		if err := s.API.Tokens.EndSession(r.Context(), c.Value); err != nil {
 			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again"}

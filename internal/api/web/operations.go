@@ -29,7 +29,7 @@ type confirmationView struct {
 }
 
 // showConfirmation shows what an operation would do and asks for confirmation.
-func (s *site) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	op, err := parseOperation(r)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (s *site) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageC
 	q.Epoch = q.Status.Epoch
 	switch op.Kind {
 	case cluster.RequestSwitchover, cluster.RequestFailover:
-		q.fillSwitchPlan(e)
+		q.fillPrimaryChangePlan(e)
 	case cluster.RequestRejoin:
 		plan, err := v.client.PlanRejoin(r.Context(), op)
 		if err != nil {
@@ -57,9 +57,9 @@ func (s *site) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageC
 	return s.render(w, http.StatusOK, "confirm", v)
 }
 
-// fillSwitchPlan adds the node that would become primary to the confirmation page, or the reason
+// fillPrimaryChangePlan adds the node that would become primary to the confirmation page, or the reason
 // why no node would.
-func (q *confirmationView) fillSwitchPlan(e api.Explanation) {
+func (q *confirmationView) fillPrimaryChangePlan(e api.Explanation) {
 	if q.Status.Preview == nil {
 		q.Refused = "this node cannot compute a plan now"
 		return
@@ -109,7 +109,7 @@ func parseOperation(r *http.Request) (api.OperationRequest, error) {
 }
 
 // submitOperation submits the confirmed operation with the epoch that the operator saw.
-func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) submitOperation(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	op, err := parseOperation(r)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageCo
 }
 
 // acknowledgeCondition records that the current user is handling a condition.
-func (s *site) acknowledgeCondition(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) acknowledgeCondition(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	reason := cluster.Reason(r.PostFormValue("reason")) // PostFormValue also parses the form, which the loop below needs.
 	for _, n := range r.PostForm["node"] {
 		if _, err := v.client.AcknowledgeCondition(r.Context(), api.Acknowledgement{Reason: reason, Node: cluster.NodeName(n)}); err != nil {

@@ -116,7 +116,7 @@ func (f *failoverProgress) pollStatus() (switching bool) {
 	}
 	if !f.startedAt.IsZero() && f.previousStatus.HasRecord {
 		at := f.now().Sub(f.startedAt)
-		for _, step := range stepsBetween(f.previousStatus, now) {
+		for _, step := range stepsBetweenStatuses(f.previousStatus, now) {
 			if len(f.steps) < maxProgressSteps {
 				step.At = at
 				f.steps, f.lastStepAt = append(f.steps, step), f.now()
@@ -147,9 +147,9 @@ func (f *failoverProgress) waitForNextPoll(ctx context.Context) bool {
 	}
 }
 
-// generation returns the number of polls so far. A page that was rendered after the latest poll is
+// numPolls returns the number of polls so far. A page that was rendered after the latest poll is
 // up to date.
-func (f *failoverProgress) generation() uint64 {
+func (f *failoverProgress) numPolls() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.pollCount
@@ -166,11 +166,11 @@ func (f *failoverProgress) recentSteps() []ProgressStep {
 	return slices.Clone(f.steps)
 }
 
-// stepsBetween returns the steps that lead from status a to status b.
-func stepsBetween(a, b api.Status) []ProgressStep {
+// stepsBetweenStatuses returns the steps that lead from status a to status b.
+func stepsBetweenStatuses(a, b api.Status) []ProgressStep {
 	var all []ProgressStep
 	if a.Epoch != b.Epoch || a.Phase != b.Phase {
-		all = append(all, ProgressStep{Text: phaseTexts[b.Phase], Arg: string(nodeNamedInPhaseText(b))})
+		all = append(all, ProgressStep{Text: phaseTexts[b.Phase], Arg: string(nodeForPhaseLabel(b))})
 	}
 	for _, now := range b.Nodes {
 		i := slices.IndexFunc(a.Nodes, func(r api.NodeStatus) bool { return r.Name == now.Name })
@@ -205,7 +205,7 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 	return all
 }
 
-func nodeNamedInPhaseText(s api.Status) cluster.NodeName {
+func nodeForPhaseLabel(s api.Status) cluster.NodeName {
 	if s.Phase == cluster.PhaseHandoff {
 		return s.Candidate
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestBanner_ShowsReadiness(t *testing.T) {
+func TestBanner_ShowsFailoverReadiness(t *testing.T) {
 	for name, tt := range map[string]struct {
 		snapshot api.Snapshot
 		want     []string

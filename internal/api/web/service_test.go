@@ -19,7 +19,7 @@ func visibleText(page string) string {
 	return html.UnescapeString(regexp.MustCompile(`<(?:[^>]* title="([^"]*)")?[^>]*>`).ReplaceAllString(page, " $1 "))
 }
 
-func TestServicePages_HaveNoDatabaseWords(t *testing.T) {
+func TestServicePages_UseNoDatabaseTerminology(t *testing.T) {
 	electing := apitest.HealthyService()
 	electing.Record.Phase, electing.Record.Primary = cluster.PhaseElecting, ""
 	for name, snapshot := range map[string]api.Snapshot{
@@ -63,7 +63,7 @@ func TestServicePage_ShowsPortsAndChecks(t *testing.T) {
 	}
 }
 
-func TestServiceTexts_ReplaceExistingTexts(t *testing.T) {
+func TestServiceUITexts_EachOverridesAnExistingUIText(t *testing.T) {
 	for text, own := range serviceTexts {
 		verbs := strings.Count(text, "%")
 		if chineseTexts[text] == "" || strings.Count(own.en, "%") != verbs || strings.Count(own.zh, "%") != verbs {

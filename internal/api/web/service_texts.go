@@ -5,8 +5,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
-// serviceTexts has the UI texts that need more than other role words in a service cluster, in
-// English and in Chinese.
+// serviceTexts has the English and Chinese UI texts for a service cluster, where replacing the role
+// names in the database text is not enough.
 var serviceTexts = map[string]struct{ en, zh string }{
 	"%s is accepting writes":                          {"%s is active", "%s 是主用节点，正在提供服务"},
 	"%s is primary but does not accept writes":        {"%s is active but does not serve clients", "%s 是主用节点，但没有提供服务"},
@@ -19,7 +19,8 @@ var serviceTexts = map[string]struct{ en, zh string }{
 	"Writes were unavailable for %s.": {"The service was unavailable for %s.", "服务中断了 %s。"},
 }
 
-// translateForService returns a UI text in the given language and the words of a service cluster.
+// translateForService returns a UI text in the given language, with the terminology of a service
+// cluster.
 func translateForService(language, text string) string {
 	own, hasOwn := serviceTexts[text]
 	switch {

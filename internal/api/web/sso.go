@@ -85,13 +85,13 @@ func loginScopes(p *oidc.Provider) []string {
 }
 
 // startSSO redirects the browser to the identity provider.
-func (s *site) startSSO(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) startSSO(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	if s.Provider == nil {
 		return &api.Error{Status: http.StatusNotFound, Message: "no identity provider is configured", Hint: "log in with a token"}
 	}
-	// The provider redirects to one fixed address, and the browser sends the state cookie only to
-	// the host that set it, so the login must start there. A proxy may hide the real address, so
-	// redirect at most once.
+	// Start the login at the web UI's external URL: the identity provider redirects back to that
+	// URL, and the browser sends the state cookie only to the host that set it. Redirect at most
+	// once, because a proxy may hide the real host name.
 	if (!v.Secure || !s.Provider.isWebUIHost(r.Host)) && r.FormValue("moved") == "" {
 		redirectRelative(w, s.Provider.pageURL("sso?moved=yes"))
 		return nil
@@ -138,7 +138,7 @@ func (c claims) userName() string {
 }
 
 // handleSSOCallback completes the login of a user whom the provider has redirected back.
-func (s *site) handleSSOCallback(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+func (s *webUI) handleSSOCallback(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	refused := func(format string, args ...any) error {
 		return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(format, args...), Hint: "log in again"}
 	}
@@ -170,13 +170,13 @@ func (s *site) handleSSOCallback(w http.ResponseWriter, r *http.Request, v *page
 	if err := s.startSession(w, r, who, role, ""); err != nil {
 		return err
 	}
-	// The browser does not send the new SameSite=Strict cookie during a cross-site navigation, so
-	// an intermediate page loads the next one.
+	// Show an intermediate page instead of redirecting, because the browser does not send the new
+	// SameSite=Strict cookie during a cross-site navigation.
 	return s.render(w, http.StatusOK, "logged_in", v)
 }
 
 // exchangeCode exchanges the authorization code for the user's name and role.
-func (s *site) exchangeCode(ctx context.Context, code, nonce, verifier string) (string, auth.Role, error) {
+func (s *webUI) exchangeCode(ctx context.Context, code, nonce, verifier string) (string, auth.Role, error) {
 	p := s.Provider
 	provider, c, err := p.discover(ctx)
 	if err != nil {

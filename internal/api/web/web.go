@@ -41,8 +41,8 @@ var pageFS embed.FS
 //go:embed files/page.css files/page.js files/icon.svg
 var staticFS embed.FS
 
-// site is the handler of all pages.
-type site struct {
+// webUI is the handler of all pages.
+type webUI struct {
 	Options
 	templates   map[wording]*template.Template
 	progress    *failoverProgress
@@ -59,8 +59,8 @@ const (
 	slotTimeout        = 2 * time.Second
 )
 
-// acquireSlot waits for a free slot and returns a function that releases it.
-func acquireSlot(r *http.Request, slots chan struct{}) (done func(), err error) {
+// acquireSemaphore waits for a free slot and returns a function that releases it.
+func acquireSemaphore(r *http.Request, slots chan struct{}) (done func(), err error) {
 	select {
 	case slots <- struct{}{}:
 		return func() { <-slots }, nil
@@ -72,7 +72,7 @@ func acquireSlot(r *http.Request, slots chan struct{}) (done func(), err error) 
 
 // Handler returns the handler for all network requests: health checks, the API and the web UI.
 func Handler(o Options) http.Handler {
-	s := &site{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
+	s := &webUI{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
 		ssoSlots: make(chan struct{}, maxConcurrentPages)}
 	s.progress = newFailoverProgress(o.API.Live, o.Now)
 
@@ -87,8 +87,8 @@ func Handler(o Options) http.Handler {
 		"GET /switch":      {s.showHistoryEntry, auth.Viewer},
 		"GET /switch.svg":  {s.serveTimelineSVG, auth.Viewer},
 		"GET /outage":      {s.showOutageEstimate, auth.Viewer},
-		"GET /lost":        {s.showLostReports, auth.Viewer},
-		"GET /lost-report": {s.showLostReport, auth.Operator},
+		"GET /lost":        {s.showLostTxReports, auth.Viewer},
+		"GET /lost-report": {s.showLostTxReport, auth.Operator},
 		"GET /actions":     {s.showAuditLog, auth.Viewer},
 		"GET /settings":    {s.showSettings, auth.Viewer},
 		"GET /do":          {s.showConfirmation, auth.Operator},
@@ -110,7 +110,7 @@ func Handler(o Options) http.Handler {
 
 // serveStatus passes a status request to the public handler with the caller's role. It needs no
 // login, so a caller with invalid credentials is served as anonymous.
-func (s *site) serveStatus(w http.ResponseWriter, r *http.Request) {
+func (s *webUI) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if who, err := s.Authenticator.Authenticate(r); err == nil {
 		r = r.WithContext(auth.WithPrincipal(r.Context(), who))
 	}
@@ -119,7 +119,7 @@ func (s *site) serveStatus(w http.ResponseWriter, r *http.Request) {
 
 // serveHealthCheck serves the health checks. Checks from a load balancer carry no token and do not
 // depend on authentication.
-func (s *site) serveHealthCheck(w http.ResponseWriter, r *http.Request) {
+func (s *webUI) serveHealthCheck(w http.ResponseWriter, r *http.Request) {
 	if strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
 		s.serveStatus(w, r)
 		return
@@ -166,7 +166,7 @@ func setSecurityHeaders(w http.ResponseWriter) {
 	h.Set("Cache-Control", "no-store")
 }
 
-func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
+func (s *webUI) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w)
 		v, err := s.pageContext(r)
@@ -176,7 +176,7 @@ func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 		}
 		if err == nil {
 			var done func()
-			done, err = acquireSlot(r, slots)
+			done, err = acquireSemaphore(r, slots)
 			defer done()
 		}
 		if err == nil {
@@ -188,7 +188,7 @@ func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	}
 }
 
-func (s *site) pageContext(r *http.Request) (*pageContext, error) {
+func (s *webUI) pageContext(r *http.Request) (*pageContext, error) {
 	who, err := s.Authenticator.Authenticate(r)
 	v := &pageContext{Who: who, wording: wording{Language: requestLanguage(r)}, Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
 	if snap, ok := s.API.Live.Snapshot(); ok {
@@ -200,7 +200,7 @@ func (s *site) pageContext(r *http.Request) (*pageContext, error) {
 
 // render writes a page. It renders into a buffer first, so that a template error does not produce a
 // partial page.
-func (s *site) render(w http.ResponseWriter, status int, name string, v *pageContext) error {
+func (s *webUI) render(w http.ResponseWriter, status int, name string, v *pageContext) error {
 	v.Page = name
 	var b bytes.Buffer
 	if err := s.templates[v.wording].ExecuteTemplate(&b, name+".html", v); err != nil {
@@ -215,7 +215,7 @@ func (s *site) render(w http.ResponseWriter, status int, name string, v *pageCon
 
 // renderError shows an error and its hint. It shows the login page if the user is not
 // authenticated.
-func (s *site) renderError(w http.ResponseWriter, r *http.Request, v *pageContext, err error) {
+func (s *webUI) renderError(w http.ResponseWriter, r *http.Request, v *pageContext, err error) {
 	v.Error = toAPIError(err)
 	if v.Error.Status >= http.StatusInternalServerError {
 		s.Log.WarnContext(r.Context(), "failed to serve a page", "path", r.URL.Path, "err", err)
@@ -242,7 +242,7 @@ func toAPIError(err error) *api.Error {
 }
 
 // serveStatic serves the style sheet, the script and the icon.
-func (s *site) serveStatic(w http.ResponseWriter, r *http.Request) {
+func (s *webUI) serveStatic(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w)
 	w.Header().Set("Cache-Control", "max-age=3600")
 	http.ServeFileFS(w, r, staticFS, "files/"+r.PathValue("name"))

@@ -326,7 +326,7 @@ func TestTranslations_CoverAllTexts(t *testing.T) {
 	}
 }
 
-func TestStepsBetween_Handoff(t *testing.T) {
+func TestProgressSteps_DescribeSwitchover(t *testing.T) {
 	before, after := api.NewStatus(apitest.HealthyCluster()), api.NewStatus(apitest.HealthyCluster())
 	after.Phase, after.Candidate = cluster.PhaseHandoff, "db2"
 	for i := range after.Nodes {
@@ -334,7 +334,7 @@ func TestStepsBetween_Handoff(t *testing.T) {
 			after.Nodes[i].ReadOnly = true
 		}
 	}
-	got := stepsBetween(before, after)
+	got := stepsBetweenStatuses(before, after)
 	want := []ProgressStep{{Text: "switchover to %s", Arg: "db2"}, {Node: "db1", Text: "its server is read-only"}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
