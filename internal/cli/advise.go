@@ -37,7 +37,7 @@ the output says which facts are missing. Nothing is changed.`,
 			if longest <= 0 && cmd.Flags().Changed("longest") {
 				return UsageErrorf("--longest %s: specify the duration of your longest statement, such as 30s or 5m", longest)
 			}
-			return e.adviseClient(cmd.Context(), kind, longest)
+			return e.recommendClientSettings(cmd.Context(), kind, longest)
 		},
 	}
 
@@ -52,7 +52,7 @@ func (e *Env) listClientKinds() error {
 		w := NewTable(b)
 		fmt.Fprintln(w, "KIND\tCLIENT\tALIASES")
 		for _, k := range kinds {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", k.Name, k.Title, OrDash(strings.Join(k.Aliases, ", ")))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", k.Name, k.Title, DashIfEmpty(strings.Join(k.Aliases, ", ")))
 		}
 		w.Flush()
 	})
@@ -71,7 +71,7 @@ type clientAdvice struct {
 	Proxies          []string                `json:"proxies,omitempty"`
 }
 
-func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Duration) error {
+func (e *Env) recommendClientSettings(ctx context.Context, kind string, longest time.Duration) error {
 	if _, err := advise.ForClient(kind, advise.ClusterInfo{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
@@ -91,20 +91,20 @@ func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Durati
 }
 
 func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
-	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", Printable(d.Cluster), d.Title)), Printable(d.From))
+	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", StripControlChars(d.Cluster), d.Title)), StripControlChars(d.From))
 	w := NewTable(b)
 	for _, way := range d.PrimaryAddresses {
-		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", Printable(way.HostPort()), way.What)
+		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", StripControlChars(way.HostPort()), way.What)
 	}
 	for _, way := range d.Readers {
-		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", Printable(way.HostPort()), way.What)
+		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", StripControlChars(way.HostPort()), way.What)
 	}
 	for _, name := range d.Proxies {
-		fmt.Fprintf(w, "  points to the primary\t%s\tat the address where it listens for clients\n", Printable(name))
+		fmt.Fprintf(w, "  points to the primary\t%s\tat the address where it listens for clients\n", StripControlChars(name))
 	}
 	w.Flush()
 	if d.Missing != "" {
-		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, Printable(d.Missing)))
+		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, StripControlChars(d.Missing)))
 	}
 	for _, a := range d.Assumed {
 		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, a))

@@ -54,8 +54,8 @@ func (e *Env) findSocketWithoutConfig() (string, bool) {
 
 type runFunc = func(cmd *cobra.Command, args []string) error
 
-// withAgent returns a RunE function that calls f with a client for the agent.
-func (e *Env) withAgent(f func(ctx context.Context, c *api.Client, args []string) error) runFunc {
+// withAgentClient returns a RunE function that calls f with a client for the agent.
+func (e *Env) withAgentClient(f func(ctx context.Context, c *api.Client, args []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := e.agentClient()
 		if err != nil {
@@ -70,10 +70,10 @@ func (e *Env) withAgent(f func(ctx context.Context, c *api.Client, args []string
 	}
 }
 
-// showDocument returns a RunE function that fetches a document from the agent and prints it.
-func showDocument[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
+// fetchAndPrintFunc returns a RunE function that fetches a document from the agent and prints it.
+func fetchAndPrintFunc[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
 	print func(*strings.Builder, T)) runFunc {
-	return e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+	return e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 		document, err := fetch(c, ctx)
 		if err != nil {
 			return err

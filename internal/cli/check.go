@@ -60,7 +60,8 @@ func withLagLimit(path string, lag time.Duration) string {
 	return path + "?" + url.Values{"lag": {lag.String()}}.Encode()
 }
 
-// serviceCheckNames are the other names of the checks, in the words of a service cluster.
+// serviceCheckNames maps each health check command to its alias for a service cluster, such as
+// "active" for "primary".
 var serviceCheckNames = map[string][]string{"primary": {"active"}, "replica": {"standby"}}
 
 // newHealthCheckCommand returns a command that runs one health check.
@@ -68,16 +69,16 @@ func newHealthCheckCommand(e *Env, use, short, long, example string, path func()
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: use, Aliases: serviceCheckNames[use], Short: short, Long: long, Example: example, Args: NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			result, err := c.RunHealthCheck(ctx, path())
 			if err != nil {
 				return err
 			}
-			err = e.printResult(result, func(b *strings.Builder) { fmt.Fprintln(b, Printable(result.Reason)) })
+			err = e.printResult(result, func(b *strings.Builder) { fmt.Fprintln(b, StripControlChars(result.Reason)) })
 			if err == nil && !result.OK {
-				err = exitErrorf(exitFailed, "check failed: %s", Printable(result.Reason))
+				err = exitErrorf(exitFailed, "check failed: %s", StripControlChars(result.Reason))
 			}
 			return err
 		}),

@@ -86,7 +86,8 @@ It never changes the database server, its data, or any file.`,
 	return cmd
 }
 
-// clusterToClean returns the only cluster to clean, or "" if none was named and the host has no other.
+// clusterToClean returns the name of the cluster whose network state is removed. It returns "",
+// which means all clusters, if the user named none and the host has at most one.
 func (e *Env) clusterToClean() (string, error) {
 	inFile := config.ReadClusterName(e.config)
 	switch name := cmp.Or(e.cluster.name, e.cluster.flag); {
@@ -116,10 +117,10 @@ func printCleanResult(b *strings.Builder, c CleanResult) {
 		verb = "would remove"
 	}
 	for _, l := range c.Removed {
-		fmt.Fprintf(b, "%s %s %s\n", verb, l.Kind, Printable(l.Name))
+		fmt.Fprintf(b, "%s %s %s\n", verb, l.Kind, StripControlChars(l.Name))
 	}
 	for _, l := range c.Kept {
-		fmt.Fprintf(b, "kept %s %s: %s\n", l.Kind, Printable(l.Name), Printable(l.Why))
+		fmt.Fprintf(b, "kept %s %s: %s\n", l.Kind, StripControlChars(l.Name), StripControlChars(l.Why))
 	}
 	if len(c.Removed)+len(c.Kept) == 0 {
 		fmt.Fprintln(b, "no network state of Baton was found on this host")

@@ -25,7 +25,7 @@ import (
 )
 
 // Main runs a baton command line and returns the exit code.
-func Main(args []string, stdin, stdout, stderr *os.File, w Wiring) int {
+func Main(args []string, stdin, stdout, stderr *os.File, w Dependencies) int {
 	commands := func(e *Env) *cobra.Command {
 		e.wiring = w
 		return newRootCommand(e)
@@ -69,7 +69,7 @@ type Env struct {
 	width       func() int // The width of standard output in columns, or 0 if it is unknown.
 	barWidth    func() int // The width of standard error in columns, or 0 if it cannot show a progress bar.
 	progress    *progress  // The progress display is nil unless the command shows its progress.
-	wiring      Wiring
+	wiring      Dependencies
 
 	// Global flags.
 	output  string // The output format: "table" or "json".
@@ -117,9 +117,9 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 
 	AddCommandGroup(root, "Inspect the cluster",
 		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newActionsCommand(e),
-		newLostCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
+		newLostTransactionsCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
 	AddCommandGroup(root, "Operate the cluster",
-		e.skipUnlessUnitRunsClusterServer(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedCommand(e),
+		e.skipSwitchoverForOtherUnits(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e))
 	AddCommandGroup(root, "Set up and configure the cluster",
 		newInitCommand(e), newImportCommand(e), newSetupCommand(e), newNodeCommand(e), newJoinCommand(e),
@@ -177,14 +177,14 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 			if !slices.Contains(append(strings.Fields(cmd.Annotations[extraFormatAnnotation]), "table", "json"), e.output) {
 				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output, cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"))
 			}
-			if err := e.resolveTarget(cmd); err != nil {
+			if err := e.chooseLocalOrRemoteAgent(cmd); err != nil {
 				return err
 			}
 			if err := e.selectCluster(cmd, args); err != nil {
 				return err
 			}
 			e.commandStarted = true
-			if err := e.refuseOnService(cmd); err != nil {
+			if err := e.refuseIfServiceCluster(cmd); err != nil {
 				return err
 			}
 			defer e.showProgress(cmd)()
@@ -204,9 +204,9 @@ func newGroupCommand(use, short string, commands ...*cobra.Command) *cobra.Comma
 	return cmd
 }
 
-// argsBetween returns a validator for the number of arguments. format receives the command's path
+// argCountValidator returns a validator for the number of arguments. format receives the command's path
 // and the actual number.
-func argsBetween(least, most int, format string) cobra.PositionalArgs {
+func argCountValidator(least, most int, format string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
 			return UsageErrorf(format, cmd.CommandPath(), len(args))
@@ -240,9 +240,9 @@ func isInterrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), conte
 // Commands returns the command tree, for generating and checking documentation.
 func Commands() *cobra.Command { return newRootCommand(&Env{Out: io.Discard, Err: io.Discard}) }
 
-// Wiring has the functions that commands need from packages that cli may not import. The import
+// Dependencies has the functions that commands need from packages that cli may not import. The import
 // rule ensures that the command line itself cannot harm a database. cmd/baton sets all fields.
-type Wiring struct {
+type Dependencies struct {
 	// Run runs this host's agent until ctx is canceled.
 	Run func(ctx context.Context, c *config.Config) error
 	// Check validates a configuration against this host and the database servers, without changing

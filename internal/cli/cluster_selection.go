@@ -36,7 +36,8 @@ type clusterSelection struct {
 	isEnabled bool   // false in baton-lab, whose commands act on no installed cluster
 	flag      string // the value of --cluster
 	name      string // the selected cluster; empty if only a file or a socket was selected
-	// hint is the cluster that the commands in messages must name. It is empty if they need no name.
+	// hint is the cluster that is added to the commands that messages suggest to the user. It is
+	// empty if those commands need no --cluster flag.
 	hint installed.Cluster
 }
 
@@ -62,7 +63,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	flag := cmd.Flag("cluster").Value.String()
 	switch {
 	case cmd.Flag("config").Changed:
-		if inFile := config.ReadClusterName(e.config); flag != "" && inFile != "" && inFile != flag && path != "baton drill" { // a drill has its own check
+		if inFile := config.ReadClusterName(e.config); flag != "" && inFile != "" && inFile != flag && path != "baton drill" { // `baton drill` validates --cluster itself
 			return UsageErrorf("--cluster %s contradicts --config: %s belongs to cluster %s", flag, e.config, inFile)
 		}
 		return nil
@@ -81,11 +82,11 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	case len(all) == 0, path == "baton run": // baton.service must never start another cluster's agent
 	case len(all) == 1:
 		e.config = all[0].File
-	case hasDefault && stoppingUnitPID(cmd) != 0: // the drop-in acts only if the unit runs this cluster's server
+	case hasDefault && stoppingUnitPID(cmd) != 0: // the systemd drop-in checks later which cluster's server is stopping
 	case hasDefault && slices.Contains(readOnlyCommands, path):
-		e.setHintCluster(cmd, all[0])
+		e.setClusterForCommandHints(cmd, all[0])
 		if e.interactive {
-			e.warn("this host has the clusters %s; showing %s. Select another with --cluster", joinClusterNames(all), OrDash(all[0].Name))
+			e.warn("this host has the clusters %s; showing %s. Select another with --cluster", joinClusterNames(all), DashIfEmpty(all[0].Name))
 		}
 	default:
 		return UsageErrorf("this host has several clusters (%s); select one with --cluster NAME or %s", joinClusterNames(all), installed.ClusterEnv)
@@ -102,8 +103,8 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 		selected = installed.Cluster{Name: name, File: installed.FileOf(name)}
 		socket := filepath.Join(defaultRunDir, name+".sock")
 		switch _, err := os.Stat(socket); {
-		case cmd.CommandPath() == "baton clean": // the files may already be deleted
-		case err == nil && !isLocalCommand(cmd): // this user cannot read the configuration
+		case cmd.CommandPath() == "baton clean": // `baton clean` also works after the configuration was deleted
+		case err == nil && !isLocalCommand(cmd): // use the socket: this user cannot read the configuration
 			e.socket = socket
 		case len(all) == 0:
 			return UsageErrorf("this host has no cluster %s; install it with `baton setup DIRECTORY`, or specify its file with --config", name)
@@ -113,22 +114,23 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 	}
 	e.config, e.cluster.name = selected.File, name
 	if isFlag && len(all) > 1 {
-		e.setHintCluster(cmd, selected)
+		e.setClusterForCommandHints(cmd, selected)
 	}
 	return nil
 }
 
-// verbatimCommands lists the commands that print settings or data, which must not be changed.
+// verbatimCommands lists the commands that print settings or data. Their output is not changed by
+// addClusterToCommandHints.
 var verbatimCommands = []string{"baton config history", "baton config keepalived", "baton config show", "baton export", "baton lost"}
 
-func (e *Env) setHintCluster(cmd *cobra.Command, c installed.Cluster) {
+func (e *Env) setClusterForCommandHints(cmd *cobra.Command, c installed.Cluster) {
 	if !slices.Contains(verbatimCommands, cmd.CommandPath()) {
 		e.cluster.hint = c
 	}
 }
 
-// useInstalledFile selects the cluster that setup or join has installed.
-func (e *Env) useInstalledFile(r SetupResult) {
+// selectInstalledCluster selects the cluster that setup or join has installed.
+func (e *Env) selectInstalledCluster(r SetupResult) {
 	e.config = cmp.Or(r.Config, e.config)
 	if len(installed.List().Without(r.Cluster)) > 0 {
 		e.cluster.hint = installed.Cluster{Name: r.Cluster, File: e.config}
@@ -143,7 +145,7 @@ func (e *Env) verifyAgentCluster(ctx context.Context, c *api.Client) error {
 	}
 	st, err := c.Status(ctx)
 	if err == nil && st.Cluster != e.cluster.flag {
-		return UsageErrorf("the agent at %s belongs to cluster %s, not to %s", cmp.Or(e.remote.server, e.socket), Printable(st.Cluster), e.cluster.flag)
+		return UsageErrorf("the agent at %s belongs to cluster %s, not to %s", cmp.Or(e.remote.server, e.socket), StripControlChars(st.Cluster), e.cluster.flag)
 	}
 	return err
 }
@@ -164,9 +166,9 @@ var (
 	unitHintPattern = regexp.MustCompile("((?:systemctl [a-z]+(?: --now)?|journalctl -u) baton)($|[\\s`),;])")
 )
 
-// addClusterToHints makes the commands that a message recommends act on the selected cluster. The
-// agents write many of these messages, and do not know what the reader's host needs.
-func (e *Env) addClusterToHints(text string) string {
+// addClusterToCommandHints adds the selected cluster to the baton commands that a message suggests.
+// The agents write many of these messages, and do not know whether the user's host needs --cluster.
+func (e *Env) addClusterToCommandHints(text string) string {
 	if e.cluster.hint.Name == "" {
 		return text
 	}

@@ -16,7 +16,7 @@ func TestClusterSelection_ListsOnlyExistingCommands(t *testing.T) {
 	}
 }
 
-func TestAddClusterToHints(t *testing.T) {
+func TestSuggestedCommands_IncludeClusterName(t *testing.T) {
 	e := &Env{cluster: clusterSelection{hint: installed.Cluster{Name: "crm", File: installed.FileOf("crm")}}}
 	for text, want := range map[string]string{
 		"see `baton status`":                        "see `baton --cluster crm status`",
@@ -27,7 +27,7 @@ func TestAddClusterToHints(t *testing.T) {
 		"the baton agent, created by `baton init`":  "the baton agent, created by `baton init`",
 		"command: /usr/local/bin/baton status json": "command: /usr/local/bin/baton status json",
 	} {
-		if got := e.addClusterToHints(text); got != want {
+		if got := e.addClusterToCommandHints(text); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -80,7 +80,7 @@ files, and only the file names are shown.`,
 			if err != nil {
 				return err
 			}
-			if yaml && e.JSON() {
+			if yaml && e.IsJSONOutput() {
 				fmt.Fprintln(e.Err, "baton: warning: -o json has no effect with --yaml")
 			}
 			if yaml {
@@ -94,7 +94,7 @@ files, and only the file names are shown.`,
 				w := NewTable(b)
 				fmt.Fprintln(w, "KEY\tVALUE\tSOURCE")
 				for _, r := range c.Rows() {
-					fmt.Fprintf(w, "%s\t%s\t%s\n", r.Key, OrDash(r.Value), r.Source)
+					fmt.Fprintf(w, "%s\t%s\t%s\n", r.Key, DashIfEmpty(r.Value), r.Source)
 				}
 				w.Flush()
 			})
@@ -111,7 +111,7 @@ func (e *Env) printFindings(w io.Writer, found config.Findings) {
 		if f.Severity == config.Warning {
 			color = yellow
 		}
-		fmt.Fprintln(w, e.colorize(color, Printable(f.String())))
+		fmt.Fprintln(w, e.colorize(color, StripControlChars(f.String())))
 	}
 }
 

@@ -55,7 +55,7 @@ func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settings
 	if p.DryRun {
 		return e.printResult(plan, func(b *strings.Builder) { printSettingsPlan(b, plan, "would become") })
 	}
-	if !e.JSON() {
+	if !e.IsJSONOutput() {
 		var b strings.Builder
 		printSettingsPlan(&b, plan, "is")
 		if err := e.printText(b.String()); err != nil {
@@ -67,7 +67,7 @@ func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settings
 	if err := e.awaitSettings(ctx, c, plan); err != nil {
 		return err
 	}
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(plan)
 	}
 	return e.printText(fmt.Sprintf("version %d is active\n", plan.Version))
@@ -87,14 +87,14 @@ func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, becomes string
 		common = slices.DeleteFunc(slices.Clone(common), func(c string) bool { return !slices.Contains(n.Changes, c) })
 	}
 	for _, c := range common {
-		fmt.Fprintf(b, "  %s\n", Printable(c))
+		fmt.Fprintf(b, "  %s\n", StripControlChars(c))
 	}
 	var restart, skipped []string
 	moves := ""
 	for _, n := range plan.Nodes {
 		for _, c := range n.Changes {
 			if !slices.Contains(common, c) {
-				fmt.Fprintf(b, "  on %s: %s\n", n.Node, Printable(c))
+				fmt.Fprintf(b, "  on %s: %s\n", n.Node, StripControlChars(c))
 			}
 		}
 		if len(n.Restart) > 0 {
@@ -166,7 +166,7 @@ restart in place one at a time. Write KEY as in ` + "`baton config show`" + `. A
 restores the default.`,
 		Example: "  baton config set timing.lease=3s detection.failures=4 --because \"the new network\"\n  baton config set 'nodes[db2].prefer=5' --dry-run",
 		Args:    cobra.ArbitraryArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			p.Set = map[string]string{}
 			for _, arg := range args {
 				key, value, hasValue := strings.Cut(arg, "=")
@@ -195,8 +195,8 @@ func newConfigUndoCommand(e *Env) *cobra.Command {
 		Long: `Restores an earlier version of the shared settings as the newest version. The default
 is the previous version. Version 0 means the settings in the nodes' own files.`,
 		Example: "  baton config undo\n  baton config undo 4 --because \"the old network is back\"",
-		Args:    argsBetween(0, 1, "%s takes a version, got %d arguments"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argCountValidator(0, 1, "%s takes a version, got %d arguments"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			now, err := c.Settings(ctx)
 			if err != nil {
 				return err
@@ -224,15 +224,15 @@ func newConfigHistoryCommand(e *Env) *cobra.Command {
 		Long:    "Lists the versions of the shared settings, newest first. `-o json` also includes their text.",
 		Example: "  baton config history",
 		Args:    NoArgs,
-		RunE: showDocument(e, (*api.Client).SettingsVersions, func(b *strings.Builder, all []api.SettingsVersion) {
+		RunE: fetchAndPrintFunc(e, (*api.Client).SettingsVersions, func(b *strings.Builder, all []api.SettingsVersion) {
 			if len(all) == 0 {
 				fmt.Fprintln(b, "the cluster has no shared settings yet: only the nodes' files are in use")
 				return
 			}
 			for _, v := range all {
-				fmt.Fprintf(b, "version %d  %s  %s  %s\n", v.Version, timeline.FormatTimestamp(v.At), OrDash(v.By), OrDash(v.Why))
+				fmt.Fprintf(b, "version %d  %s  %s  %s\n", v.Version, timeline.FormatTimestamp(v.At), DashIfEmpty(v.By), DashIfEmpty(v.Why))
 				for _, c := range v.Changes {
-					fmt.Fprintf(b, "    %s\n", Printable(c))
+					fmt.Fprintf(b, "    %s\n", StripControlChars(c))
 				}
 			}
 		}),
@@ -254,7 +254,7 @@ The first change copies the cluster-wide settings from this node's file. After t
 those lines in the files are ignored, and ` + "`baton config check`" + ` lists them.`,
 		Example: "  baton config edit\n  baton config edit --file new.yaml --because \"as reviewed\"\n  baton config edit --file - < new.yaml",
 		Args:    NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if file == "" {
 				return e.editSettings(ctx, c, p)
 			}

@@ -22,7 +22,7 @@ AGE is how long a connection has been in the table, which is at most the uptime
 of the agent on its node. Connections newer than the table may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
-		RunE:    showDocument(e, (*api.Client).ConnectionTable, printConnectionTable),
+		RunE:    fetchAndPrintFunc(e, (*api.Client).ConnectionTable, printConnectionTable),
 	}
 }
 
@@ -31,7 +31,7 @@ func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "CLIENT\tVIP\tNODE\tAGE")
 		for _, c := range l.Connections {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Age.Duration().Round(time.Second))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", StripControlChars(c.Client), StripControlChars(c.Address), l.Node, c.Age.Duration().Round(time.Second))
 		}
 		w.Flush()
 		fmt.Fprintln(b)
@@ -48,6 +48,6 @@ func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 		fmt.Fprintf(b, "%d more are not tracked: connections.limit is %d\n", l.Untracked, l.Limit)
 	}
 	if l.StaleReason != "" {
-		fmt.Fprintln(b, "not up to date: "+Printable(l.StaleReason))
+		fmt.Fprintln(b, "not up to date: "+StripControlChars(l.StaleReason))
 	}
 }

@@ -34,7 +34,7 @@ behavior of switches, routers and other systems is not measured, and is shown on
 --all, with its source. Nothing is changed.`,
 		Example: "  baton doctor\n  baton doctor --all\n  baton doctor -o json | jq '.advice[0]'",
 		Args:    NoArgs,
-		RunE:    showDocument(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),
+		RunE:    fetchAndPrintFunc(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),
 	}
 
 	cmd.Flags().BoolVar(&all, "all", false, "also show settings that need no change, and the typical behavior of systems that cannot be inspected")
@@ -43,7 +43,7 @@ behavior of switches, routers and other systems is not measured, and is shown on
 
 func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all bool) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
-		e.colorize(bold, fmt.Sprintf("%s: estimated outage time", Printable(x.Cluster))), x.Epoch, x.Node)
+		e.colorize(bold, fmt.Sprintf("%s: estimated outage time", StripControlChars(x.Cluster))), x.Epoch, x.Node)
 	if len(x.Advice) > 0 && x.Advice[0].Saves > 0 {
 		fmt.Fprintf(b, "Largest possible saving: %s\n", adviceText(x.Advice[0]))
 	}
@@ -55,7 +55,7 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 	}
 	e.printEndpointDelays(b, x.Endpoints)
 	e.printClientDelays(b, x.ClientDelays)
-	e.printClientPath(b, x, all)
+	e.printHostNetworkSettings(b, x, all)
 	if len(x.RecentSwitches) > 0 {
 		e.printTitle(b, "Recent switches")
 		t := NewTable(b)
@@ -76,13 +76,13 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 
 func adviceText(a api.Advice) string {
 	if a.Saves == 0 {
-		return Printable(a.Text)
+		return StripControlChars(a.Text)
 	}
 	text := "up to " + config.FormatDuration(a.Saves.Duration().Round(time.Millisecond))
 	if a.AppliesTo != "" {
 		text += " (" + a.AppliesTo + ")"
 	}
-	return text + ": " + Printable(a.Text)
+	return text + ": " + StripControlChars(a.Text)
 }
 
 // printScenario prints the phases of one outage scenario and compares them with the last outage of
@@ -98,7 +98,7 @@ func (e *Env) printScenario(b *strings.Builder, cause string, w api.OutageScenar
 		if w.Last != nil {
 			then = durationOrUnknown(w.Last.PhaseByName(p.Name).Took) + "\t"
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, durationOrUnknown(p.Duration), then, Printable(phaseSourceText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, durationOrUnknown(p.Duration), then, StripControlChars(estimateSourceText(p)))
 	}
 
 	t.Flush()
@@ -142,7 +142,7 @@ func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 		if p.Duration != nil && p.Duration.Duration() >= 10*time.Second {
 			takes = config.FormatDuration(p.Duration.Duration().Round(time.Second))
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(phaseSourceText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, StripControlChars(estimateSourceText(p)))
 	}
 	t.Flush()
 }
@@ -164,7 +164,7 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 		if r.Calls != nil {
 			delay += "; " + endpointCallsText(*r.Calls)
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", Printable(r.Name), r.Kind, delay)
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", StripControlChars(r.Name), r.Kind, delay)
 	}
 
 	t.Flush()
@@ -211,7 +211,7 @@ func durationOrUnknown(m *timeline.Millis) string {
 	return timeline.FormatDuration(m.Duration())
 }
 
-func phaseSourceText(p api.OutagePhase) string {
+func estimateSourceText(p api.OutagePhase) string {
 	if p.Worst != nil {
 		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.FormatDuration(p.Worst.Duration()))
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// printClientPath prints the host settings that should be changed. If all is true, it prints all
+// printHostNetworkSettings prints the host settings that should be changed. If all is true, it prints all
 // inspected settings.
-func (e *Env) printClientPath(b *strings.Builder, x api.OutageEstimate, all bool) {
+func (e *Env) printHostNetworkSettings(b *strings.Builder, x api.OutageEstimate, all bool) {
 	if len(x.Hosts) == 0 {
 		return
 	}
@@ -55,26 +55,26 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 	t := NewTable(b)
 	for _, h := range hosts {
 		if h.ReadError != "" {
-			fmt.Fprintf(t, "  %s\tnot known: %s\n", h.Node, Printable(h.ReadError))
+			fmt.Fprintf(t, "  %s\tnot known: %s\n", h.Node, StripControlChars(h.ReadError))
 			continue
 		}
 		name := string(h.Node)
 		for _, p := range h.Paths {
-			fmt.Fprintf(t, "  %s\t%s\n", name, Printable(vipPathText(p)))
+			fmt.Fprintf(t, "  %s\t%s\n", name, StripControlChars(vipRouteText(p)))
 			name = ""
 		}
 		if len(h.Paths) == 0 {
 			fmt.Fprintf(t, "  %s\tinspected; the cluster has no VIP\n", name)
 		}
 		for _, m := range h.Missing {
-			fmt.Fprintf(t, "  \tnot read: %s\n", Printable(m))
+			fmt.Fprintf(t, "  \tnot read: %s\n", StripControlChars(m))
 		}
 	}
 
 	t.Flush()
 }
 
-func vipPathText(p convergence.AddressPath) string {
+func vipRouteText(p convergence.AddressPath) string {
 	switch {
 	case p.ReadError != "":
 		return fmt.Sprintf("%s: %s", p.Address, p.ReadError)

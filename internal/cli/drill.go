@@ -39,7 +39,7 @@ type DrillOptions struct {
 type DrillReport interface {
 	Text(timeline.TextRenderer) string
 	HTML() ([]byte, error)
-	Failed() bool // Failed reports whether the drill left the cluster's earlier state unrestored.
+	Failed() bool // Failed reports whether the drill could not restore the cluster's earlier state.
 }
 
 // DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
@@ -73,7 +73,7 @@ cluster is healthy. A separate process reverts the fault even if this command di
   baton drill --cluster shop --connect db.example:3306 --user shop --fault kill-server --report drill.html
   baton drill --cluster shop --health https://shop.example/health --yes -o json`,
 		Args: NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) (err error) {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) (err error) {
 			o.Agent = c
 			if o.Config, err = e.loadConfig(); err != nil {
 				return err
@@ -131,7 +131,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 		return UsageErrorf("%w", err)
 	}
 	defer page.closeFile()
-	o.Progress = func(line string) { fmt.Fprintln(e.Err, Printable(line)) }
+	o.Progress = func(line string) { fmt.Fprintln(e.Err, StripControlChars(line)) }
 	o.Confirm = func(what string) error {
 		fmt.Fprint(e.Err, what)
 		return e.confirm(yes, "Start the drill?")
@@ -142,7 +142,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 		return err
 	}
 	err = errors.Join(err, page.writeReport(r))
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		err = errors.Join(err, e.PrintJSON(r))
 	} else {
 		err = errors.Join(err, e.printText(r.Text(e.timelineStyle())))

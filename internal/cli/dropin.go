@@ -23,10 +23,10 @@ func stoppingUnitPID(cmd *cobra.Command) int {
 	return pid
 }
 
-// skipUnlessUnitRunsClusterServer makes the switchover that the systemd drop-in requests do nothing
+// skipSwitchoverForOtherUnits makes the switchover that the systemd drop-in requests do nothing
 // unless the unit that is being stopped runs this cluster's server. The check is here and not in
 // the drop-in, because earlier versions have copied the drop-in to other units.
-func (e *Env) skipUnlessUnitRunsClusterServer(cmd *cobra.Command) *cobra.Command {
+func (e *Env) skipSwitchoverForOtherUnits(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		mainPID := stoppingUnitPID(cmd)

@@ -115,7 +115,7 @@ func (e *Env) reportErrorAndGetExitCode(err error) int {
 		}{err.Error(), int(code)})
 		fmt.Fprintf(e.Err, "%s\n", b)
 	default:
-		fmt.Fprintf(e.Err, "baton: %s\n", e.addClusterToHints(err.Error()))
+		fmt.Fprintf(e.Err, "baton: %s\n", e.addClusterToCommandHints(err.Error()))
 	}
 	return int(code)
 }

@@ -29,13 +29,13 @@ healthy cluster nodes report their positions once per timing.beat, so the positi
 may be that old. Nothing is changed.`,
 		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
-		RunE:    showDocument(e, (*api.Client).Explain, e.printExplanation),
+		RunE:    fetchAndPrintFunc(e, (*api.Client).Explain, e.printExplanation),
 	}
 }
 
 func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
-		e.colorize(bold, fmt.Sprintf("%s: %s", Printable(x.Cluster), x.Headline)), x.Epoch, x.Node)
+		e.colorize(bold, fmt.Sprintf("%s: %s", StripControlChars(x.Cluster), x.Headline)), x.Epoch, x.Node)
 	e.printVerdict(b, x)
 	if x.Forecast != nil {
 		e.printFailoverForecast(b, x)
@@ -55,7 +55,7 @@ func (e *Env) printTitle(b *strings.Builder, text string) {
 // printLabeledItem prints the lines of an item, with the label on the first line only.
 func printLabeledItem(b *strings.Builder, name string, lines ...string) {
 	for _, l := range lines {
-		fmt.Fprintf(b, "  %-9s %s\n", name, Printable(l))
+		fmt.Fprintf(b, "  %-9s %s\n", name, StripControlChars(l))
 		name = ""
 	}
 }
@@ -147,8 +147,8 @@ func printRejectedCandidates(b *strings.Builder, rejected []api.RejectedCandidat
 	printLabeledItem(b, "rejected", all...)
 }
 
-// durationEstimateText describes the estimated duration of a failover or switchover and the times
-// that it consists of.
+// durationEstimateText describes the estimated duration of a failover or switchover and its
+// components, such as the wait for the lease to expire.
 func durationEstimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 	var parts []string
 	if t.Lease > 0 {

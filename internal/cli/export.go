@@ -19,7 +19,7 @@ strings. Unknown values are empty. New fields are added at the end.`,
 		Example:     "  baton export >shop.csv\n  baton export -o json",
 		Args:        NoArgs,
 		Annotations: map[string]string{extraFormatAnnotation: "csv"},
-		RunE:        showDocument(e, (*api.Client).Inventory, printInventory),
+		RunE:        fetchAndPrintFunc(e, (*api.Client).Inventory, printInventory),
 	}
 }
 

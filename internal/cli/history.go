@@ -41,7 +41,7 @@ node was not promoted, and how the record changed.`,
 			}
 			return nil
 		},
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if len(args) == 0 {
 				all, err := c.History(ctx)
 				if err != nil {

@@ -149,8 +149,8 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 	return cmd
 }
 
-// hookArgs returns an argument validator that expects one of the given names, followed by at least
-// one command. most is the maximum number of commands.
+// hookArgs returns a validator for command-line arguments. It expects one of the given names,
+// followed by at least one command. The parameter most is the maximum number of commands.
 func hookArgs(names []string, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < 2 || len(args) > most+1 || !slices.Contains(names, args[0]) {
@@ -161,7 +161,7 @@ func hookArgs(names []string, most int) cobra.PositionalArgs {
 	}
 }
 
-// runLegacyHook reads the hook's event and runs the resulting calls in order.
+// runLegacyHook reads the hook's event and runs the scripts for that event in order.
 func (e *Env) runLegacyHook(ctx context.Context, hosts []string, calls func(legacyhook.Event) ([]legacyhook.Call, error)) error {
 	event, err := e.readHookEvent(hosts)
 	if err != nil {

@@ -49,7 +49,8 @@ docs/migration.md describes the next steps.`,
     --data lb1=10.0.0.21 --data lb2=10.0.0.22 --witness db1=10.0.0.11`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, files []string) error {
-			// In `import --service keepalived.conf`, the flag has consumed the file instead of ports.
+			// In `import --service keepalived.conf`, --service has taken the file name as its list
+			// of ports. Treat that value as an input file instead.
 			lacksPorts := len(n.service.ports) == 1 && isRegularFile(n.service.ports[0])
 			if lacksPorts {
 				files, n.service.ports = append(n.service.ports, files...), nil
@@ -72,7 +73,7 @@ docs/migration.md describes the next steps.`,
 			if err != nil {
 				return UsageErrorf("%w", err)
 			}
-			return e.printImport(result, out)
+			return e.printImportResult(result, out)
 		},
 	}
 
@@ -96,14 +97,14 @@ func isRegularFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// printImport outputs the converted configuration and the import report. If out is set, the
+// printImportResult outputs the converted configuration and the import report. If out is set, the
 // configuration goes to that file and the report to standard output. Otherwise they go to standard
 // output and standard error.
-func (e *Env) printImport(result importer.Result, out string) error {
+func (e *Env) printImportResult(result importer.Result, out string) error {
 	var files []string
 	if out != "" {
 		var err error
-		if files, err = writeImport(result, out); err != nil {
+		if files, err = writeImportedConfig(result, out); err != nil {
 			return err
 		}
 	}
@@ -113,7 +114,7 @@ func (e *Env) printImport(result importer.Result, out string) error {
 		missing = config.Findings{}
 	}
 	switch {
-	case e.JSON():
+	case e.IsJSONOutput():
 		document := struct {
 			Files         []string           `json:"files,omitempty"`
 			Configuration string             `json:"configuration,omitempty"`
@@ -138,15 +139,15 @@ func (e *Env) printImport(result importer.Result, out string) error {
 		}
 	}
 
-	if !e.JSON() {
+	if !e.IsJSONOutput() {
 		for _, hint := range result.Hints {
-			fmt.Fprintf(e.Err, "\nHint: %s.\n", Printable(hint))
+			fmt.Fprintf(e.Err, "\nHint: %s.\n", StripControlChars(hint))
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	if !e.JSON() {
+	if !e.IsJSONOutput() {
 		fmt.Fprintln(e.Err)
 		e.printFindings(e.Err, missing)
 	}
@@ -177,12 +178,12 @@ func importReport(settings []importer.Setting) string {
 			if s.Line > 0 {
 				where += fmt.Sprintf(":%d", s.Line)
 			}
-			fmt.Fprintf(&b, "  %s: %s", where, Printable(s.Name))
+			fmt.Fprintf(&b, "  %s: %s", where, StripControlChars(s.Name))
 			if s.Key != "" {
-				fmt.Fprintf(&b, " -> %s", Printable(s.Key))
+				fmt.Fprintf(&b, " -> %s", StripControlChars(s.Key))
 			}
 			if s.Why != "" {
-				fmt.Fprintf(&b, ": %s", Printable(s.Why))
+				fmt.Fprintf(&b, ": %s", StripControlChars(s.Why))
 			}
 			b.WriteString("\n")
 		}
@@ -190,9 +191,9 @@ func importReport(settings []importer.Setting) string {
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
-// writeImport writes the configuration and its password files. Only the owner can read them,
+// writeImportedConfig writes the configuration and its password files. Only the owner can read them,
 // because script arguments may contain passwords. It never overwrites a file.
-func writeImport(result importer.Result, out string) (files []string, err error) {
+func writeImportedConfig(result importer.Result, out string) (files []string, err error) {
 	contents := map[string]string{out: string(result.Text)}
 	files = []string{out}
 	for _, name := range slices.Sorted(maps.Keys(result.Secrets)) {

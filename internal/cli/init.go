@@ -230,7 +230,7 @@ func (e *Env) initCluster(n initFlags) error {
 }
 
 func (e *Env) printInitResult(name string, made generate.GeneratedFiles) error {
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(struct {
 			Cluster string   `json:"cluster"`
 			Dir     string   `json:"dir"`

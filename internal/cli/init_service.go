@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// serviceInitFlags are the flags of `baton init` for a service, and for the external etcd that
-// replaces the witness of a pair.
+// serviceInitFlags are the `baton init` flags that describe a service and an external etcd. With an
+// external etcd, a service of two nodes needs no witness.
 type serviceInitFlags struct {
 	ports, checks, commands   []string
 	etcd                      []string
@@ -32,7 +32,8 @@ func (f *serviceInitFlags) registerFlags(cmd *cobra.Command) {
 	flags.StringArrayVar(&f.commands, "check-command", nil, "health check `command` that must exit with status 0; can be repeated")
 }
 
-// registerInitFlags adds the flags that only `baton init` has, after all its other flags.
+// registerInitFlags adds the external etcd flags, which only `baton init` has, and marks the flags
+// that exclude each other. Call it after all other flags are registered.
 func (f *serviceInitFlags) registerInitFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&f.etcd, "etcd", nil, "client `URLs` of an external etcd; with it, a service needs no witness")
@@ -47,8 +48,8 @@ func (f *serviceInitFlags) registerInitFlags(cmd *cobra.Command) {
 	}
 }
 
-// applyTo adds the service and the external etcd to options that already have their nodes. It
-// reports all invalid flags together.
+// applyTo adds the service and the external etcd to the generator options o, whose nodes must
+// already be set. It reports all invalid flags together.
 func (f serviceInitFlags) applyTo(o *generate.Options) error {
 	var etcdErr error
 	o.Etcd, etcdErr = f.readEtcdFiles()
@@ -61,7 +62,7 @@ func (f serviceInitFlags) applyTo(o *generate.Options) error {
 	ports, portsErr := parseServicePorts(f.ports)
 	checks, checksErr := f.parseChecks()
 	o.Service = &config.Service{Ports: ports, Checks: checks}
-	preferInOrder(o.Nodes)
+	assignDescendingPriorities(o.Nodes)
 	return errors.Join(etcdErr, portsErr, checksErr)
 }
 
@@ -148,8 +149,8 @@ func splitCommand(line string) []string {
 	return words
 }
 
-// preferInOrder gives the nodes that run the service the priorities 100, 90, 80 and so on.
-func preferInOrder(nodes []config.Node) {
+// assignDescendingPriorities gives the nodes that run the service the priorities 100, 90, 80 and so on.
+func assignDescendingPriorities(nodes []config.Node) {
 	prefer := 100
 	for i := range nodes {
 		if nodes[i].Role == cluster.DataRole {

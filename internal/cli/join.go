@@ -89,7 +89,7 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 	defer c.Close()
 	waiting, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	if err := e.awaitJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
+	if err := e.awaitNodeJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
 		if errors.Is(waiting.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
 			return exitErrorf(exitTimeout, "%s is not ready yet: %w; see `baton status`", result.Node, err)
 		}
@@ -100,8 +100,8 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 	})
 }
 
-// awaitJoined waits until the node has fully joined, and reports each step that it waits for.
-func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replace bool, report func(string)) error {
+// awaitNodeJoined waits until the node has fully joined, and reports each step that it waits for.
+func (e *Env) awaitNodeJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replace bool, report func(string)) error {
 	lastReason := ""
 	for {
 		reason, err := e.joinWaitReason(ctx, c, n, &replace)
@@ -113,7 +113,7 @@ func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName
 			if !strings.HasPrefix(reason, recloneProgressPrefix) { // a reclone has its own progress bar
 				e.progress.setStep(progressStep{text: reason})
 			}
-			report(Printable(reason))
+			report(StripControlChars(reason))
 		}
 		select {
 		case <-ctx.Done():
@@ -123,8 +123,8 @@ func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName
 	}
 }
 
-// joinWaitReason returns what a new node is still waiting for, or "" if it has fully joined. If
-// *replace is set, it requests a reclone once.
+// joinWaitReason returns what a new node is still waiting for, or "" if the node has fully joined.
+// If *replace is true, it also requests a reclone of the node's data, at most once.
 func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeName, replace *bool) (string, error) {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -155,24 +155,24 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
 		e.progress.setStep(rejoinStep(st))
-		return recloneProgressPrefix + OrDash(st.Rejoin.Progress), nil
+		return recloneProgressPrefix + DashIfEmpty(st.Rejoin.Progress), nil
 	case *replace && row.RuntimeRole != api.RoleUnreachable && row.Server == cluster.ServerUp:
 		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, op); err != nil || plan.Refused != "" {
-			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
+			return "the server's data cannot be replaced yet: " + DashIfEmpty(plan.Refused), nil
 		}
 		_, err := c.SubmitRequest(ctx, op)
 		*replace = err != nil
 		return "a reclone of the server was requested", nil
 	case st.Rejoined != nil && st.Rejoined.Node == n && st.Rejoined.Failed != "":
 		return "", exitErrorf(exitFailed, "%s did not receive the cluster's data: %s. Fix the cause, then run `baton rejoin %s --reclone`", n,
-			Printable(st.Rejoined.Failed), n)
+			StripControlChars(st.Rejoined.Failed), n)
 	case row.Held != "":
-		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, Printable(row.Held))
+		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, StripControlChars(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
 	case row.RuntimeRole != api.RoleReplica || !row.Receiving || row.Behind == nil:
-		return "the server is starting to replicate from " + OrDash(string(st.Primary)), nil
+		return "the server is starting to replicate from " + DashIfEmpty(string(st.Primary)), nil
 	case *row.Behind > maxCaughtUpLag:
 		return "the server is catching up", nil
 	}

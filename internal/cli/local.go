@@ -18,13 +18,13 @@ func isLocalCommand(cmd *cobra.Command) bool {
 	return cmd != nil && (slices.Contains(localCommands, cmd.CommandPath()) || isLocalCommand(cmd.Parent()))
 }
 
-// resolveTarget decides whether a command addresses this host or a remote agent. A flag that
-// contradicts the command is an error. BATON_SERVER is only a default and is ignored in such a
-// case.
-func (e *Env) resolveTarget(cmd *cobra.Command) error {
+// chooseLocalOrRemoteAgent decides whether a command addresses this host or a remote agent. A flag
+// that contradicts the command, such as --server for a local command, is an error. BATON_SERVER is
+// only a default, so it is ignored in that case.
+func (e *Env) chooseLocalOrRemoteAgent(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	explicit := flags.Changed("server")
-	if e.socket != "" && isLocalCommand(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // The commands drill and join do use the local agent.
+	if e.socket != "" && isLocalCommand(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // `baton drill` and `baton join` contact the local agent.
 		e.warn("--socket has no effect: `%s` does not contact an agent", cmd.CommandPath())
 	}
 	switch {
@@ -50,7 +50,7 @@ func (e *Env) resolveTarget(cmd *cobra.Command) error {
 // warn writes a warning to standard error. With JSON output it writes nothing, because standard
 // error is then reserved for the error object.
 func (e *Env) warn(format string, args ...any) {
-	if !e.JSON() {
+	if !e.IsJSONOutput() {
 		fmt.Fprintf(e.Err, "baton: warning: "+format+"\n", args...)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func newLostCommand(e *Env) *cobra.Command {
+func newLostTransactionsCommand(e *Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use: "lost [NAME]", Short: "Show transactions that this host's server had but its primary did not",
@@ -35,22 +35,22 @@ The rows are compared with the primary once, soon after the transactions are fou
 			}
 			return nil
 		},
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if check {
 				one, err := c.CheckLostTransactionReport(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				return e.printResult(one, func(b *strings.Builder) { printLostReports(b, []api.LostReport{one}) })
+				return e.printResult(one, func(b *strings.Builder) { printLostTxReports(b, []api.LostReport{one}) })
 			}
 			if len(args) == 1 {
-				return c.DownloadLostTransactionReport(ctx, args[0], e.JSON(), e.Out)
+				return c.DownloadLostTransactionReport(ctx, args[0], e.IsJSONOutput(), e.Out)
 			}
 			all, err := c.LostTransactionReports(ctx)
 			if err != nil {
 				return err
 			}
-			return e.printResult(all, func(b *strings.Builder) { printLostReports(b, all) })
+			return e.printResult(all, func(b *strings.Builder) { printLostTxReports(b, all) })
 		}),
 	}
 
@@ -58,7 +58,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 	return cmd
 }
 
-func printLostReports(b *strings.Builder, all []api.LostReport) {
+func printLostTxReports(b *strings.Builder, all []api.LostReport) {
 	if len(all) == 0 {
 		fmt.Fprintln(b, "no reports: this host's server never had transactions that its primary lacked")
 		return
@@ -74,8 +74,8 @@ func printLostReports(b *strings.Builder, all []api.LostReport) {
 		if l.Comparison != nil {
 			changed = fmt.Sprintf("%d rows (at %s)", l.Comparison.Changed, timeline.FormatTimestamp(l.Comparison.At))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.FormatTimestamp(l.At), OrDash(string(l.Primary)),
-			l.Headline, l.Acknowledged, changed, Printable(rewind), Printable(l.Directory))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.FormatTimestamp(l.At), DashIfEmpty(string(l.Primary)),
+			l.Headline, l.Acknowledged, changed, StripControlChars(rewind), StripControlChars(l.Directory))
 	}
 
 	w.Flush()

@@ -24,7 +24,7 @@ func newNodeCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e))
 	cmd.Long = `Lists the cluster's nodes and the invited nodes that have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
-	cmd.RunE = showDocument(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
+	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NODE\tROLE\tADDRESS\tSITE\tSTATE")
 		for _, n := range all {
@@ -32,7 +32,7 @@ func newNodeCommand(e *Env) *cobra.Command {
 			if n.Expires != "" {
 				state += ", until " + timeline.FormatTimestamp(n.Expires)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", n.Name, n.Role, n.Address, OrDash(n.Site), state)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", n.Name, n.Role, n.Address, DashIfEmpty(n.Site), state)
 		}
 		w.Flush() // writing to a strings.Builder cannot fail
 	})
@@ -65,8 +65,8 @@ With --file, everything that the host needs is written to a file for ` + "`baton
 		Example: `  baton node add db4=10.0.0.14
   baton node add w2=10.0.2.9 --role witness --site b
   baton node add db4=10.0.0.14 --authority /media/key/baton-shop/ca`,
-		Args: argsBetween(1, 1, "%s takes one node as NAME=ADDRESS, such as db4=10.0.0.14; got %d arguments"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error { return e.addNode(ctx, c, args[0], n) }),
+		Args: argCountValidator(1, 1, "%s takes one node as NAME=ADDRESS, such as db4=10.0.0.14; got %d arguments"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error { return e.addNode(ctx, c, args[0], n) }),
 	}
 
 	flags := cmd.Flags()
@@ -167,7 +167,7 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 
 func printBulletList(b *strings.Builder, notes []string) {
 	for _, n := range notes {
-		fmt.Fprintf(b, "  - %s\n", Printable(n))
+		fmt.Fprintf(b, "  - %s\n", StripControlChars(n))
 	}
 }
 
@@ -222,8 +222,8 @@ no failover candidate needs --force. If the command is interrupted, run it again
 
 For an invited node that has not joined, the invitation is withdrawn.`,
 		Example: "  baton node remove db4 --dry-run\n  baton node remove db4",
-		Args:    argsBetween(1, 1, "%s takes the name of one node, got %d arguments; `baton node` lists them"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argCountValidator(1, 1, "%s takes the name of one node, got %d arguments; `baton node` lists them"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			return e.removeNode(ctx, c, cluster.NodeName(args[0]), how, yes, timeout)
 		}),
 	}
@@ -274,8 +274,8 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 	defer cancel()
 	lastStep := ""
 	report := func(text string) {
-		if text != lastStep && text != "" && !e.JSON() {
-			fmt.Fprintln(e.Err, "  "+Printable(text))
+		if text != lastStep && text != "" && !e.IsJSONOutput() {
+			fmt.Fprintln(e.Err, "  "+StripControlChars(text))
 		}
 		lastStep = text
 		e.progress.setStep(progressStep{text: text})
@@ -298,7 +298,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 		}
 		select {
 		case <-ctx.Done():
-			return exitErrorf(exitTimeout, "%s is not removed yet (%s): run the command again to continue", n, Printable(lastStep))
+			return exitErrorf(exitTimeout, "%s is not removed yet (%s): run the command again to continue", n, StripControlChars(lastStep))
 		case <-time.After(pollInterval * 4):
 		}
 	}

@@ -64,7 +64,7 @@ func (e *Env) printNotifyResults(results []NotifyResult) error {
 		w := NewTable(b)
 		fmt.Fprintln(w, "TARGET\tKIND\tRESULT")
 		for _, t := range results {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, t.Kind, cmp.Or(Printable(t.Error), "sent"))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, t.Kind, cmp.Or(StripControlChars(t.Error), "sent"))
 		}
 		w.Flush()
 	})

@@ -17,7 +17,7 @@ func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
 	terms := cluster.TerminologyFor(service)
 	var lines []labeledLine
 	add := func(label, format string, args ...any) {
-		lines = append(lines, labeledLine{label, Printable(terms.Sprintf(format, args...))})
+		lines = append(lines, labeledLine{label, StripControlChars(terms.Sprintf(format, args...))})
 	}
 	if w.Inferred && service {
 		add("detected", "%s as active node", w.Primary)
@@ -74,7 +74,7 @@ func promotionText(verb string, p api.SwitchPlan) string {
 func rejectedCandidateLines(p api.SwitchPlan) []labeledLine {
 	var lines []labeledLine
 	for _, a := range p.Rejected {
-		lines = append(lines, labeledLine{"rejected", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
+		lines = append(lines, labeledLine{"rejected", StripControlChars(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
 	}
 	return lines
 }
@@ -87,7 +87,7 @@ func (e *Env) printPlannedSteps(b *strings.Builder, st api.Status) {
 			continue
 		}
 		for i, step := range r.PlannedSteps {
-			lines = append(lines, fmt.Sprintf("  %s: %d. %s", r.Name, i+1, Printable(step)))
+			lines = append(lines, fmt.Sprintf("  %s: %d. %s", r.Name, i+1, StripControlChars(step)))
 		}
 	}
 	if len(lines) > 0 {

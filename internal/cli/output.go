@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// JSON reports whether the output format is JSON.
-func (e *Env) JSON() bool { return e.output == "json" }
+// IsJSONOutput reports whether the output format is JSON.
+func (e *Env) IsJSONOutput() bool { return e.output == "json" }
 
 // useColor reports whether the output should be colored.
 func (e *Env) useColor() bool { return e.IsTerminal && !e.noColor }
@@ -45,7 +45,7 @@ func (e *Env) writeJSON(v any, indent string) error {
 // printResult writes document as JSON if that format is selected, and otherwise as the text that
 // print produces.
 func (e *Env) printResult(document any, print func(*strings.Builder)) error {
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(document)
 	}
 	var b strings.Builder
@@ -55,7 +55,7 @@ func (e *Env) printResult(document any, print func(*strings.Builder)) error {
 
 // printText writes text to standard output.
 func (e *Env) printText(text string) error {
-	if _, err := io.WriteString(e.Out, e.addClusterToHints(text)); err != nil {
+	if _, err := io.WriteString(e.Out, e.addClusterToCommandHints(text)); err != nil {
 		return fmt.Errorf("write the output: %w", err)
 	}
 	return nil
@@ -81,9 +81,9 @@ func (e *Env) colorize(color, text string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
-// Printable removes terminal control characters from s. Much of the output comes from servers'
+// StripControlChars removes terminal control characters from s. Much of the output comes from servers'
 // error messages.
-func Printable(s string) string { return timeline.Sanitize(s) }
+func StripControlChars(s string) string { return timeline.Sanitize(s) }
 
-// OrDash returns the printable form of s, or "-" if it is empty.
-func OrDash(s string) string { return cmp.Or(Printable(s), "-") }
+// DashIfEmpty returns the printable form of s, or "-" if it is empty.
+func DashIfEmpty(s string) string { return cmp.Or(StripControlChars(s), "-") }

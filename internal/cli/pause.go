@@ -44,7 +44,7 @@ func (e *Env) newRequestCommand(kind cluster.RequestKind, why *string) *cobra.Co
 	var p waitFlags
 	cmd := &cobra.Command{
 		Use: string(kind), Args: NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, Why: *why}, p)
 		}),
 	}
@@ -69,7 +69,7 @@ The primary cannot be put into maintenance: switch over first.`,
 			}
 			return nil
 		},
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			kind := cluster.RequestMaintenance
 			if args[1] == "off" {
 				kind = cluster.RequestMaintenanceEnd

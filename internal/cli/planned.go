@@ -34,28 +34,28 @@ func parseScheduleTime(text string, now time.Time) (string, error) {
 	return at.Format(time.RFC3339), nil
 }
 
-func newPlannedCommand(e *Env) *cobra.Command {
+func newPlannedOperationsCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("planned", "List scheduled operations", &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a scheduled operation",
 		Long:    "Cancels a scheduled operation.",
 		Example: "  baton planned cancel switchover-7c3kd0x2ab",
-		Args:    argsBetween(1, 1, "%s takes the ID of a scheduled operation, got %d arguments"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argCountValidator(1, 1, "%s takes the ID of a scheduled operation, got %d arguments"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if err := c.CancelScheduledRequest(ctx, args[0]); err != nil {
 				return err
 			}
-			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is cancelled\n", Printable(args[0])) })
+			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is cancelled\n", StripControlChars(args[0])) })
 		}),
 	})
 	cmd.Long = `Lists the operations that were scheduled with --at. The primary's agent runs each one when
 it is due. If there is no primary then or in the next five minutes, it is dropped.`
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
-	cmd.RunE = showDocument(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
+	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "TIME\tOPERATION\tREQUESTED BY\tREASON\tID")
 		for _, p := range all {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(p.At),
-				strings.TrimSpace(fmt.Sprintf("%s %s%s", p.Kind, p.Node, p.To)), OrDash(p.By), OrDash(p.Why), p.ID)
+				strings.TrimSpace(fmt.Sprintf("%s %s%s", p.Kind, p.Node, p.To)), DashIfEmpty(p.By), DashIfEmpty(p.Why), p.ID)
 		}
 		w.Flush() // writing to a strings.Builder cannot fail
 	})

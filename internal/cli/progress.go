@@ -119,9 +119,9 @@ func (p *progress) draw() {
 // bar.
 func (p *progress) formatLine(width int) string {
 	s := p.currentStep
-	text, figures := Printable(cmp.Or(s.text, p.defaultText)), fmt.Sprintf(" (%s)", time.Since(p.startedAt).Truncate(time.Second))
+	text, figures := StripControlChars(cmp.Or(s.text, p.defaultText)), fmt.Sprintf(" (%s)", time.Since(p.startedAt).Truncate(time.Second))
 	if s.total > 0 {
-		// The total is an estimate, so the step is not complete until the next one begins.
+		// The total size is an estimate, so show at most 99% until the next step begins.
 		percent := min(100*s.done/s.total, 99)
 		figures = fmt.Sprintf(" %d%% of %s", percent, formatBytes(s.total))
 		if rate := p.bytesPerSecond(); rate > 0 {

@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// longCommand describes the progress of a command that can take more than a few seconds.
-type longCommand struct {
+// longRunningCommand describes the progress of a command that can take more than a few seconds.
+type longRunningCommand struct {
 	text           string                        // This text is shown while the current step is unknown.
 	stepFromStatus func(api.Status) progressStep // This function is nil if the cluster status does not show the command's step.
 }
 
 // longCommands lists the long-running commands by path. It excludes commands that stream their
 // output or hand the terminal to another program.
-var longCommands = map[string]longCommand{
+var longCommands = map[string]longRunningCommand{
 	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
 	"baton switchover":           {"waiting for the switchover", primaryChangeStep},
 	"baton failover":             {"waiting for the failover", primaryChangeStep},
@@ -61,7 +61,7 @@ const statusPollInterval = 500 * time.Millisecond
 // With JSON output, standard error is reserved for the error.
 func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 	long, isLong := longCommands[cmd.CommandPath()]
-	if !isLong || e.JSON() {
+	if !isLong || e.IsJSONOutput() {
 		return func() {}
 	}
 	out, errOut := e.Out, e.Err

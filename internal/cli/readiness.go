@@ -30,13 +30,13 @@ func readinessLines(r *cluster.Readiness, service bool) []string {
 		verdict += "; no acknowledged write would be lost"
 	}
 
-	lines := []string{Printable(verdict)}
+	lines := []string{StripControlChars(verdict)}
 	for _, why := range r.Reasons {
 		text := timeline.FormatReason(why.Reason, why.Detail)
 		if why.Node != "" {
 			text = fmt.Sprintf("%s, %s", why.Node, text)
 		}
-		lines = append(lines, Printable(text))
+		lines = append(lines, StripControlChars(text))
 	}
 	return lines
 }

@@ -52,11 +52,11 @@ If the command is interrupted, run it again.`,
   baton rejoin --all --dry-run`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.allNodes {
-				return argsBetween(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
+				return argCountValidator(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
 			}
-			return argsBetween(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
+			return argCountValidator(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
 		},
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			op, err := f.toRequest()
 			if err != nil {
 				return err
@@ -118,11 +118,11 @@ func (e *Env) rejoinNode(ctx context.Context, c *api.Client, a api.OperationRequ
 		if err != nil {
 			return err
 		}
-		if f.dryRun && e.JSON() {
+		if f.dryRun && e.IsJSONOutput() {
 			if err := e.PrintJSON(p); err != nil {
 				return err
 			}
-		} else if f.dryRun || p.Refused == "" && !e.JSON() {
+		} else if f.dryRun || p.Refused == "" && !e.IsJSONOutput() {
 			if err := e.printText(rejoinPlanText(p, f.dropOldData)); err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func (e *Env) rejoinNode(ctx context.Context, c *api.Client, a api.OperationRequ
 
 		switch {
 		case p.Refused != "":
-			return exitErrorf(exitRefused, "the cluster would refuse the rejoin: %s", Printable(p.Refused))
+			return exitErrorf(exitRefused, "the cluster would refuse the rejoin: %s", StripControlChars(p.Refused))
 		case f.dryRun:
 			return nil
 		}
@@ -160,7 +160,7 @@ func rejoinPrompt(p api.RejoinPlan) string {
 // rejoinPlanText describes what a rejoin would do.
 func rejoinPlanText(p api.RejoinPlan, drop bool) string {
 	var b strings.Builder
-	printLine := func(format string, args ...any) { fmt.Fprintln(&b, Printable(fmt.Sprintf(format, args...))) }
+	printLine := func(format string, args ...any) { fmt.Fprintln(&b, StripControlChars(fmt.Sprintf(format, args...))) }
 	if p.Refused != "" {
 		printLine("rejoin of %s: would be refused: %s", p.Node, p.Refused)
 		if p.Inspection != nil {

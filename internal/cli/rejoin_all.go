@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejoinAllNodes repairs, one at a time, every node that replication cannot bring up to date. If
-// the rejoin of one node would be refused, the others are still repaired.
+// rejoinAllNodes repairs, one at a time, every node that cannot catch up through replication. If
+// the rejoin of one node would be refused, the other nodes are still repaired.
 func (e *Env) rejoinAllNodes(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
 	plans, err := planAllRejoins(ctx, c, a)
 	if err != nil {
@@ -20,18 +20,18 @@ func (e *Env) rejoinAllNodes(ctx context.Context, c *api.Client, a api.Operation
 	var possible []cluster.NodeName
 	var refused []string
 	for _, p := range plans {
-		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinPlanText(p, f.dropOldData))
+		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, StripControlChars(p.Cause), rejoinPlanText(p, f.dropOldData))
 		if p.Refused == "" {
 			possible = append(possible, p.Node)
 		} else {
-			refused = append(refused, fmt.Sprintf("%s: %s", p.Node, Printable(p.Refused)))
+			refused = append(refused, fmt.Sprintf("%s: %s", p.Node, StripControlChars(p.Refused)))
 		}
 	}
 	if len(plans) == 0 {
 		text.WriteString("no node needs a copy of the data; for errant transactions use `baton rejoin NODE`\n")
 	}
 	switch {
-	case !e.JSON():
+	case !e.IsJSONOutput():
 		err = e.printText(text.String())
 	case f.dryRun:
 		err = e.PrintJSON(plans)

@@ -33,7 +33,7 @@ switch over first.
 0.1 s.)`,
 		Example: "  apt-get install baton && baton restart     # on one node after the other",
 		Args:    NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			return e.restartAgent(ctx, c)
@@ -69,10 +69,10 @@ func (e *Env) restartAgent(ctx context.Context, c *api.Client) error {
 		if err != nil || now.Agent == before.Agent || now.HasRecord != before.HasRecord || now.Store.Unreachable {
 			continue
 		}
-		if e.JSON() {
+		if e.IsJSONOutput() {
 			return e.PrintJSON(map[string]string{"node": string(now.Node), "build": now.Build, "agent": now.Agent})
 		}
-		return e.printText(now.Terminology().Sprintf("%s runs %s now; the primary is %s\n", now.Node, OrDash(now.Build),
-			OrDash(string(now.Primary))))
+		return e.printText(now.Terminology().Sprintf("%s runs %s now; the primary is %s\n", now.Node, DashIfEmpty(now.Build),
+			DashIfEmpty(string(now.Primary))))
 	}
 }

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 // testWiring returns fakes for the functions of cmd/baton: certificates that contain their owner's
 // name, SQL that names the accounts, and a host check that fails if the configured log level is
 // error.
-func testWiring() Wiring {
+func testWiring() Dependencies {
 	check := func(_ context.Context, c *config.Config) config.Findings {
 		found := config.Findings{{Key: "host", Problem: "checked for " + string(c.Node),
 			Remedy: "no action is needed", Severity: config.Warning}}
@@ -45,7 +45,7 @@ func testWiring() Wiring {
 		return found
 	}
 
-	return Wiring{
+	return Dependencies{
 		IssueCertificates: issueFakeCertificates,
 		IssueNodeCertificate: func(_ string, n config.Node) (generate.KeyPair, error) {
 			return generate.KeyPair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil

@@ -20,8 +20,8 @@ var databaseOnlyCommands = []string{
 	"baton lost", "baton rejoin", "baton switchover --slow-writers",
 }
 
-// refuseOnService returns an error if the command is only for databases and the cluster is a service.
-func (e *Env) refuseOnService(cmd *cobra.Command) error {
+// refuseIfServiceCluster returns an error if the command is only for databases and the cluster is a service.
+func (e *Env) refuseIfServiceCluster(cmd *cobra.Command) error {
 	i := slices.IndexFunc(databaseOnlyCommands, func(entry string) bool {
 		path, flag, hasFlag := strings.Cut(entry, " --")
 		return path == cmd.CommandPath() && (!hasFlag || cmd.Flag(flag).Value.String() == "true")
@@ -61,11 +61,11 @@ func printServiceTable(b *strings.Builder, st api.Status) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVICE\tCHECKS\tVIPS\tLAST SEEN")
 	for _, r := range st.Nodes {
-		columns := []string{OrDash(r.ListeningText()), OrDash(checksText(r)), OrDash(addressesText(r))}
+		columns := []string{DashIfEmpty(r.ListeningText()), DashIfEmpty(healthChecksText(r)), DashIfEmpty(addressesText(r))}
 		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
 			columns = []string{"?", "?", "?"}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, st.RoleName(r.RuntimeRole), OrDash(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, st.RoleName(r.RuntimeRole), DashIfEmpty(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
 }
@@ -74,8 +74,8 @@ func printServiceTable(b *strings.Builder, st api.Status) {
 // The node's conditions have the whole detail.
 const maxCheckDetail = 40
 
-// checksText returns the number of passing checks if all pass, and otherwise the worst result.
-func checksText(r api.NodeStatus) string {
+// healthChecksText returns the number of passing checks if all pass, and otherwise the worst result.
+func healthChecksText(r api.NodeStatus) string {
 	others := r.ChecksNotPassing()
 	switch {
 	case len(r.Checks) == 0:

@@ -44,7 +44,7 @@ var serviceCases = map[string]serviceCase{
 	"advise": {}, "check": {}, "config": {}, "hook": {}, "notify": {}, "store": {}, "store member": {},
 }
 
-func TestCommands_AreAllListedForServices(t *testing.T) {
+func TestCommands_EachHasATestCaseForServiceClusters(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(parent *cobra.Command) {
 		for _, cmd := range parent.Commands() {
@@ -78,7 +78,7 @@ service: {ports: [80]}
 	return exitCode(executeCommand(t.Context(), newRootCommand(e), args, e)), out.String(), c
 }
 
-func TestCommands_WorkOnServiceWithoutDatabaseWords(t *testing.T) {
+func TestCommands_UseNoDatabaseTerminologyOnServiceCluster(t *testing.T) {
 	for command, tt := range serviceCases {
 		for _, args := range tt.works {
 			code, output, _ := runOnService(t, command+" "+args)
@@ -89,7 +89,7 @@ func TestCommands_WorkOnServiceWithoutDatabaseWords(t *testing.T) {
 	}
 }
 
-func TestCommands_AreRefusedOnServiceWithOneSentence(t *testing.T) {
+func TestDatabaseCommands_AreRefusedOnServiceCluster(t *testing.T) {
 	sentence := regexp.MustCompile(`^(baton: warning: .*\n)?baton: [^.]+ is only for database clusters, and \w+ is a service cluster\n$`)
 	for command, tt := range serviceCases {
 		for _, args := range tt.refused {

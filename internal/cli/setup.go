@@ -13,7 +13,7 @@ import (
 // SetupOptions are the options of `baton setup`.
 type SetupOptions struct {
 	From, Config     string // if Config is empty, setup chooses where to install the files
-	Cluster          string // the cluster that the files must belong to; any if empty
+	Cluster          string // name of the cluster that the files must belong to; empty accepts any cluster
 	Client, Defaults string
 	Restart, DryRun  bool
 }
@@ -50,7 +50,7 @@ All blocking problems are reported before anything is changed, and completed ste
 not repeated. It connects to the server as its administrator, with the mariadb or mysql
 client program.`,
 		Example: "  baton setup baton-shop\n  baton setup db2 --dry-run",
-		Args:    argsBetween(0, 1, "%s takes one directory, got %d"),
+		Args:    argCountValidator(0, 1, "%s takes one directory, got %d"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Config = e.config
 			if len(args) == 1 {
@@ -69,7 +69,8 @@ client program.`,
 	return cmd
 }
 
-// setInstallTarget passes on the file and the cluster that the command line names, if any.
+// setInstallTarget copies the configuration file path and the cluster name from the command line,
+// if given, into the setup options.
 func (e *Env) setInstallTarget(cmd *cobra.Command, o *SetupOptions) {
 	o.Config, o.Cluster = "", e.cluster.flag
 	if cmd.Flag("config").Changed {
@@ -108,7 +109,7 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 	if err != nil {
 		return result, exitErrorf(exitFailed, "%w", err)
 	}
-	e.useInstalledFile(result)
+	e.selectInstalledCluster(result)
 	e.printFindings(e.Err, found)
 	return result, nil
 }
@@ -116,7 +117,7 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 // printStep prints the current step. With JSON output it prints nothing, because programs read only
 // the result.
 func (e *Env) printStep(step string) {
-	if !e.JSON() {
-		fmt.Fprintln(e.Out, "  "+e.addClusterToHints(step))
+	if !e.IsJSONOutput() {
+		fmt.Fprintln(e.Out, "  "+e.addClusterToCommandHints(step))
 	}
 }

@@ -36,7 +36,7 @@ shows how many health checks pass, or a check that does not, with its number of 
 failures. Such a cluster is stable once all nodes listen and pass their checks.`,
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if watch {
 				return e.watchStatus(ctx, c)
 			}
@@ -90,7 +90,7 @@ func (e *Env) printStatus(b *strings.Builder, st api.Status) {
 }
 
 func (e *Env) printSummary(b *strings.Builder, st api.Status) {
-	head := fmt.Sprintf("%s: %s", Printable(st.Cluster), st.Headline())
+	head := fmt.Sprintf("%s: %s", StripControlChars(st.Cluster), st.Headline())
 	if st.HasRecord {
 		head += fmt.Sprintf(", epoch %d", st.Epoch)
 	}
@@ -121,11 +121,11 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		label = ""
 	}
 	if p := st.Paused; p != nil {
-		line("paused", e.colorize(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.FormatTimestamp(p.At),
+		line("paused", e.colorize(yellow, StripControlChars(fmt.Sprintf("by %s at %s: %s", p.By, timeline.FormatTimestamp(p.At),
 			cmp.Or(p.Why, "no reason given")))))
 	}
 	for _, m := range st.Maintenance {
-		line("maintenance", e.colorize(yellow, Printable(
+		line("maintenance", e.colorize(yellow, StripControlChars(
 			fmt.Sprintf("%s, by %s at %s: %s", m.Node, m.By, timeline.FormatTimestamp(m.At), cmp.Or(m.Why, "no reason given")))))
 	}
 	if j := st.Rejoin; j != nil {
@@ -133,11 +133,11 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		if j.At != "" { // an automatic rejoin has no request time
 			text += " at " + timeline.FormatTimestamp(j.At)
 		}
-		line("rejoin", Printable(text+": "+cmp.Or(j.Progress, "not started")))
+		line("rejoin", StripControlChars(text+": "+cmp.Or(j.Progress, "not started")))
 	}
 
 	if j := st.Rejoined; j != nil && j.Failed != "" {
-		line("rejoin", e.colorize(red, Printable(fmt.Sprintf("the %s of %s failed: %s", j.Method, j.Node, j.Failed))))
+		line("rejoin", e.colorize(red, StripControlChars(fmt.Sprintf("the %s of %s failed: %s", j.Method, j.Node, j.Failed))))
 	}
 	if len(st.HeldNodes) > 0 {
 		why := "at the operator's request"
@@ -166,7 +166,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", Printable(lastPrimaryChangeText(*l, st.Terminology())))
+		line("last switch", StripControlChars(lastPrimaryChangeText(*l, st.Terminology())))
 	}
 }
 
@@ -210,13 +210,13 @@ func durabilityText(st api.Status) string {
 func storeText(s api.StoreStatus) string {
 	text := ""
 	if s.Members > 0 {
-		text = fmt.Sprintf("%d of %d members, leader %s", s.Healthy, s.Members, OrDash(string(s.Leader)))
+		text = fmt.Sprintf("%d of %d members, leader %s", s.Healthy, s.Members, DashIfEmpty(string(s.Leader)))
 	}
 	if s.Unreachable {
 		text = strings.TrimSuffix("no quorum is reachable; "+text, "; ")
 	}
 	if s.Detail != "" {
-		text = strings.TrimPrefix(text+": "+Printable(s.Detail), ": ")
+		text = strings.TrimPrefix(text+": "+StripControlChars(s.Detail), ": ")
 	}
 	return text
 }
@@ -238,7 +238,7 @@ func requestText(q cluster.Request) string {
 	if q.Refused != "" {
 		text += ", refused: " + q.Refused
 	}
-	return Printable(text)
+	return StripControlChars(text)
 }
 
 func printNodeTable(b *strings.Builder, st api.Status) {
@@ -247,11 +247,11 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
 	for _, r := range st.Nodes {
 		columns := []string{serverStateText(r), replicationSourceText(r), lagColumns(r), ackSetMembershipText(st, r),
-			OrDash(r.Gate), OrDash(addressesText(r))}
+			DashIfEmpty(r.Gate), DashIfEmpty(addressesText(r))}
 		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
 			columns = []string{"?", "?", "?", "?", ackSetMembershipText(st, r), "?", "?"}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.RuntimeRole, OrDash(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.RuntimeRole, DashIfEmpty(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
 }
@@ -265,7 +265,7 @@ func printEndpointTable(b *strings.Builder, st api.Status) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "ENDPOINT\tKIND\tPOINTS TO\tEXPECTED\tREPAIRS\tREASON")
 	for _, l := range st.Endpoints {
-		to := OrDash(string(l.To))
+		to := DashIfEmpty(string(l.To))
 		if !l.Settled && l.To == l.Wanted {
 			to += ", not verified yet"
 		}
@@ -282,8 +282,8 @@ func printEndpointTable(b *strings.Builder, st api.Status) {
 		if l.On != "" {
 			name += " on " + string(l.On)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\n", name, l.Kind, to, OrDash(string(l.Wanted)),
-			l.RepairCount, OrDash(Printable(l.Because)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\n", name, l.Kind, to, DashIfEmpty(string(l.Wanted)),
+			l.RepairCount, DashIfEmpty(StripControlChars(l.Because)))
 	}
 
 	w.Flush() // writing to a strings.Builder cannot fail
@@ -317,11 +317,11 @@ func replicationSourceText(r api.NodeStatus) string {
 	case r.Source == "":
 		return "-"
 	case r.ReplError != "":
-		return OrDash(r.Source) + ", broken"
+		return DashIfEmpty(r.Source) + ", broken"
 	case !r.Receiving:
-		return OrDash(r.Source) + ", not receiving"
+		return DashIfEmpty(r.Source) + ", not receiving"
 	}
-	return OrDash(r.Source)
+	return DashIfEmpty(r.Source)
 }
 
 // lagColumns returns the columns TX BEHIND and LAG.
@@ -361,7 +361,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 		}
 		add := func(prefix, text string) {
 			if text != "" {
-				lines = append(lines, fmt.Sprintf("  %s: %s", r.Name, Printable(prefix+text)))
+				lines = append(lines, fmt.Sprintf("  %s: %s", r.Name, StripControlChars(prefix+text)))
 			}
 		}
 

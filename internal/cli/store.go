@@ -23,7 +23,7 @@ func newMemberListCommand(e *Env) *cobra.Command {
 		Use: "list", Short: "List the store members and whether they respond",
 		Example: "  baton store member list\n  baton store member list -o json",
 		Args:    NoArgs,
-		RunE:    showDocument(e, (*api.Client).StoreMembers, printMembers),
+		RunE:    fetchAndPrintFunc(e, (*api.Client).StoreMembers, printMembers),
 	}
 }
 
@@ -38,7 +38,7 @@ func printMembers(b *strings.Builder, all []api.StoreMember) {
 		if m.Error != "" {
 			responds = "no: " + m.Error
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", OrDash(string(m.Node)), m.ID, m.State, OrDash(isLeader), Printable(responds))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", DashIfEmpty(string(m.Node)), m.ID, m.State, DashIfEmpty(isLeader), StripControlChars(responds))
 	}
 	w.Flush()
 }
@@ -64,8 +64,8 @@ not affected.`,
 		Example: `  baton store member replace db3
   baton store member replace db3 --yes --timeout 10m
   baton store member replace db3 --yes --wait=false -o json`,
-		Args: argsBetween(1, 1, "%[1]s takes the name of one node; `baton store member list` lists them"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args: argCountValidator(1, 1, "%[1]s takes the name of one node; `baton store member list` lists them"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			return e.replaceMember(ctx, c, cluster.NodeName(args[0]), yes, p)
 		}),
 	}
@@ -84,7 +84,7 @@ func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeNa
 		return err
 	}
 	if p.wait {
-		if !e.JSON() {
+		if !e.IsJSONOutput() {
 			fmt.Fprintf(e.Err, "%s is invited: start baton on that node now, with an empty store directory (on this node it is %s)\n", n, m.Directory)
 		}
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)

@@ -64,7 +64,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 	var dryRun, slowWriters, verbose bool
 	var p waitFlags
 	cmd.Use, cmd.Args = string(kind), NoArgs
-	cmd.RunE = e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+	cmd.RunE = e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return err
@@ -81,7 +81,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 		}
 		state, err := e.runRequest(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
 			SlowWriters: slowWriters}, p)
-		if err != nil || state.Status != api.Done || e.JSON() {
+		if err != nil || state.Status != api.Done || e.IsJSONOutput() {
 			return err
 		}
 		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terminology().PrimaryRoleName(), state.Epoch)); err != nil {
@@ -105,7 +105,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 }
 
 func failoverPrompt(st api.Status, force bool) string {
-	question := st.Terminology().Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
+	question := st.Terminology().Sprintf("Fail over cluster %s from its primary %s", st.Cluster, DashIfEmpty(string(st.Primary)))
 	if st.Primary == "" {
 		question = st.Terminology().Sprintf("Elect a primary for cluster %s", st.Cluster)
 	}
@@ -132,13 +132,13 @@ func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequ
 		defer cancel()
 		if state, err = c.WaitForRequest(waiting, state.ID); err != nil {
 			if isInterrupted(ctx) && a.Kind == cluster.RequestSwitchover {
-				e.withdrawSwitchover(ctx, c, state.ID)
+				e.cancelSwitchover(ctx, c, state.ID)
 			}
 			return state, unknownOutcomeError(ctx, state, err, p.timeout)
 		}
 	}
 
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		if err := e.PrintJSON(state); err != nil {
 			return state, err
 		}
@@ -163,12 +163,12 @@ func unknownOutcomeError(ctx context.Context, state api.RequestState, err error,
 func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) error {
 	switch s.Status {
 	case api.Refused:
-		return exitErrorf(exitRefused, "the cluster refused the %s: %s", kind, OrDash(s.Detail))
+		return exitErrorf(exitRefused, "the cluster refused the %s: %s", kind, DashIfEmpty(s.Detail))
 	case api.Failed:
 		return exitErrorf(exitFailed, "the %s failed: %s", kind, timeline.FormatReason(s.Reason, s.Detail))
 	}
 
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return nil
 	}
 	var line string
@@ -227,11 +227,11 @@ func (e *Env) printDryRun(st api.Status, kind cluster.RequestKind, to cluster.No
 		p.Plan = st.Preview.Failover
 	}
 	p.Promoted, p.Refused = resolveCandidate(p.Plan, st, to)
-	if err := e.printResult(p, func(b *strings.Builder) { printSwitchPlan(b, p) }); err != nil {
+	if err := e.printResult(p, func(b *strings.Builder) { printPrimaryChangePlan(b, p) }); err != nil {
 		return err
 	}
 	if p.Refused != "" {
-		return exitErrorf(exitRefused, "the cluster would refuse the %s: %s", kind, Printable(p.Refused))
+		return exitErrorf(exitRefused, "the cluster would refuse the %s: %s", kind, StripControlChars(p.Refused))
 	}
 	return nil
 }
@@ -267,12 +267,12 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 	return "", st.Terminology().Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
 }
 
-func printSwitchPlan(b *strings.Builder, p dryRunResult) {
+func printPrimaryChangePlan(b *strings.Builder, p dryRunResult) {
 	fmt.Fprintf(b, "%s: %s at epoch %d would ", p.Cluster, p.Kind, p.Epoch)
 	if p.Refused != "" {
 		fmt.Fprintln(b, "be refused")
 	} else {
-		fmt.Fprintf(b, "promote %s instead of %s\n", p.Promoted, OrDash(string(p.Primary)))
+		fmt.Fprintf(b, "promote %s instead of %s\n", p.Promoted, DashIfEmpty(string(p.Primary)))
 	}
 
 	if p.Plan.DecidedBy != "" && p.Promoted == p.Plan.Candidate && p.Promoted != "" {

@@ -26,7 +26,7 @@ stores only a hash of each token.
   baton token add alice --role operator
   baton token add ci --role viewer --lasts 90d
   baton token revoke ci`
-	cmd.RunE = showDocument(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
+	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NAME\tROLE\tCREATED BY\tCREATED AT\tEXPIRES")
 		for _, t := range all {
@@ -37,7 +37,7 @@ stores only a hash of each token.
 			if t.Expired {
 				until += ", expired"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, OrDash(t.By), timeline.FormatTimestamp(t.Created), until)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, DashIfEmpty(t.By), timeline.FormatTimestamp(t.Created), until)
 		}
 		w.Flush() // writing to a strings.Builder cannot fail
 	})
@@ -50,8 +50,8 @@ func (e *Env) newTokenAddCommand() *cobra.Command {
 		Use: "add NAME", Short: "Create a token and show its secret once",
 		Long:    `Creates a token and writes it to standard output. It cannot be shown again.`,
 		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token",
-		Args:    argsBetween(1, 1, "%s takes the name of its owner, got %d arguments"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argCountValidator(1, 1, "%s takes the name of its owner, got %d arguments"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if _, err := auth.ParseRole(role); err != nil {
 				return UsageErrorf("--role: %w", err)
 			}
@@ -96,12 +96,12 @@ func (e *Env) newTokenRevokeCommand() *cobra.Command {
 		Use: "revoke NAME", Short: "Revoke a token and end all sessions that use it",
 		Long:    `Revokes a token immediately on the contacted node, and within five seconds on the others.`,
 		Example: "  baton token revoke ci",
-		Args:    argsBetween(1, 1, "%s takes the name of a token, got %d arguments"),
-		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argCountValidator(1, 1, "%s takes the name of a token, got %d arguments"),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if err := c.RevokeToken(ctx, args[0]); err != nil {
 				return err
 			}
-			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is revoked\n", Printable(args[0])) })
+			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is revoked\n", StripControlChars(args[0])) })
 		}),
 	}
 }
@@ -114,7 +114,7 @@ ones. It covers all nodes, the command line, the web UI and the API. The cluster
 the last thousand entries.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
-		RunE: showDocument(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
+		RunE: fetchAndPrintFunc(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
 			fmt.Fprintln(w, "TIME\tUSER\tFROM\tACTION\tRESULT\tREASON")
 			for _, a := range all {
@@ -122,8 +122,8 @@ the last thousand entries.`,
 				if a.Who.From != "" {
 					from = a.Who.From + " to " + a.Node
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(a.At), OrDash(a.Who.Name), Printable(from),
-					Printable(a.What), OrDash(strings.TrimSpace(a.Result+" "+a.Detail)), OrDash(a.Why))
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(a.At), DashIfEmpty(a.Who.Name), StripControlChars(from),
+					StripControlChars(a.What), DashIfEmpty(strings.TrimSpace(a.Result+" "+a.Detail)), DashIfEmpty(a.Why))
 			}
 			w.Flush() // writing to a strings.Builder cannot fail
 		}),

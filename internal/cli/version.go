@@ -22,7 +22,7 @@ type buildInfo struct {
 	Time     string `json:"time,omitempty"`     // The time of the Git commit.
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
-	// Store is the version of the embedded store. An agent reads it from the new executable before
+	// Store is the version of the embedded etcd. An agent reads it from the new executable before
 	// an in-place restart.
 	Store string `json:"store"`
 }

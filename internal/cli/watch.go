@@ -12,17 +12,17 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// watchRedrawInterval is how often the screen is redrawn without an event, because ages and
-// positions change without events.
+// watchRedrawInterval is how often the screen is redrawn when no event arrives. Elapsed times and
+// GTID positions change without events.
 const watchRedrawInterval = time.Second
 
 // watchStatus shows the cluster's changes until the user interrupts the command.
 func (e *Env) watchStatus(ctx context.Context, c *api.Client) error {
 	var err error
-	if e.IsTerminal && !e.JSON() {
-		err = e.watchScreen(ctx, c)
+	if e.IsTerminal && !e.IsJSONOutput() {
+		err = e.watchFullScreen(ctx, c)
 	} else {
-		err = e.watchLines(ctx, c)
+		err = e.watchAsEventLines(ctx, c)
 	}
 	if isInterrupted(ctx) {
 		return nil // an interrupt is the normal way to end a watch
@@ -30,8 +30,8 @@ func (e *Env) watchStatus(ctx context.Context, c *api.Client) error {
 	return err
 }
 
-// watchLines writes a line for every event.
-func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
+// watchAsEventLines writes a line for every event.
+func (e *Env) watchAsEventLines(ctx context.Context, c *api.Client) error {
 	stream, err := c.Events(ctx)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		err = e.PrintJSONLine(st)
 	} else {
 		err = e.printText(fmt.Sprintf("%s %s: %s, epoch %d\n", timeline.FormatTimestamp(st.At), st.Cluster, st.Headline(), st.Epoch))
@@ -52,7 +52,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		if event, err = stream.Next(); err != nil {
 			return err
 		}
-		if e.JSON() {
+		if e.IsJSONOutput() {
 			err = e.PrintJSONLine(event)
 		} else {
 			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event, st.Terminology())))
@@ -75,7 +75,7 @@ func eventText(ev api.Event, terms cluster.Terminology) string {
 		if ev.Paused {
 			text += ", paused"
 		}
-		return text + ", by " + OrDash(string(r.By)) + ", " + timeline.FormatReason(r.Reason, r.Detail)
+		return text + ", by " + DashIfEmpty(string(r.By)) + ", " + timeline.FormatReason(r.Reason, r.Detail)
 
 	case ev.Condition != nil && ev.Kind == api.ConditionEnded:
 		return fmt.Sprintf("%s: resolved: %s", ev.Node, timeline.FormatReason(ev.Condition.Reason, ""))
@@ -100,8 +100,8 @@ func prefixIfNotEmpty(prefix, text string) string {
 	return prefix + text
 }
 
-// watchScreen redraws the status on a terminal. It keeps running while the agent restarts.
-func (e *Env) watchScreen(ctx context.Context, c *api.Client) error {
+// watchFullScreen redraws the status on a terminal. It keeps running while the agent restarts.
+func (e *Env) watchFullScreen(ctx context.Context, c *api.Client) error {
 	changed := make(chan struct{}, 1)
 	ctx, stop := context.WithCancel(ctx)
 	listening := make(chan struct{})
@@ -160,7 +160,7 @@ func (e *Env) drawStatus(ctx context.Context, c *api.Client) error {
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, api.ErrUnreachable):
-		fmt.Fprintln(&b, e.colorize(red, Printable(err.Error())))
+		fmt.Fprintln(&b, e.colorize(red, StripControlChars(err.Error())))
 	case err != nil:
 		return err
 	default:

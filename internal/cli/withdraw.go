@@ -11,9 +11,9 @@ import (
 // withdrawTimeout is how long an interrupted command waits for the agent to cancel its switchover.
 const withdrawTimeout = 3 * time.Second
 
-// withdrawSwitchover cancels a switchover whose command was interrupted, so that it does not
+// cancelSwitchover cancels a switchover whose command was interrupted, so that it does not
 // continue to delay commits or move the primary minutes later.
-func (e *Env) withdrawSwitchover(ctx context.Context, c *api.Client, id string) {
+func (e *Env) cancelSwitchover(ctx context.Context, c *api.Client, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
 	if state, err := c.CancelRequest(ctx, id); err == nil && state.Status == api.Refused {

@@ -28,7 +28,7 @@ func printVerdict(e *cli.Env, v lab.Verdict) error {
 	for _, host := range slices.Sorted(maps.Keys(v.Hosts)) {
 		fmt.Fprintf(w, "\t%.1f ms\tfor the clients on %s\n", v.Hosts[host].MS, host)
 	}
-	fmt.Fprintf(w, "lost writes\t%d\tmissing on %s\n", v.Lost, cli.OrDash(v.Primary))
+	fmt.Fprintf(w, "lost writes\t%d\tmissing on %s\n", v.Lost, cli.DashIfEmpty(v.Primary))
 	fmt.Fprintf(w, "split-brain writes\t%d\t\n", v.DoubleWriters)
 	fmt.Fprintf(w, "failed writes\t\t%s\n", formatCounts(v.Failures))
 	fmt.Fprintf(w, "new connections\t%d\tfailed: %s; %d closed during login; %d took 1 s or more\n",
@@ -162,7 +162,7 @@ func benchFaults(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fa
 		return nil
 	})
 
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		for _, r := range results {
 			if err := e.PrintJSONLine(r); err != nil {
 				return err

@@ -103,7 +103,7 @@ func benchWorkload(e *cli.Env, ctx context.Context, o lab.Options, bench lab.Loa
 }
 
 func printLoadResults(e *cli.Env, results []lab.LoadResult) error {
-	if e.JSON() || len(results) == 0 {
+	if e.IsJSONOutput() || len(results) == 0 {
 		for _, r := range results {
 			if err := e.PrintJSONLine(r); err != nil {
 				return err

@@ -59,7 +59,7 @@ func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		all = append(all, s)
 	}
 
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(all)
 	}
 	if len(all) == 0 {
@@ -71,9 +71,9 @@ func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 	for _, s := range all {
 		what := s.Help
 		if s.Error != "" {
-			what = cli.Printable(s.Error)
+			what = cli.StripControlChars(s.Error)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Endpoint, cli.OrDash(s.Target), what)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Endpoint, cli.DashIfEmpty(s.Target), what)
 	}
 
 	return flushTable(e, w, "")
@@ -140,7 +140,7 @@ func benchEndpoints(e *cli.Env, ctx context.Context, o lab.Options, faults []lab
 }
 
 func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSONLine(r)
 	}
 	w := cli.NewTable(e.Out)

@@ -29,7 +29,7 @@ func benchIdle(e *cli.Env, ctx context.Context, o lab.Options, runs int, idle id
 }
 
 func printAgentUsage(e *cli.Env, usages []lab.AgentUsage) error {
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		for _, b := range usages {
 			if err := e.PrintJSONLine(b); err != nil {
 				return err

@@ -136,7 +136,7 @@ func addManagerFlag(cmd *cobra.Command, o *lab.Options) {
 // progressWriter returns the writer for progress messages. With JSON output it is standard error,
 // so that standard output contains only JSON.
 func progressWriter(e *cli.Env) io.Writer {
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.Err
 	}
 	return e.Out
@@ -155,7 +155,7 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if e.JSON() {
+			if e.IsJSONOutput() {
 				return printLabStatus(e, cmd.Context(), l)
 			}
 			node := l.DataNodes()[0]
@@ -219,7 +219,7 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		s.Steady = true
 	}
 
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(s)
 	}
 	w := cli.NewTable(e.Out)
@@ -240,8 +240,8 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		if l.Options.Service == nil {
 			writable = fmt.Sprint(h.Writable)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", h.Host, h.Address, power, cli.OrDash(runs), writable,
-			cli.OrDash(h.Agent), cli.OrDash(strings.Join(vips, " ")))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", h.Host, h.Address, power, cli.DashIfEmpty(runs), writable,
+			cli.DashIfEmpty(h.Agent), cli.DashIfEmpty(strings.Join(vips, " ")))
 	}
 
 	footer := ""
@@ -249,7 +249,7 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		footer += fmt.Sprintf("active fault: %s on %s\n", b.Fault, b.Target)
 	}
 	if !s.Steady {
-		footer += fmt.Sprintf("not steady: %s\n", cli.Printable(s.WaitingFor))
+		footer += fmt.Sprintf("not steady: %s\n", cli.StripControlChars(s.WaitingFor))
 	}
 	return flushTable(e, w, footer)
 }
@@ -298,7 +298,7 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if err := l.Faults.Inject(ctx, f, target); err != nil {
 				return err
 			}
-			if e.JSON() {
+			if e.IsJSONOutput() {
 				return e.PrintJSON(lab.ActiveFault{Fault: f.Name, Target: target})
 			}
 			fmt.Fprintf(e.Out, "injected %s on %s: %s\n", f.Name, target, f.Help)
@@ -324,7 +324,7 @@ func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 				}
 			}
 
-			if e.JSON() {
+			if e.IsJSONOutput() {
 				return e.PrintJSON(append([]lab.ActiveFault{}, healed...))
 			}
 			if len(healed) == 0 {
@@ -389,7 +389,7 @@ without a response, and the requests that were answered while two nodes answered
 				}
 				return runServiceClients(e, ctx, l, length)
 			}
-			if e.IsTerminal && !e.JSON() {
+			if e.IsTerminal && !e.IsJSONOutput() {
 				fmt.Fprintf(e.Err, "writing to %s; press Ctrl-C to stop and show the results\n", l.WriterVIPs()[0])
 			}
 			// An operator may switch over and back quickly, so accept epochs as short as one
@@ -398,7 +398,7 @@ without a response, and the requests that were answered while two nodes answered
 			if err != nil {
 				return err
 			}
-			if e.JSON() {
+			if e.IsJSONOutput() {
 				return e.PrintJSON(v)
 			}
 			return printVerdict(e, v)

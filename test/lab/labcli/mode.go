@@ -41,12 +41,12 @@ func newModeCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 				if err := l.Agents.SetMode(cmd.Context(), n, mode); err != nil {
 					return err
 				}
-				if !e.JSON() {
+				if !e.IsJSONOutput() {
 					fmt.Fprintf(e.Out, "%s: mode %s\n", n, mode)
 				}
 			}
 
-			if e.JSON() {
+			if e.IsJSONOutput() {
 				return e.PrintJSON(map[string]any{"mode": mode, "nodes": nodes})
 			}
 			return nil

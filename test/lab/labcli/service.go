@@ -57,7 +57,7 @@ func readOptionalFile(flag, path string) (string, error) {
 // runServiceClients runs HTTP clients for the given time, or until ctx is cancelled, and prints
 // what they observed.
 func runServiceClients(e *cli.Env, ctx context.Context, l *lab.Lab, length time.Duration) error {
-	if e.IsTerminal && !e.JSON() {
+	if e.IsTerminal && !e.IsJSONOutput() {
 		fmt.Fprintf(e.Err, "sending requests to %s; press Ctrl-C to stop and show the results\n", l.ServiceAddresses()[0])
 	}
 	c := l.Requests.Start(ctx)
@@ -66,11 +66,11 @@ func runServiceClients(e *cli.Env, ctx context.Context, l *lab.Lab, length time.
 	case <-time.After(length):
 	}
 	v := l.Requests.Evaluate(c.Stop(), lab.WholeRun())
-	if e.JSON() {
+	if e.IsJSONOutput() {
 		return e.PrintJSON(v)
 	}
 	w := cli.NewTable(e.Out)
-	fmt.Fprintf(w, "answered requests\t%d\t%s\n", v.Answered, cli.Printable(formatCounts(v.Nodes)))
+	fmt.Fprintf(w, "answered requests\t%d\t%s\n", v.Answered, cli.StripControlChars(formatCounts(v.Nodes)))
 	fmt.Fprintf(w, "longest outage\t%.1f ms\t\n", v.OutageMS)
 	fmt.Fprintf(w, "split-brain requests\t%d\t\n", v.Overlapping)
 	fmt.Fprintf(w, "failed requests\t%d\t\n", v.Failed)

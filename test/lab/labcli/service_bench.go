@@ -74,7 +74,7 @@ func benchService(e *cli.Env, ctx context.Context, o lab.Options, b lab.ServiceB
 	if errors.Is(failed, lab.ErrInvalidOptions) {
 		failed = cli.UsageErrorf("%w", failed)
 	}
-	if e.JSON() || len(results) == 0 {
+	if e.IsJSONOutput() || len(results) == 0 {
 		for _, r := range results {
 			if err := e.PrintJSONLine(r); err != nil {
 				return err
