@@ -51,7 +51,7 @@ func runAgent(ctx context.Context, c *config.Config) error {
 	signal.Notify(reload, unix.SIGHUP)
 	defer signal.Stop(reload)
 	log := slog.New(newLogHandler(c.Log, level))
-	if err := c.RecordClaims(); err != nil {
+	if err := c.SaveResourceClaims(); err != nil {
 		log.WarnContext(ctx, "cannot record the ports and addresses of this cluster", "error", err)
 	}
 	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: log,

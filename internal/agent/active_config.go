@@ -59,7 +59,7 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	a.postEvent(func(l *loop) {
 		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.ElectionRulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
-		l.Host.CanStartServer = len(next.ServerOf(next.Node).Start) > 0
+		l.Host.CanStartServer = len(next.ServerConfigOf(next.Node).Start) > 0
 	})
 }
 

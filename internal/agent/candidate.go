@@ -16,7 +16,7 @@ type candidatePositionReader struct{ *probe.PositionReader }
 
 func (a *Agent) newCandidatePositionReader(n cluster.NodeName) executor.ReplicaPositionReader {
 	now := a.activeConfig()
-	server := now.config.ServerOf(n)
+	server := now.config.ServerConfigOf(n)
 	target := a.probeTarget(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
 	return candidatePositionReader{probe.NewPositionReader(target, server.Flavor)}
 }

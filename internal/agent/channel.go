@@ -117,7 +117,7 @@ func (m *channelManager) saveState() {
 }
 
 func (m *channelManager) tlsPolicy() channel.TLSPolicy {
-	r := m.agent.Config.ServerOf(m.agent.Config.Node).Replication
+	r := m.agent.Config.ServerConfigOf(m.agent.Config.Node).Replication
 	return channel.TLSPolicy{TLS: r.TLS, CA: r.CA}
 }
 
@@ -183,7 +183,7 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 	}
 	at := otherServerAddrs(c)[n]
 	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.PollInterval(),
-		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.activeConfig().passwords.Replication.Reveal()},
+		Account: db.Account{User: c.ServerConfigOf(c.Node).Replication.User, Password: m.agent.activeConfig().passwords.Replication.Reveal()},
 		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.tlsPolicy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.tlsFailures[t]
 			return has && clock.Now().Sub(f.at) < tlsRetryInterval

@@ -128,7 +128,7 @@ func (h *databaseHost) disconnectReplicas(ctx context.Context, a *Agent, streams
 		dropped[s.remote] = now.Add(unmanagedReplicaBlockTime)
 	}
 	c := a.Config
-	err := fence.DropConnections(ctx, c.Cluster, uint16(c.ServerOf(c.Node).Port), dropped)
+	err := fence.DropConnections(ctx, c.Cluster, uint16(c.ServerConfigOf(c.Node).Port), dropped)
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ func fencedTrafficScope(c *config.Config) fence.Scope {
 	for _, port := range c.ClientPorts(self.Name) {
 		scope.Ports = append(scope.Ports, uint16(port))
 	}
-	if extra := c.ServerOf(self.Name).ExtraPort; extra != 0 {
+	if extra := c.ServerConfigOf(self.Name).ExtraPort; extra != 0 {
 		scope.Ports = append(scope.Ports, uint16(extra))
 	}
 	if c.IsService() {

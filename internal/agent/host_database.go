@@ -80,7 +80,7 @@ func (a *Agent) localDatabase() (*databaseHost, error) {
 
 func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	c := a.Config
-	own := c.ServerOf(c.Node)
+	own := c.ServerConfigOf(c.Node)
 	passwords := a.activeConfig().passwords
 	driver, err := drivers.ForFlavor(own.Flavor)
 	if err != nil {
@@ -104,7 +104,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		RequiredAcks: c.Durability.Acks, // read only at startup, like all settings that must match on all nodes
 		NodeOf: func(host string, port int) (cluster.NodeName, bool) {
 			if n, named := h.channel.nodeByHostName(host); named {
-				return n, port == c.ServerOf(n).Port
+				return n, port == c.ServerConfigOf(n).Port
 			}
 			addr, err := netip.ParseAddr(host)
 			n, ok := nodes[netip.AddrPortFrom(addr, uint16(port))]
@@ -116,9 +116,9 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	}
 	h.database, h.channel.server = server, server
 	h.process = &serverProcess{socket: own.Socket, ports: fencedTrafficScope(c).Ports, configuredDataDir: own.DataDir,
-		startCommand: func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
-		stopCommand:  func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
-		mayKill:      func() bool { return a.activeConfig().config.ServerOf(c.Node).KillHung },
+		startCommand: func() []string { return a.activeConfig().config.ServerConfigOf(c.Node).Start },
+		stopCommand:  func() []string { return a.activeConfig().config.ServerConfigOf(c.Node).Stop },
+		mayKill:      func() bool { return a.activeConfig().config.ServerConfigOf(c.Node).KillHung },
 		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
 		onEvent: func(k proc.Kind) { a.postEvent(func(l *loop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
 
@@ -146,8 +146,11 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	h.initCloner(a, own)
 	h.initBufferPoolPreheater(a)
 	h.emptyCheck = &emptyServerCheck{log: a.Log,
-		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
-		query:      func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
+		canReclone: func() bool {
+			s := a.activeConfig().config.ServerConfigOf(c.Node)
+			return len(s.Start) > 0 && len(s.Stop) > 0
+		},
+		query: func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
 	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fencedTrafficScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		BinlogProgram: own.Binlog, AuditDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
@@ -194,7 +197,7 @@ func (h *databaseHost) attachToLoop(a *Agent, l *loop) {
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
 	l.Host.UnfinishedReclone = h.cloner.Resume()
-	l.Host.CanStartServer = len(a.Config.ServerOf(a.Config.Node).Start) > 0
+	l.Host.CanStartServer = len(a.Config.ServerConfigOf(a.Config.Node).Start) > 0
 }
 
 func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {

@@ -92,7 +92,7 @@ func (a *Agent) newNodeProber(c *config.Config, n cluster.NodeName, at netip.Add
 
 func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
 	node, _ := c.NodeByName(n)
-	server := c.ServerOf(n)
+	server := c.ServerConfigOf(n)
 	t := c.Detection.Timeout
 	return probe.Target{
 		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,

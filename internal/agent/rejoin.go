@@ -23,7 +23,7 @@ func (h *databaseHost) initCloner(a *Agent, own config.Server) {
 		Login: func() datadir.BackupLogin {
 			return datadir.BackupLogin{Socket: own.Socket, User: own.User, Password: a.activeConfig().passwords.Agent.Reveal()}
 		},
-		Server:    func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
+		Server:    func() config.Server { return a.activeConfig().config.ServerConfigOf(a.Config.Node) },
 		RateLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
 		Link:      func() *peer.Link { return a.peerLink }, Source: h.executor.Source, ClusterRecord: h.clusterRecord,
 		StartServer: h.process.Start, StopServer: h.process.Stop, ReportProgress: h.steps.onRejoinProgress,

@@ -12,7 +12,7 @@ import (
 func (a *Agent) serverTLS(n cluster.NodeName) *dbtls.Client {
 	c := a.Config
 	node, _ := c.NodeByName(n)
-	r := c.ServerOf(c.Node).Replication
+	r := c.ServerConfigOf(c.Node).Replication
 	return &dbtls.Client{CA: r.CA, Addresses: []netip.Addr{node.Address}, Mode: func() dbtls.Mode {
 		_, err := os.Stat(r.CA)
 		return tlsMode(r.TLS, r.CA != "" && err != nil, c.Node, n, a.nodeFacts())

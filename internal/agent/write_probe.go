@@ -71,7 +71,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		if locked := own.LockWaitDuration(clock.Now()); locked >= hang {
 			p.lockDetail = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
 		}
-		if statement := now.config.ServerOf(a.Config.Node).BusinessQueries.Write; statement == "" {
+		if statement := now.config.ServerConfigOf(a.Config.Node).BusinessQueries.Write; statement == "" {
 			business = detect.WriteProbeTracker{}
 		} else {
 			business = h.runCustomWriteProbe(ctx, business, statement, now.config.Detection.Timeout.Business)
@@ -242,7 +242,7 @@ func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 	var unfit string
 	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.UntilTick(a.activeConfig().config.Detection.Normal))
-		dir := cmp.Or(h.process.dataDir(), a.activeConfig().config.ServerOf(a.Config.Node).DataDir)
+		dir := cmp.Or(h.process.dataDir(), a.activeConfig().config.ServerConfigOf(a.Config.Node).DataDir)
 		if dir == "" {
 			continue // no server has been seen yet
 		}

@@ -90,10 +90,10 @@ files, and only the file names are shown.`,
 				}
 				return e.printText(string(b))
 			}
-			return e.printResult(c.Rows(), func(b *strings.Builder) {
+			return e.printResult(c.KeyValueRows(), func(b *strings.Builder) {
 				w := NewTable(b)
 				fmt.Fprintln(w, "KEY\tVALUE\tSOURCE")
-				for _, r := range c.Rows() {
+				for _, r := range c.KeyValueRows() {
 					fmt.Fprintf(w, "%s\t%s\t%s\n", r.Key, DashIfEmpty(r.Value), r.Source)
 				}
 				w.Flush()

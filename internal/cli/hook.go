@@ -212,7 +212,7 @@ func (e *Env) readHookEvent(hosts []string) (legacyhook.Event, error) {
 		if n.Role != cluster.DataRole {
 			continue
 		}
-		s := legacyhook.Server{Node: n.Name, Host: string(n.Name), IP: n.Address, Port: c.ServerOf(n.Name).Port}
+		s := legacyhook.Server{Node: n.Name, Host: string(n.Name), IP: n.Address, Port: c.ServerConfigOf(n.Name).Port}
 		if host := hostNames[s.Host]; host != "" {
 			s.Host = host
 		}

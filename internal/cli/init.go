@@ -168,7 +168,7 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		return generate.Options{}, err
 	}
 	o := generate.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
-		Existing: generate.ExistingConfig{Text: config.DecodeText(text), Secrets: map[string][]byte{},
+		Existing: generate.ExistingConfig{Text: config.DecodeToUTF8(text), Secrets: map[string][]byte{},
 			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
 			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
 	if c.IsService() {

@@ -23,8 +23,9 @@ type HostInfo struct {
 	Interfaces []Interface
 	// Mismatches lists further configuration keys whose values do not match this host.
 	Mismatches []HostMismatch
-	// OtherClusters holds the configurations of the other clusters on this host. HeldClaims lists the
-	// ports, addresses and files for which this cluster has priority over them.
+	// OtherClusters holds the configurations of the other clusters on this host. HeldClaims lists
+	// the ports, addresses and files that this cluster already uses, and for which it has priority
+	// in a conflict.
 	OtherClusters []*Config
 	HeldClaims    []string
 	// FirewallGateError explains why nftables cannot implement Baton's firewall gate on this host.
@@ -104,8 +105,8 @@ type ServerInfo struct {
 	// unknown for a remote MySQL server.
 	Filters []string
 
-	// IsLocal is true for the database server on this host. Only then are the following fields
-	// known.
+	// IsLocal is true for the database server on this host. The fields below IsLocal are known only
+	// for that server.
 	IsLocal bool
 
 	Port      int
@@ -238,7 +239,7 @@ func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 		c.checkVIPs(seen)
 		c.reportHostMismatches(seen)
 		if c.cfg.IsService() {
-			c.checkServiceGate(seen)
+			c.requireFirewallGateForService(seen)
 		} else {
 			c.checkFirewallGate(seen)
 			c.checkSocketActivation(seen)

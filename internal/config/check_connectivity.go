@@ -13,20 +13,20 @@ import (
 func (c *checker) checkConnectivity(about string, n Node, want Server, seen ServerInfo) {
 	bind, known := seen.Settings["bind_address"]
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {
-		c.addFinding(c.errorUnlessStarting(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
+		c.addFinding(c.severityOfExistingProblem(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
 			"remove skip_networking from its option file and restart it")
 	} else if unreachable := c.cfg.UnreachableAddresses(n, bind); known && len(unreachable) > 0 {
 		all := "0.0.0.0"
 		if slices.ContainsFunc(unreachable, netip.Addr.Is6) {
 			all = "::"
 		}
-		c.addFinding(c.errorUnlessStarting(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
+		c.addFinding(c.severityOfExistingProblem(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
 			formatAddresses(unreachable)), "SELECT @@global.bind_address",
 			"set bind_address = "+all+" in its option file and restart it")
 	}
 
 	if strings.EqualFold(seen.Settings["require_secure_transport"], "ON") && !want.Replication.TLS {
-		c.reportKeyProblem(c.errorUnlessStarting(), "server.replication.tls", "the server of "+string(n.Name)+
+		c.reportKeyProblem(c.severityOfExistingProblem(), "server.replication.tls", "the server of "+string(n.Name)+
 			" refuses connections without TLS (require_secure_transport), so no replica can replicate from it",
 			"set this key to true on every node")
 	}
@@ -38,7 +38,7 @@ func (c *checker) checkConnectivity(about string, n Node, want Server, seen Serv
 // reportMissingTLS reports a server that cannot provide the encryption required by
 // server.replication.tls.
 func (c *checker) reportMissingTLS(n Node, why string) {
-	c.reportKeyProblem(c.errorUnlessStarting(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
+	c.reportKeyProblem(c.severityOfExistingProblem(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
 		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
 }
 

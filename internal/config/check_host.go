@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// checkNodeAddress verifies that this host has the address of the node that the file is for.
+// checkNodeAddress verifies that the IP address configured for the local node exists on this host.
 func (c *checker) checkNodeAddress(seen HostInfo) {
 	for i, n := range c.cfg.Nodes {
 		if n.Name != c.cfg.Node || n.Address.IsLoopback() {
@@ -107,8 +107,8 @@ func findInterface(all []Interface, name string) (Interface, bool) {
 	return all[i], true
 }
 
-// isInInterfaceNetwork reports whether the IP address a is in a subnet in which the interface has
-// another address.
+// isInInterfaceNetwork reports whether the IP address a belongs to one of the interface's subnets.
+// An interface address that equals a is ignored.
 func isInInterfaceNetwork(in Interface, a netip.Addr) bool {
 	return slices.ContainsFunc(in.Networks, func(p netip.Prefix) bool {
 		return p.Addr() != a && !p.IsSingleIP() && p.Contains(a)

@@ -40,13 +40,13 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 		c.addFinding(Error, about, no.Error(), no.CheckStatement, no.Remedy)
 		return
 	}
-	want := c.cfg.ServerOf(n.Name)
-	own := c.serverBlockPath(i)
+	want := c.cfg.ServerConfigOf(n.Name)
+	own := c.serverConfigKeyPath(i)
 	if seen.Flavor != want.Flavor {
 		c.reportKeyProblem(Error, own+".flavor", fmt.Sprintf("the server of %s is %s %s, not %s", n.Name, seen.Flavor, seen.Version,
 			want.Flavor), "set flavor: "+seen.Flavor+" if that is the server you want to run")
 	}
-	if want.Version != "" && !hasVersion(seen.Version, want.Version) {
+	if want.Version != "" && !hasVersionPrefix(seen.Version, want.Version) {
 		c.reportKeyProblem(Error, own+".version", fmt.Sprintf("the server of %s has version %s, not %s", n.Name, seen.Version,
 			want.Version), "set the version that you run, or remove the key")
 	}
@@ -68,7 +68,7 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 		"server_id", "a unique number")
 	for _, name := range []string{"transaction_read_only", "tx_read_only"} { // versions before 11.1 have only tx_read_only
 		if seen.Flavor == flavor.MariaDB && strings.EqualFold(seen.Settings[name], "ON") {
-			c.addFinding(c.errorUnlessStarting(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
+			c.addFinding(c.severityOfExistingProblem(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
 				"SET GLOBAL "+name+" = OFF, and remove transaction_read_only from its option file")
 			break
 		}
@@ -76,7 +76,7 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 
 	c.checkConnectivity(about, n, want, seen)
 	for _, f := range seen.Filters {
-		c.addFinding(c.errorUnlessStarting(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
+		c.addFinding(c.severityOfExistingProblem(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
 			"remove the filter from its option file and restart it"+neverPromoteHint(n))
 	}
 	if seen.IsLocal {
@@ -91,9 +91,9 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	}
 }
 
-// errorUnlessStarting returns the severity for a problem that an existing cluster may have had for
+// severityOfExistingProblem returns the severity for a problem that an existing cluster may have had for
 // a long time: Error for Check, but Warning for CheckStart, so that an upgraded agent still starts.
-func (c *checker) errorUnlessStarting() Severity {
+func (c *checker) severityOfExistingProblem() Severity {
 	if c.isAgentStartup {
 		return Warning
 	}
@@ -109,17 +109,17 @@ func neverPromoteHint(n Node) string {
 	return ", or set never: true for " + string(n.Name) + " so that it is never promoted"
 }
 
-// serverBlockPath returns the path of the configuration block that describes the server of node i.
-func (c *checker) serverBlockPath(i int) string {
+// serverConfigKeyPath returns the path of the configuration block that describes the server of node i.
+func (c *checker) serverConfigKeyPath(i int) string {
 	if c.cfg.Nodes[i].Server != nil {
 		return entryPath("nodes", i, "server")
 	}
 	return "server"
 }
 
-// hasVersion reports whether version starts with the components in wanted. For example, "10.11"
+// hasVersionPrefix reports whether version starts with the components in wanted. For example, "10.11"
 // matches "10.11.6-MariaDB" but not "10.110".
-func hasVersion(version, wanted string) bool {
+func hasVersionPrefix(version, wanted string) bool {
 	rest, ok := strings.CutPrefix(version, wanted)
 	return ok && (rest == "" || rest[0] < '0' || rest[0] > '9')
 }
@@ -127,7 +127,7 @@ func hasVersion(version, wanted string) bool {
 // checkLocalServer validates the settings that only the agent on the server's host can read.
 func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 	about := "server of " + string(n.Name)
-	block, _ := c.cfg.localServerBlock()
+	block, _ := c.cfg.localServerConfig()
 	if seen.Port != want.Port {
 		c.reportKeyProblem(Error, block+".port", fmt.Sprintf("the server at %s listens on port %d, not %d", want.Socket, seen.Port,
 			want.Port), fmt.Sprintf("set port: %d, or specify the socket of the correct server", seen.Port))
@@ -193,8 +193,8 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 			"); if the primary then fails, they are lost permanently", name, durable)
 	}
 
-	// Crash recovery removes from the binary log every transaction whose commit record is missing,
-	// because it may be unacknowledged.
+	// Crash recovery removes a transaction from the binary log if its commit record is missing,
+	// because no replica may have acknowledged that transaction.
 	option(seen.CommitNotSynced && seen.Startup.InitRole == "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless,
 		"if all hosts lose power at once, it rolls back the latest writes that were confirmed to clients",
 		"innodb_flush_log_at_trx_commit", "3")

@@ -22,8 +22,8 @@ type ListenerInfo struct {
 	At          netip.AddrPort
 	IsListening bool
 	IsWildcard  bool // the listener is bound to all addresses of the host
-	// DisabledNonlocalBind names the sysctl that would let a program bind the address while it is
-	// on another host. It is empty if that sysctl is enabled.
+	// DisabledNonlocalBind names the disabled sysctl that would let a program bind an IP address
+	// that is currently on another host. It is empty if that sysctl is enabled.
 	DisabledNonlocalBind string
 }
 
@@ -71,8 +71,8 @@ func CheckService(cfg *Config, seen ServiceInfo) Findings {
 	return c.findings.sorted()
 }
 
-// checkListeners validates the listeners of one port. As in the agent, the port counts as listening
-// if the clients of at least one address reach it.
+// checkListeners validates the listening sockets of one service port. Like the agent, it treats the
+// port as open if the service listens on at least one of the addresses that clients use.
 func (c *checker) checkListeners(key string, listeners []ListenerInfo) {
 	hasListener := slices.ContainsFunc(listeners, func(l ListenerInfo) bool { return l.IsListening })
 	for _, l := range listeners {
@@ -114,9 +114,9 @@ func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckI
 	}
 }
 
-// checkServiceGate requires the firewall gate for a service with a VIP. A service has no read-only
+// requireFirewallGateForService requires the firewall gate for a service with a VIP. A service has no read-only
 // mode, so only the gate stops a former active node from answering when its lease expires.
-func (c *checker) checkServiceGate(seen HostInfo) {
+func (c *checker) requireFirewallGateForService(seen HostInfo) {
 	switch {
 	case len(c.cfg.Addresses) == 0:
 	case seen.FirewallGateError != "" || seen.MissingGateFeature != "":

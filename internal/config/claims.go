@@ -15,47 +15,50 @@ import (
 )
 
 // A claim is a port, address, file or systemd unit that only one cluster on a host can use.
-type claim struct {
+type resourceClaim struct {
 	key      string     // the configuration key
-	resource string     // such as "TCP port 3306"
-	address  netip.Addr // for a port, the local address; invalid or unspecified for all addresses
-	// isRemote marks a VIP of a cluster for which this host is only a witness. Two such VIPs may be
-	// in different networks.
+	resource string     // description of the resource, such as "TCP port 3306"
+	address  netip.Addr // local IP address of a port; invalid or unspecified means all addresses
+	// isRemote marks a VIP of a cluster for which this host is only a witness. Two such VIPs never
+	// conflict, because they may be in different networks.
 	isRemote bool
 }
 
-func (c claim) isOnAllAddresses() bool { return !c.address.IsValid() || c.address.IsUnspecified() }
+func (c resourceClaim) isOnAllAddresses() bool {
+	return !c.address.IsValid() || c.address.IsUnspecified()
+}
 
-func (c claim) String() string {
+func (c resourceClaim) String() string {
 	if c.isOnAllAddresses() {
 		return c.resource
 	}
 	return c.resource + " on " + c.address.String()
 }
 
-func (c claim) conflictsWith(other claim) bool {
+func (c resourceClaim) conflictsWith(other resourceClaim) bool {
 	return c.resource == other.resource && !(c.isRemote && other.isRemote) &&
 		(c.isOnAllAddresses() || other.isOnAllAddresses() || c.address == other.address)
 }
 
-// claimList collects claims. It ignores ports and names that are not set.
-type claimList []claim
+// resourceClaimList collects claims. It ignores ports and names that are not set.
+type resourceClaimList []resourceClaim
 
-func (l *claimList) addPort(key, protocol string, address netip.Addr, port int) {
+func (l *resourceClaimList) addPort(key, protocol string, address netip.Addr, port int) {
 	if port != 0 {
-		*l = append(*l, claim{key: key, resource: fmt.Sprintf("%s port %d", protocol, port), address: address})
+		*l = append(*l, resourceClaim{key: key, resource: fmt.Sprintf("%s port %d", protocol, port), address: address})
 	}
 }
 
-func (l *claimList) addName(key, kind, name string) {
+func (l *resourceClaimList) addName(key, kind, name string) {
 	if name != "" {
-		*l = append(*l, claim{key: key, resource: kind + " " + name})
+		*l = append(*l, resourceClaim{key: key, resource: kind + " " + name})
 	}
 }
 
-// claims returns everything that this node needs for itself on its host.
-func (c *Config) claims() []claim {
-	var l claimList
+// resourceClaims returns the ports, addresses, files and systemd units that this node needs
+// exclusively on its host.
+func (c *Config) resourceClaims() []resourceClaim {
+	var l resourceClaimList
 	l.addPort("store.peer_port", "TCP", c.Self().Address, c.Store.PeerPort)
 	l.addPort("peer.port", "TCP", c.Self().Address, c.PeerLink.Port)
 	for _, listener := range []struct {
@@ -63,7 +66,7 @@ func (c *Config) claims() []claim {
 		addresses []string
 	}{{"http.listen", c.HTTP.Listen}, {"dns.listen", c.DNSListenAddresses()}} {
 		for i, text := range listener.addresses {
-			at, _ := netip.ParseAddrPort(text) // the loader has validated it
+			at, _ := netip.ParseAddrPort(text) // the address was validated when the file was loaded
 			l.addPort(entryPath(listener.key, i, ""), "TCP", at.Addr(), int(at.Port()))
 		}
 	}
@@ -75,21 +78,21 @@ func (c *Config) claims() []claim {
 	case c.IsService():
 		l.addServicePorts(c)
 	default:
-		l.addServer(c.ServerOf(c.Node))
+		l.addServer(c.ServerConfigOf(c.Node))
 	}
 	return l
 }
 
-func (l *claimList) addVIPs(c *Config, list string, all []Address) {
+func (l *resourceClaimList) addVIPs(c *Config, list string, all []Address) {
 	for i, a := range all {
-		*l = append(*l, claim{key: entryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: c.IsWitness()})
+		*l = append(*l, resourceClaim{key: entryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: c.IsWitness()})
 		if a.MAC != AutoMAC && !c.IsWitness() {
 			l.addName(entryPath(list, i, "mac"), "virtual MAC", strings.ToLower(strings.ReplaceAll(a.MAC, "-", ":")))
 		}
 	}
 }
 
-func (l *claimList) addEndpoints(c *Config) {
+func (l *resourceClaimList) addEndpoints(c *Config) {
 	for i, e := range c.Endpoints {
 		if !c.ManagesEndpoint(i) {
 			continue
@@ -108,9 +111,9 @@ func (l *claimList) addEndpoints(c *Config) {
 	}
 }
 
-// addServicePorts claims the ports of a service where its gate controls them: on its VIPs, or on
-// all addresses if it has no VIP.
-func (l *claimList) addServicePorts(c *Config) {
+// addServicePorts reserves the ports of a service on the addresses where its firewall gate controls
+// them: on its VIPs, or on all addresses if it has no VIP.
+func (l *resourceClaimList) addServicePorts(c *Config) {
 	for i, port := range c.Service.Ports {
 		key := entryPath("service.ports", i, "")
 		for _, a := range c.Addresses {
@@ -122,14 +125,14 @@ func (l *claimList) addServicePorts(c *Config) {
 	}
 }
 
-func (l *claimList) addServer(s Server) {
+func (l *resourceClaimList) addServer(s Server) {
 	l.addPort("server.port", "TCP", netip.Addr{}, s.Port)
 	l.addPort("server.extra_port", "TCP", netip.Addr{}, s.ExtraPort)
 	l.addName("server.socket", "socket", resolveDirectory(s.Socket))
 	l.addName("server.datadir", "data directory", resolveDirectory(s.DataDir))
-	l.addName("server.start", "systemd unit", UnitOfCommand(s.Start))
-	if UnitOfCommand(s.Stop) != UnitOfCommand(s.Start) {
-		l.addName("server.stop", "systemd unit", UnitOfCommand(s.Stop))
+	l.addName("server.start", "systemd unit", SystemdUnitOfCommand(s.Start))
+	if SystemdUnitOfCommand(s.Stop) != SystemdUnitOfCommand(s.Start) {
+		l.addName("server.stop", "systemd unit", SystemdUnitOfCommand(s.Stop))
 	}
 }
 
@@ -145,57 +148,60 @@ func resolveDirectory(path string) string {
 	return path
 }
 
-// UnitOfCommand returns the unit that a command such as [systemctl, stop, mariadb] acts on, or ""
+// SystemdUnitOfCommand returns the unit that a command such as [systemctl, stop, mariadb] acts on, or ""
 // for any other command.
-func UnitOfCommand(words []string) string {
+func SystemdUnitOfCommand(words []string) string {
 	if len(words) != 3 || filepath.Base(words[0]) != "systemctl" {
 		return ""
 	}
 	return strings.TrimSuffix(words[2], ".service") + ".service"
 }
 
-func (c *Config) claimNames() []string {
+func (c *Config) resourceClaimNames() []string {
 	var names []string
-	for _, one := range c.claims() {
+	for _, one := range c.resourceClaims() {
 		names = append(names, one.String())
 	}
 	return names
 }
 
-func (c *Config) claimsFile() string { return filepath.Join(c.StateDir(), "claims.json") }
+func (c *Config) resourceClaimsFile() string { return filepath.Join(c.StateDir(), "claims.json") }
 
-// RecordClaims stores the claims with which the agent starts. They give the cluster priority over
-// a cluster that claims the same later, also after a crash or a reboot.
-func (c *Config) RecordClaims() error {
-	content, _ := json.Marshal(c.claimNames()) // encoding strings cannot fail
-	if before, err := os.ReadFile(c.claimsFile()); err == nil && slices.Equal(before, content) {
+// SaveResourceClaims saves the list of host resources (ports, addresses, files and units) that the
+// agent uses when it starts. If another cluster later wants the same resource, this cluster has
+// priority, even after a crash or a reboot.
+func (c *Config) SaveResourceClaims() error {
+	content, _ := json.Marshal(c.resourceClaimNames()) // encoding strings cannot fail
+	if before, err := os.ReadFile(c.resourceClaimsFile()); err == nil && slices.Equal(before, content) {
 		return nil
 	}
 	if err := os.MkdirAll(c.StateDir(), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Write(c.claimsFile(), content, 0o600)
+	return atomicfile.Write(c.resourceClaimsFile(), content, 0o600)
 }
 
-// HeldClaims returns the claims with which the agent last started on this host.
-func (c *Config) HeldClaims() (held []string) {
-	content, err := os.ReadFile(c.claimsFile())
+// SavedResourceClaims returns the host resources, such as ports and addresses, that the agent
+// reserved when it last started on this host.
+func (c *Config) SavedResourceClaims() (held []string) {
+	content, err := os.ReadFile(c.resourceClaimsFile())
 	if _, stateErr := os.Stat(c.StateDir()); errors.Is(err, fs.ErrNotExist) && stateErr == nil {
-		return c.claimNames() // the agent was of a version that does not record its claims
+		return c.resourceClaimNames() // earlier agent versions did not save their reserved resources
 	}
-	_ = json.Unmarshal(content, &held) // an agent that has never started holds nothing
+	_ = json.Unmarshal(content, &held) // an agent that has never started has reserved no resources
 	return held
 }
 
-// checkOtherClusters reports what this cluster and another cluster on this host both claim. It is
-// only a warning for the cluster that already holds the claim, so that its agent can always restart.
+// checkOtherClusters reports the resources, such as ports, that both this cluster and another
+// cluster on this host want to use. The cluster that reserved the resource first gets only a
+// warning, so that its agent can always restart.
 func (c *checker) checkOtherClusters(seen HostInfo) {
 	for _, other := range seen.OtherClusters {
 		if !hasAddress(seen, other.Self().Address) {
 			continue // the file is for another host or network namespace
 		}
-		theirs := other.claims()
-		for _, own := range c.cfg.claims() {
+		theirs := other.resourceClaims()
+		for _, own := range c.cfg.resourceClaims() {
 			i := slices.IndexFunc(theirs, own.conflictsWith)
 			if i < 0 {
 				continue

@@ -24,7 +24,7 @@ func parseCluster(t *testing.T, name, role, keys string) *Config {
 
 func conflictsOf(c *Config, others ...*Config) Findings {
 	check := &checker{cfg: c}
-	check.checkOtherClusters(HostInfo{OtherClusters: others, HeldClaims: c.HeldClaims(),
+	check.checkOtherClusters(HostInfo{OtherClusters: others, HeldClaims: c.SavedResourceClaims(),
 		Interfaces: []Interface{{Networks: mustParsePrefixes("10.0.0.1/24")}}})
 	return check.findings
 }
@@ -39,7 +39,7 @@ func serverBlock(keys string) string {
 	return "server: {replication: {password_file: r}, probe: {password_file: p}, " + keys + "}\n"
 }
 
-func TestOtherClusters_ConflictingClaimsAreErrors(t *testing.T) {
+func TestClustersOnSameHost_ResourceConflictsAreErrors(t *testing.T) {
 	first := serverBlock("datadir: /var/lib/mysql, start: [systemctl, start, mariadb]")
 	second := secondAgentPorts + serverBlock("port: 3307, socket: /run/b.sock")
 	const web = "service: {ports: [80, 443]}\n"
@@ -84,7 +84,7 @@ func TestOtherClusters_ConflictingClaimsAreErrors(t *testing.T) {
 	}
 }
 
-func TestOtherClusters_AgentPortConflictSuggestsInstanceFlag(t *testing.T) {
+func TestClustersOnSameHost_PortConflictSuggestsInstanceFlag(t *testing.T) {
 	const service = "service: {ports: [80]}\n" + firstVIP
 	found := conflictsOf(parseCluster(t, "edge", "witness", service), parseCluster(t, "www", "data", service))
 	var got []string
@@ -98,11 +98,11 @@ func TestOtherClusters_AgentPortConflictSuggestsInstanceFlag(t *testing.T) {
 	}
 }
 
-func TestOtherClusters_ClusterThatStartedFirstKeepsItsClaims(t *testing.T) {
+func TestClustersOnSameHost_FirstStartedKeepsItsResources(t *testing.T) {
 	shop := parseCluster(t, "shop", "data", serverBlock("")+firstVIP)
 	billing := parseCluster(t, "billing", "data", secondAgentPorts+serverBlock("port: 3307, socket: /run/b.sock")+secondVIP)
 	for _, c := range []*Config{shop, billing} {
-		if err := c.RecordClaims(); err != nil {
+		if err := c.SaveResourceClaims(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -117,7 +117,7 @@ func TestOtherClusters_ClusterThatStartedFirstKeepsItsClaims(t *testing.T) {
 		}
 	}
 	assertRefused("recorded claims")
-	if err := os.Remove(shop.claimsFile()); err != nil {
+	if err := os.Remove(shop.resourceClaimsFile()); err != nil {
 		t.Fatal(err)
 	}
 	assertRefused("an agent of a version that records no claims")

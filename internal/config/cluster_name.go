@@ -17,7 +17,7 @@ var clusterKeyPattern = regexp.MustCompile(`(?m)^cluster: *["']?([a-z0-9-]+)`)
 func ReadClusterName(file string) string {
 	content, _, _ := readFile(file) // a file that cannot be read has no content
 	var top struct{ Cluster string }
-	if content = DecodeText(content); yaml.Unmarshal(content, &top) != nil {
+	if content = DecodeToUTF8(content); yaml.Unmarshal(content, &top) != nil {
 		if m := clusterKeyPattern.FindSubmatch(content); m != nil {
 			top.Cluster = string(m[1])
 		}

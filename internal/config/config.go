@@ -25,7 +25,7 @@ import (
 type Config struct {
 	File     string  // the path that was passed to Load
 	Shared   Shared  // the cluster settings merged into the file
-	Previous *Config // this file with the previous cluster settings, or nil
+	Previous *Config // the same file merged with the previous cluster settings, or nil
 
 	Node       cluster.NodeName `key:"node"`
 	Cluster    string           `key:"cluster"`
@@ -85,7 +85,7 @@ type Node struct {
 	Prefer  int              `key:"prefer"`
 	Never   bool             `key:"never"`
 	// Server is the common server block merged with this node's overrides, or nil if the node has
-	// no overrides. Use Config.ServerOf to read it.
+	// no overrides. Use Config.ServerConfigOf to read it.
 	Server *Server `key:"server"`
 }
 
@@ -238,7 +238,7 @@ type Automation struct {
 type Rejoin struct {
 	Acknowledged   cluster.RejoinMethod `key:"acknowledged"`
 	Unacknowledged cluster.RejoinMethod `key:"unacknowledged"`
-	Rate           Speed                `key:"rate"`
+	Rate           BytesPerSecond       `key:"rate"`
 	KeepLog        Bytes                `key:"keep_log"`
 }
 
@@ -283,10 +283,10 @@ func (c *Config) nodeNames(roles ...cluster.Role) (names []string) {
 	return names
 }
 
-// ServerOf returns the server configuration of a node: the common block merged with the node's
+// ServerConfigOf returns the server configuration of a node: the common block merged with the node's
 // overrides. For a witness, which has no server, it returns the common block. For a service, only
 // Port is set, to the first port of the service.
-func (c *Config) ServerOf(name cluster.NodeName) Server {
+func (c *Config) ServerConfigOf(name cluster.NodeName) Server {
 	if n, ok := c.NodeByName(name); ok && n.Server != nil {
 		return *n.Server
 	}
@@ -311,7 +311,7 @@ func (c *Config) ServerAddresses() map[cluster.NodeName]netip.AddrPort {
 	all := map[cluster.NodeName]netip.AddrPort{}
 	for _, n := range c.Nodes {
 		if n.Role == cluster.DataRole {
-			all[n.Name] = netip.AddrPortFrom(n.Address, uint16(c.ServerOf(n.Name).Port))
+			all[n.Name] = netip.AddrPortFrom(n.Address, uint16(c.ServerConfigOf(n.Name).Port))
 		}
 	}
 	return all
@@ -327,8 +327,9 @@ func (c *Config) PeerLinkAddress(n Node) netip.AddrPort {
 	return netip.AddrPortFrom(n.Address, uint16(c.PeerLink.Port))
 }
 
-// HasPeerTLS reports whether the direct connections between agents can carry more than lease
-// traffic. That requires the cluster's own certificates, which are optional with an external store.
+// HasPeerTLS reports whether the agents use the cluster's own certificates, which are optional with
+// an external store. Without these certificates, the direct connections between agents carry only
+// lease messages.
 func (c *Config) HasPeerTLS() bool {
 	_, isSet := c.lines["tls"]
 	return isSet || !c.Store.IsExternal()
@@ -363,9 +364,9 @@ func (c *Config) DetectionLimits() detect.Limits {
 		RecoverAfter: d.Recover, HangTimeout: c.Timing.Hang}
 }
 
-// lineOf returns the line of path, or of the nearest enclosing block that the file contains. It
+// lineNumberOfKey returns the line of path, or of the nearest enclosing block that the file contains. It
 // returns 0 if there is no such line.
-func (c *Config) lineOf(path string) int {
+func (c *Config) lineNumberOfKey(path string) int {
 	for path != "" {
 		if line, ok := c.lines[path]; ok {
 			return line
@@ -375,9 +376,9 @@ func (c *Config) lineOf(path string) int {
 	return 0
 }
 
-// resolveLine converts a value of Config.lines into a source name (the file or the cluster
+// sourceAndLineNumber converts a value of Config.lines into a source name (the file or the cluster
 // settings) and a positive line number.
-func (c *Config) resolveLine(line int) (file string, at int) {
+func (c *Config) sourceAndLineNumber(line int) (file string, at int) {
 	if line < 0 {
 		return c.Shared.String(), -line
 	}

@@ -48,7 +48,7 @@ func TestKeys_MatchConfigFields(t *testing.T) {
 	var fields []string
 	var walk func(typ reflect.Type, path string)
 	walk = func(typ reflect.Type, path string) {
-		for _, tag := range keyTags(typ) {
+		for _, tag := range yamlKeysOfStruct(typ) {
 			f := fieldTypeByKey(typ, tag)
 			full := joinPath(path, tag)
 			switch {
@@ -105,14 +105,14 @@ func TestKeys_DefaultsAreInRange(t *testing.T) {
 	}
 }
 
-func kindType(k Kind) reflect.Type {
+func kindType(k ValueKind) reflect.Type {
 	switch k {
 	case Duration:
 		return reflect.TypeFor[time.Duration]()
 	case Size:
 		return reflect.TypeFor[Bytes]()
 	case Rate:
-		return reflect.TypeFor[Speed]()
+		return reflect.TypeFor[BytesPerSecond]()
 	case Integer:
 		return reflect.TypeFor[int]()
 	case Ratio:
@@ -206,12 +206,12 @@ server:
 		Binlog:      "mariadb-binlog",
 	}
 
-	if diff := cmp.Diff(want, cfg.ServerOf("db2")); diff != "" {
+	if diff := cmp.Diff(want, cfg.ServerConfigOf("db2")); diff != "" {
 		t.Error(diff)
 	}
 	want.Port, want.Socket, want.Start = 3310, "/run/mysqld/mysqld.sock", []string{"systemctl", "start", "mariadb"}
 	want.Probe.User, want.Writer.User = "baton_probe", "baton_probe"
-	if diff := cmp.Diff(want, cfg.ServerOf("db1")); diff != "" {
+	if diff := cmp.Diff(want, cfg.ServerConfigOf("db1")); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -258,7 +258,7 @@ func TestConfigYAML_RoundTrip(t *testing.T) {
 func TestConfigRows_ReportSourceOfEachValue(t *testing.T) {
 	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+"timing:\n  hang: 2s\n")
 	got := map[string]string{}
-	for _, r := range cfg.Rows() {
+	for _, r := range cfg.KeyValueRows() {
 		got[r.Key] = r.Value + " from " + r.Source
 	}
 	for key, want := range map[string]string{
@@ -284,7 +284,7 @@ func mustParse(t *testing.T, text string) *Config {
 	return cfg
 }
 
-func TestHealth_FailoverChecksAndThresholds(t *testing.T) {
+func TestHealthConfig_ParsesThresholdsAndFailoverTriggers(t *testing.T) {
 	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+`
 health:
   locks: {above: 10, for: 2s, action: failover}
@@ -315,8 +315,8 @@ func TestParseSize_RoundTrip(t *testing.T) {
 		if n, err := parseSize(Bytes(want).String()); err != nil || n != want {
 			t.Errorf("%s is formatted as %s, which parses to %d, %v", text, Bytes(want), n, err)
 		}
-		if n, err := parseSpeed(Speed(want).String()); err != nil || n != want {
-			t.Errorf("%s per second is formatted as %s, which parses to %d, %v", text, Speed(want), n, err)
+		if n, err := parseSpeed(BytesPerSecond(want).String()); err != nil || n != want {
+			t.Errorf("%s per second is formatted as %s, which parses to %d, %v", text, BytesPerSecond(want), n, err)
 		}
 	}
 

@@ -46,7 +46,7 @@ func (l *loader) applyDefaults() {
 	if l.cfg.IsService() {
 		l.rejectDatabaseKeys()
 		l.serverOverrides = nil
-		l.cfg.applyServiceValues()
+		l.cfg.overrideSettingsForService()
 	}
 	l.reportMissingKeys(c)
 }

@@ -86,7 +86,7 @@ func (l *loader) validateDNS() {
 	}
 	seen := map[string]int{}
 	for i, address := range l.cfg.HTTP.Listen {
-		seen[address] = l.cfg.lineOf(entryPath("http.listen", i, ""))
+		seen[address] = l.cfg.lineNumberOfKey(entryPath("http.listen", i, ""))
 	}
 	for i, address := range d.Listen {
 		path := entryPath("dns.listen", i, "")

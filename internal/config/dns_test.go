@@ -44,7 +44,7 @@ func TestValidateDNS_ReportsInvalidSettings(t *testing.T) {
 	}
 }
 
-func TestDNSListenAddresses(t *testing.T) {
+func TestDNSListenAddresses_UseConfiguredValueOrDefault(t *testing.T) {
 	for block, want := range map[string][]string{
 		"":                       nil,
 		"dns: {zone: shop.test}": {"10.77.0.11:53"},

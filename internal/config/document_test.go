@@ -110,7 +110,7 @@ func profileTable() string {
 	for _, p := range []Profile{ShortProfile, FastProfile, BalancedProfile, WANProfile} {
 		column := make(map[string]string)
 		cfg, _ := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig, p))
-		for _, r := range cfg.Rows() {
+		for _, r := range cfg.KeyValueRows() {
 			column[r.Key] = r.Value
 		}
 		columns = append(columns, column)

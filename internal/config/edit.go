@@ -30,10 +30,10 @@ func (c *Config) PreviewSharedSettings(s Shared) (next *Config, changes []Change
 	return next, append(changes, refused...), found
 }
 
-// SharedText returns the cluster-wide part of the configuration for an operator to edit. This is
+// SharedSettingsText returns the cluster-wide part of the configuration for an operator to edit. This is
 // the active cluster settings or, if the cluster has no settings yet, the corresponding part of
 // this node's file.
-func (c *Config) SharedText() (string, error) {
+func (c *Config) SharedSettingsText() (string, error) {
 	if strings.TrimSpace(c.Shared.Text) != "" {
 		return c.Shared.Text, nil
 	}

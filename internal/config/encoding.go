@@ -10,9 +10,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// DecodeText converts the content of a hand-edited file to plain UTF-8. Windows editors may add a
+// DecodeToUTF8 converts the content of a hand-edited file to plain UTF-8. Windows editors may add a
 // byte-order mark or save the file in UTF-16.
-func DecodeText(content []byte) []byte {
+func DecodeToUTF8(content []byte) []byte {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return content
@@ -44,7 +44,7 @@ func findHiddenSyntaxError(content []byte, near int) (line int, problem, remedy 
 		text, _, _ = strings.Cut(text, " #")
 		code := strings.TrimLeft(text, " \t")
 		indent := text[:len(text)-len(code)]
-		switch at := strings.IndexFunc(code, looksLikeSpace); {
+		switch at := strings.IndexFunc(code, isUnicodeSpace); {
 		case strings.HasPrefix(code, "#"):
 		case strings.HasPrefix(code, "```"):
 			return i + 1, "this line is a Markdown code fence that was copied with the example", "remove it"
@@ -59,6 +59,6 @@ func findHiddenSyntaxError(content []byte, near int) (line int, problem, remedy 
 	return 0, "", ""
 }
 
-func looksLikeSpace(r rune) bool {
+func isUnicodeSpace(r rune) bool {
 	return r == '\u00a0' || r >= '\u2000' && r <= '\u200b' || r == '\u202f' || r == '\u3000' || r == '\ufeff'
 }

@@ -39,7 +39,7 @@ func bgpKeys() []Key {
 	const block, router = "endpoints[].bgp", "endpoints[].bgp.neighbors[]"
 	return []Key{
 		newKey(block+".as", Integer).withRange("0", "4294967295").sameOnAllNodes().withExample("65001").
-			requiredWithRemedy("specify the AS number of the data nodes, such as 65001").
+			asRequiredWithHint("specify the AS number of the data nodes, such as 65001").
 			withDoc("The AS number of the data nodes. A BGP speaker in the agent announces the VIPs on lo, as /32 and /128, to the routers in neighbors: while this host holds them. The metric (MED) of an announcement is 4000000000 minus the epoch, so that routers prefer the newer of two announcements."),
 		newKey(block+".router_id", IP).withExample("10.77.0.11").
 			withDoc("The BGP router ID, in the form of an IPv4 address. It must be different on every node. If empty, the node's own address is used, provided that it is IPv4."),
@@ -49,16 +49,16 @@ func bgpKeys() []Key {
 			withFormat(isAddress, "is not an IP address", "use an address of this host, such as 10.77.0.11").
 			withDoc("The next hops of the announced routes, at most one for each address family. If empty, this host's address in the BGP session is used, which must be of the same family as the VIP."),
 		newKey(block+".communities", StringList).sameOnAllNodes().withExample("[\"65001:50\", \"65001:1:2\"]").
-			withFormat(isCommunity, "is not a valid BGP community", "use a value such as 65001:50, or 65001:1:2 for a large community").
+			withFormat(isBGPCommunity, "is not a valid BGP community", "use a value such as 65001:50, or 65001:1:2 for a large community").
 			withDoc("The standard and large communities attached to the announcements. A host that is about to release a VIP automatically adds 65535:0 (graceful shutdown)."),
 		newKey(block+".local_pref", Integer).withDefault("0").withRange("0", "4294967295").sameOnAllNodes().
 			withDoc("The local preference sent to neighbours in the same AS. 0 means the usual default of 100."),
 		newKey(block+".neighbors", BlockList).sameOnAllNodes().
 			withDoc("The routers to announce to. Clients can be routed as soon as one of them has the announcement. Each router without a session, or whose BFD session is down, is reported."),
-		newKey(router+".address", IP).requiredWithRemedy("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
+		newKey(router+".address", IP).asRequiredWithHint("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
 			withUniqueValues("list each router only once").
 			withDoc("The router's address."),
-		newKey(router+".as", Integer).requiredWithRemedy("specify the AS number of the router").withRange("1",
+		newKey(router+".as", Integer).asRequiredWithHint("specify the AS number of the router").withRange("1",
 			"4294967295").sameOnAllNodes().withExample("65000").
 			withDoc("The router's AS number."),
 		newKey(router+".port", Integer).withDefault("179").withRange("1", "65535").sameOnAllNodes().withDoc("The port on which the router listens."),
@@ -97,7 +97,7 @@ func (b BGP) NextHopAddresses() []netip.Addr { return parseValidItems(b.NextHops
 // ParsedCommunities returns the configured standard and large communities as numbers.
 func (b BGP) ParsedCommunities() (standard []uint32, large [][3]uint32) {
 	for _, text := range b.Communities {
-		switch n, _ := parseCommunity(text); len(n) {
+		switch n, _ := parseBGPCommunity(text); len(n) {
 		case 2:
 			standard = append(standard, n[0]<<16|n[1])
 		case 3:
@@ -107,9 +107,9 @@ func (b BGP) ParsedCommunities() (standard []uint32, large [][3]uint32) {
 	return standard, large
 }
 
-// parseCommunity parses a BGP community: two 16-bit numbers, or three 32-bit numbers for a large
+// parseBGPCommunity parses a BGP community: two 16-bit numbers, or three 32-bit numbers for a large
 // community.
-func parseCommunity(text string) ([]uint32, bool) {
+func parseBGPCommunity(text string) ([]uint32, bool) {
 	parts := strings.Split(text, ":")
 	bits := 16
 	if len(parts) == 3 {
@@ -126,7 +126,7 @@ func parseCommunity(text string) ([]uint32, bool) {
 	return all, len(all) == 2 || len(all) == 3
 }
 
-func isCommunity(text string) bool { _, ok := parseCommunity(text); return ok }
+func isBGPCommunity(text string) bool { _, ok := parseBGPCommunity(text); return ok }
 
 func sameAddressFamily(a netip.Addr) func(netip.Addr) bool {
 	return func(b netip.Addr) bool { return a.Is4() == b.Is4() }

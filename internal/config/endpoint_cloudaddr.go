@@ -57,12 +57,12 @@ type cloudAddressKind struct {
 // resource ID.
 func resourceIDKey(doc, prefix, example string) func(string) []Key {
 	return func(block string) []Key {
-		return []Key{newKey(block+".id", Text).sameOnAllNodes().withExample(example).requiredWithExample().
-			withFormat(idWithPrefix(prefix), "is not an ID that starts with "+prefix, "").withDoc(doc)}
+		return []Key{newKey(block+".id", Text).sameOnAllNodes().withExample(example).asRequiredWithExample().
+			withFormat(idPrefixValidator(prefix), "is not an ID that starts with "+prefix, "").withDoc(doc)}
 	}
 }
 
-func idWithPrefix(prefix string) func(string) bool {
+func idPrefixValidator(prefix string) func(string) bool {
 	return func(text string) bool { return cloudIDPattern.MatchString(text) && strings.HasPrefix(text, prefix) }
 }
 
@@ -82,7 +82,7 @@ func cloudAddressKinds() []cloudAddressKind {
 		{kind: "aws_secondary_ip", exampleTarget: "eni-0123456789abcdef0", targetPrefixes: []string{"eni-"}, region: "eu-central-1",
 			url: "https://ec2.eu-central-1.amazonaws.com",
 			specificKeys: func(block string) []Key {
-				return []Key{newKey(block+".address", IP).sameOnAllNodes().withExample("10.77.0.100").requiredWithExample().withValidator(validateIPv4).withDoc(
+				return []Key{newKey(block+".address", IP).sameOnAllNodes().withExample("10.77.0.100").asRequiredWithExample().withValidator(validateIPv4).withDoc(
 					"An AWS secondary private IPv4 address, which can move within one subnet. Also list it in `addresses:`, so that the host's interface binds it.")}
 			},
 			permissions: "`ec2:DescribeNetworkInterfaces` and `ec2:AssignPrivateIpAddresses`", role: "instance's IAM role"},
@@ -90,11 +90,11 @@ func cloudAddressKinds() []cloudAddressKind {
 			url: "https://ec2.eu-central-1.amazonaws.com",
 			specificKeys: func(block string) []Key {
 				return []Key{
-					newKey(block+".destination", Text).sameOnAllNodes().withExample("10.99.0.1/32").requiredWithExample().withValidator(validateRouteDestination).withDoc(
+					newKey(block+".destination", Text).sameOnAllNodes().withExample("10.99.0.1/32").asRequiredWithExample().withValidator(validateRouteDestination).withDoc(
 						"The destination of an AWS route. Choose one outside the VPC's own ranges, so that it can move between subnets. Also list the address in `addresses:`, so that the host binds it."),
 					newKey(block+".tables", StringList).sameOnAllNodes().withExample("[rtb-0123456789abcdef0]").withUniqueValues("list each route table only once").
-						requiredWithRemedy("specify the route tables, such as [rtb-0123456789abcdef0]").
-						withFormat(idWithPrefix("rtb-"), "is not a route table ID", "").withDoc(
+						asRequiredWithHint("specify the route tables, such as [rtb-0123456789abcdef0]").
+						withFormat(idPrefixValidator("rtb-"), "is not a route table ID", "").withDoc(
 						"The route tables that contain the route. It is created in tables where it is missing."),
 				}
 			},
@@ -130,7 +130,7 @@ func (v cloudAddressKind) keys() []Key {
 	return append(v.specificKeys(block),
 		newKey(block+".to", StringList).sameOnAllNodes().withExample("[db1="+v.exampleTarget+"]").
 			withDoc("The cloud resource of each data node, listed once each as NODE=ID. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
-		newKey(block+".region", Text).sameOnAllNodes().withExample(v.region).requiredWithExample().withFormat(regionPattern.MatchString, "is not a valid region", "").
+		newKey(block+".region", Text).sameOnAllNodes().withExample(v.region).asRequiredWithExample().withFormat(regionPattern.MatchString, "is not a valid region", "").
 			withDoc("The cloud region."),
 		newKey(block+".keys_file", File).sameOnAllNodes().
 			withDoc("The file that contains the access keys on one line, as ID:SECRET. The keys need "+v.permissions+
@@ -199,7 +199,7 @@ func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKi
 	for i, pair := range to {
 		node, id, ok := strings.Cut(pair, "=")
 		node, id, path := strings.TrimSpace(node), strings.TrimSpace(id), entryPath(path, i, "")
-		validID := slices.ContainsFunc(v.targetPrefixes, func(prefix string) bool { return idWithPrefix(prefix)(v.stripPrivateIP(id)) })
+		validID := slices.ContainsFunc(v.targetPrefixes, func(prefix string) bool { return idPrefixValidator(prefix)(v.stripPrivateIP(id)) })
 		n, known := l.cfg.NodeByName(cluster.NodeName(node))
 		switch {
 		case !ok:

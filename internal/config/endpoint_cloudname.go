@@ -76,7 +76,7 @@ func (v cloudDNSProvider) endpointKind() endpointKindSpec {
 
 func (v cloudDNSProvider) keys() []Key {
 	block := "endpoints[]." + v.kind
-	zone, keys := newKey(block+".zone", Text).sameOnAllNodes().withExample(v.zone).requiredWithExample().withDoc(v.zoneDoc), newKey(block+".keys_file", File).sameOnAllNodes()
+	zone, keys := newKey(block+".zone", Text).sameOnAllNodes().withExample(v.zone).asRequiredWithExample().withDoc(v.zoneDoc), newKey(block+".keys_file", File).sameOnAllNodes()
 	if v.zonePattern == nil {
 		zone = zone.withFormat(isDNSName, "is not a valid DNS name", "")
 	} else {
@@ -84,10 +84,10 @@ func (v cloudDNSProvider) keys() []Key {
 	}
 
 	if !v.supportsInstanceRole {
-		keys = keys.requiredWithRemedy("store the token in a file that only root can read, and specify that file here")
+		keys = keys.asRequiredWithHint("store the token in a file that only root can read, and specify that file here")
 	}
 	return append([]Key{
-		newKey(block+".name", Text).sameOnAllNodes().withExample("db.shop.example.org").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+		newKey(block+".name", Text).sameOnAllNodes().withExample("db.shop.example.org").asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc(v.doc + ". Specify the fully qualified name. Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME."),
 		zone, keys.withDoc(v.keysDoc), cloudURLKey(block, v.url),
 	}, ttlKeys(block, v.ttl, v.switchTTL, v.minTTL,

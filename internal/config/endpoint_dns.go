@@ -25,21 +25,21 @@ type DNSName struct {
 func dnsNameKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].dns.name", Text).sameOnAllNodes().withExample("db.shop.example.org").
-			requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("A fully qualified name in a DNS zone that accepts dynamic updates (RFC 2136). Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME. An update never overwrites a newer epoch."),
 		newKey("endpoints[].dns.zone", Text).sameOnAllNodes().withExample("shop.example.org").
-			requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("The zone that contains the name."),
 		newKey("endpoints[].dns.servers", StringList).sameOnAllNodes().withExample("[10.0.0.53]").
-			requiredWithRemedy("specify the addresses of the zone's primary servers, such as [10.0.0.53]").withValidator(validateDNSServer).
+			asRequiredWithHint("specify the addresses of the zone's primary servers, such as [10.0.0.53]").withValidator(validateDNSServer).
 			withDoc("The addresses of the zone's primary servers, with a port if it is not 53. Baton tries them in order over TCP until one accepts the update."),
-		newKey("endpoints[].dns.key", Text).sameOnAllNodes().withExample("baton").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+		newKey("endpoints[].dns.key", Text).sameOnAllNodes().withExample("baton").asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("The name of the TSIG key that may update both names and query the zone."),
 		newChoiceKey("endpoints[].dns.algorithm", "TSIG algorithm", "hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224",
 			"hmac-sha1").withDefault("hmac-sha256").sameOnAllNodes().
 			withDoc("The algorithm of the TSIG key."),
 		newKey("endpoints[].dns.secret_file", File).sameOnAllNodes().
-			requiredWithRemedy("store the key's secret in a file that only root can read, and specify that file here").
+			asRequiredWithHint("store the key's secret in a file that only root can read, and specify that file here").
 			withDoc("The file that contains the secret of the TSIG key on one line, in base64 as in a key file."),
 	}, ttlKeys("endpoints[].dns", "10s", "2s", "0s",
 		"The normal TTL of the record. After a failover, resolvers may route clients to the old primary for this long.")...)

@@ -21,12 +21,12 @@ type HAProxy struct {
 func haproxyKeys() []Key {
 	return []Key{
 		newKey("endpoints[].haproxy.sockets", StringList).sameOnAllNodes().withExample("[/run/haproxy/admin.sock]").
-			requiredWithRemedy("specify the socket of the runtime API, such as [/run/haproxy/admin.sock]").withUniqueValues("list each HAProxy only once").
+			asRequiredWithHint("specify the socket of the runtime API, such as [/run/haproxy/admin.sock]").withUniqueValues("list each HAProxy only once").
 			withFormat(isSocketAddress, "is neither a path nor an address with a port", "use a value such as /run/haproxy/admin.sock or 10.77.0.60:9999").
 			withDoc("The sockets of HAProxy's runtime API, through which Baton changes a backend immediately. Each is the path of a `stats socket … level admin`, or an address with a port. All instances are updated in parallel, and all must succeed. Any client that reaches such a port has full control of HAProxy, so bind it to loopback or to a private network.",
 				"If nodes: is set, the agent on each of those hosts updates its local HAProxy. Otherwise the primary's agent updates all instances."),
 		newKey("endpoints[].haproxy.backend", Text).sameOnAllNodes().withExample("mysql-write").
-			requiredWithRemedy("specify the name of the backend, such as mysql-write").
+			asRequiredWithHint("specify the name of the backend, such as mysql-write").
 			withFormat(haproxyNamePattern.MatchString, "is not a valid backend name", haproxyNameRemedy).
 			withDoc("The name of the backend or listen section."),
 		newKey("endpoints[].haproxy.server", Text).sameOnAllNodes().withExample("current").
@@ -54,23 +54,23 @@ func (l *loader) validateHAProxy(block string, endpoint Endpoint) {
 			"use server for a single server whose address changes, or servers for one server per node")
 		return
 	}
-	l.validateNodePairs(block+".servers", e.Servers, "server", "db1=mysql1",
+	l.validateNodeNameMappings(block+".servers", e.Servers, "server", "db1=mysql1",
 		formatValidator(haproxyNamePattern.MatchString, "is not a valid server name", haproxyNameRemedy))
 }
 
-// validateNodePairs validates NODE=NAME entries such as db1=mysql1. Each node must be a data node,
+// validateNodeNameMappings validates NODE=NAME entries such as db1=mysql1. Each node must be a data node,
 // and nodes and names must be unique.
-func (l *loader) validateNodePairs(block string, words []string, noun, example string, validateName valueValidator) {
+func (l *loader) validateNodeNameMappings(block string, words []string, noun, example string, validateName valueValidator) {
 	names := map[string]int{}
-	l.validateNodeValues(block, words, noun, example, func(path, name string) {
+	l.validateNodeValueMappings(block, words, noun, example, func(path, name string) {
 		l.applyValidator(path, name, validateName)
 		l.requireUnique(names, path, name, fmt.Sprintf("use a different %s for each node", noun))
 	})
 }
 
-// validateNodeValues validates NODE=VALUE entries. Each node must be a data node and may appear
+// validateNodeValueMappings validates NODE=VALUE entries. Each node must be a data node and may appear
 // only once.
-func (l *loader) validateNodeValues(block string, words []string, noun, example string, validateValue func(path, value string)) {
+func (l *loader) validateNodeValueMappings(block string, words []string, noun, example string, validateValue func(path, value string)) {
 	nodes := map[string]int{}
 	for i, s := range words {
 		path := entryPath(block, i, "")
@@ -87,8 +87,8 @@ func (l *loader) validateNodeValues(block string, words []string, noun, example 
 	}
 }
 
-// parseNodePairs parses NODE=NAME entries into a map.
-func parseNodePairs(words []string) map[cluster.NodeName]string {
+// parseNodeNameMappings parses NODE=NAME entries into a map.
+func parseNodeNameMappings(words []string) map[cluster.NodeName]string {
 	names := map[cluster.NodeName]string{}
 	for _, s := range words {
 		node, name, _ := strings.Cut(s, "=")
@@ -104,5 +104,5 @@ func (c *Config) dataNodeNames() []string {
 
 // ServerNames returns the HAProxy server name of each node for which one is configured.
 func (h HAProxy) ServerNames() map[cluster.NodeName]string {
-	return parseNodePairs(h.Servers)
+	return parseNodeNameMappings(h.Servers)
 }

@@ -22,14 +22,14 @@ type MySQLRouter struct {
 func mysqlRouterKeys() []Key {
 	return []Key{
 		newKey("endpoints[].mysqlrouter.file", File).sameOnAllNodes().withExample("/etc/mysqlrouter/shop.conf").
-			requiredWithRemedy("specify the extra configuration file that the router is started with, such as /etc/mysqlrouter/shop.conf").
+			asRequiredWithHint("specify the extra configuration file that the router is started with, such as /etc/mysqlrouter/shop.conf").
 			withDoc("The file with the destinations of a routing section (without metadata cache) of the MySQL Router on each host in nodes:. Start the router with this file as --extra-config. Baton replaces the file atomically and restarts the router, because it reads destinations only at startup. If the router fails to start, the previous file is restored."),
 		newKey("endpoints[].mysqlrouter.routing", Text).sameOnAllNodes().withExample("shop_primary").
-			requiredWithRemedy("specify the section key, such as shop_primary for [routing:shop_primary]").
+			asRequiredWithHint("specify the section key, such as shop_primary for [routing:shop_primary]").
 			withFormat(routingKeyPattern.MatchString, "is not a valid section key", "use the part after routing:, which consists of letters, digits and _").
 			withDoc("The section key: shop_primary for [routing:shop_primary]. All options except destinations and routing_strategy belong in the router's main configuration."),
 		newKey("endpoints[].mysqlrouter.listen", Text).sameOnAllNodes().withExample("127.0.0.1:6446").
-			requiredWithRemedy("specify the address on which the section listens, such as 127.0.0.1:6446").
+			asRequiredWithHint("specify the address on which the section listens, such as 127.0.0.1:6446").
 			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 127.0.0.1:6446").
 			withDoc("The address and port at which clients on this host reach the section."),
 		newKey("endpoints[].mysqlrouter.pid_file", File).withDefault("/run/mysqlrouter/mysqlrouter.pid").sameOnAllNodes().

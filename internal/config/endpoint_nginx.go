@@ -38,10 +38,10 @@ const maxNginxWeight = 1000
 func nginxKeys() []Key {
 	return []Key{
 		newKey("endpoints[].nginx.file", File).sameOnAllNodes().withExample("/etc/nginx/baton/shop.conf").
-			requiredWithRemedy("specify the file that nginx includes, such as /etc/nginx/baton/shop.conf").
+			asRequiredWithHint("specify the file that nginx includes, such as /etc/nginx/baton/shop.conf").
 			withDoc("The file that defines an upstream for the nginx on each host in nodes:. Include it in a stream or http block. Baton replaces the file atomically and reloads nginx. If nginx rejects the file, the previous one is restored."),
 		newKey("endpoints[].nginx.upstream", Text).sameOnAllNodes().withExample("shop_primary").
-			requiredWithRemedy("specify the upstream name, such as shop_primary").
+			asRequiredWithHint("specify the upstream name, such as shop_primary").
 			withFormat(upstreamNamePattern.MatchString, "is not a valid upstream name", "use letters, digits, _, . and -").
 			withDoc("The upstream's name, for proxy_pass."),
 		newKey("endpoints[].nginx.port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").sameOnAllNodes().
@@ -98,7 +98,7 @@ func (l *loader) validateNginxServers(block string, n Nginx) {
 		l.reportError(block+".backup", "would send clients to a replica, where an account that may ignore read_only can write",
 			"remove this key: it applies only to a service")
 	}
-	l.validateNodeValues(block+".weights", n.Weights, "weight", "web1=5", func(path, text string) {
+	l.validateNodeValueMappings(block+".weights", n.Weights, "weight", "web1=5", func(path, text string) {
 		if weight, err := strconv.Atoi(text); err != nil || weight < 1 || weight > maxNginxWeight {
 			l.reportError(path, fmt.Sprintf("%q is not a valid weight", text), fmt.Sprintf("use a whole number from 1 to %d", maxNginxWeight))
 		}
@@ -120,7 +120,7 @@ func (l *loader) validateNginxServers(block string, n Nginx) {
 // NodeWeights returns the weight of each node for which one is configured.
 func (n Nginx) NodeWeights() map[cluster.NodeName]int {
 	weights := map[cluster.NodeName]int{}
-	for node, text := range parseNodePairs(n.Weights) {
+	for node, text := range parseNodeNameMappings(n.Weights) {
 		weights[node], _ = strconv.Atoi(text) // validated when the configuration was loaded
 	}
 	return weights

@@ -62,7 +62,7 @@ func TestHash_CoversNginxServerParameters(t *testing.T) {
 	}
 }
 
-func TestNginx_HasFailureLimitOnlyWithNewKeys(t *testing.T) {
+func TestNginx_HasFailureLimitOnlyIfConfigured(t *testing.T) {
 	for keys, want := range map[string]bool{"port: 80": false, "backup: true": true, "max_fails: 0": true, "fail_timeout: 0s": true} {
 		cfg, _ := Parse("baton.yaml", []byte(nginxServiceConfig(keys)))
 		if got := cfg.Endpoints[0].Nginx.HasFailureLimit(); got != want {

@@ -25,7 +25,7 @@ type ProxySQL struct {
 func proxysqlKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].proxysql.admins", StringList).sameOnAllNodes().withExample("['10.77.0.60:6032', '10.77.0.61:6032']").
-			requiredWithRemedy("specify the address of the admin interface, such as ['10.77.0.60:6032']").withUniqueValues("list each ProxySQL only once").
+			asRequiredWithHint("specify the address of the admin interface, such as ['10.77.0.60:6032']").withUniqueValues("list each ProxySQL only once").
 			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 10.77.0.60:6032").
 			withDoc("The addresses and ports of ProxySQL's admin interface, through which Baton changes the hostgroups immediately. All instances are updated in parallel, and all must succeed.",
 				"If nodes: is set, the agent on each of those hosts updates its local ProxySQL, for example at 127.0.0.1:6032. Otherwise the primary's agent updates all instances."),
@@ -69,7 +69,7 @@ func (l *loader) validateProxySQL(block string, endpoint Endpoint) {
 		l.reportError(block+".reader_hostgroup", fmt.Sprintf("%d is already the writer hostgroup", p.Readers),
 			"specify the hostgroup of the replicas, or remove the key")
 	}
-	l.validateNodePairs(block+".servers", p.Servers, "hostname", "db1=mysql1.example.org",
+	l.validateNodeNameMappings(block+".servers", p.Servers, "hostname", "db1=mysql1.example.org",
 		formatValidator(isHostname, "is not a valid hostname", "use the value from mysql_servers"))
 }
 
@@ -77,5 +77,5 @@ func isHostname(text string) bool { return isAddress(text) || hostnamePattern.Ma
 
 // HostNames returns the hostname in mysql_servers of each node for which one is configured.
 func (p ProxySQL) HostNames() map[cluster.NodeName]string {
-	return parseNodePairs(p.Servers)
+	return parseNodeNameMappings(p.Servers)
 }

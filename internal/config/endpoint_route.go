@@ -8,7 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Routes configures the kernel routes on witness hosts to the VIPs on lo.
+// Routes configures kernel routes on witness hosts. The routes lead to the VIPs, which are bound on
+// the loopback interface of a data node.
 type Routes struct {
 	Paths []RoutePath `key:"ways"`
 }
@@ -25,9 +26,9 @@ func routeKeys() []Key {
 	return []Key{
 		newKey("endpoints[].route.ways", BlockList).sameOnAllNodes().
 			withDoc("The paths for routes to the VIPs on lo. Baton installs the routes on the witness hosts listed in nodes:, which act as routers or clients, and points them to the current primary. If a node has no path here, its own address is the gateway for VIPs of the same address family."),
-		newKey("endpoints[].route.ways[].node", Text).requiredWithRemedy("specify the data node that this path reaches").sameOnAllNodes().withExample("db1").
+		newKey("endpoints[].route.ways[].node", Text).asRequiredWithHint("specify the data node that this path reaches").sameOnAllNodes().withExample("db1").
 			withDoc("The data node that this path reaches."),
-		newKey("endpoints[].route.ways[].gateway", IP).requiredWithRemedy(
+		newKey("endpoints[].route.ways[].gateway", IP).asRequiredWithHint(
 			"specify the node's address in a network that the router is connected to").sameOnAllNodes().withExample("10.77.0.11").
 			withDoc("The node's address in a network that the witness host is connected to."),
 		newKey("endpoints[].route.ways[].metric", Integer).withDefault("100").withRange("1", "1000000").sameOnAllNodes().

@@ -67,10 +67,10 @@ func (t TemplateFile) OwnerIDs() (uid, gid int, err error) {
 func templateKeys() []Key {
 	return []Key{
 		newKey("endpoints[].template.file", File).withExample("/etc/haproxy/primary.cfg").
-			requiredWithRemedy("specify the file to render, such as /etc/haproxy/primary.cfg").
+			asRequiredWithHint("specify the file to render, such as /etc/haproxy/primary.cfg").
 			withDoc("A local file on each host in nodes:. Baton renders it from source, replaces it atomically, and then runs check and reload."),
 		newKey("endpoints[].template.source", File).withExample("/etc/baton/primary.cfg.tmpl").
-			requiredWithRemedy("specify the template, such as /etc/baton/primary.cfg.tmpl").
+			asRequiredWithHint("specify the template, such as /etc/baton/primary.cfg.tmpl").
 			withDoc("The template file, with the same syntax as a webhook body. It is read when the agent starts."),
 		newKey("endpoints[].template.mode", Text).withDefault("0644").
 			withFormat(isFileMode, "is not a valid file mode", "use octal notation, such as 0644").

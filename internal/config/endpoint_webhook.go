@@ -67,7 +67,7 @@ func webhookKeys() []Key {
 func webhookRequestKeys(path, urlDoc string) []Key {
 	return []Key{
 		newKey(path+"url", Text).sameOnAllNodes().withExample("https://nacos.example.com/nacos/v2/cs/config").withDoc(urlDoc).
-			requiredWithRemedy("specify the URL of the request, such as https://config.example.com/shop").withValidator(validateTemplateURL),
+			asRequiredWithHint("specify the URL of the request, such as https://config.example.com/shop").withValidator(validateTemplateURL),
 		newChoiceKey(path+"method", "method", "POST", "PUT", "PATCH", "GET", "DELETE").withDefault("POST").sameOnAllNodes().
 			withDoc("The HTTP method of the request."),
 		newKey(path+"body", Text).withDefault("{{.Value}}").sameOnAllNodes().withExample(

@@ -18,10 +18,10 @@ type ZooKeeperNode struct {
 func zooKeeperKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].zookeeper.servers", StringList).sameOnAllNodes().withExample("[10.0.0.1:2181, 10.0.0.2:2181]").
-			requiredWithRemedy("specify the ZooKeeper servers, such as [10.0.0.1:2181]").withFormat(isHostPort, "is not a valid ZooKeeper server address", "use a value such as 10.0.0.1:2181").
+			asRequiredWithHint("specify the ZooKeeper servers, such as [10.0.0.1:2181]").withFormat(isHostPort, "is not a valid ZooKeeper server address", "use a value such as 10.0.0.1:2181").
 			withDoc("The ZooKeeper servers with their client ports, tried in order. Baton publishes the primary in a znode, with the same value as for etcd. The write is conditional on the version that was read, and never overwrites a newer epoch."),
 		newKey("endpoints[].zookeeper.node", Text).sameOnAllNodes().withExample("/services/shop/primary").
-			requiredWithRemedy("specify the path, such as /services/shop/primary").withFormat(isZnodePath, "is not a valid znode path", "").
+			asRequiredWithHint("specify the path, such as /services/shop/primary").withFormat(isZnodePath, "is not a valid znode path", "").
 			withDoc("The path of the znode. If it does not exist, it is created together with its parents."),
 		newKey("endpoints[].zookeeper.user", Text).sameOnAllNodes().withExample("baton").
 			withDoc("The user name for digest authentication. If empty, Baton does not authenticate. If set, a newly created znode belongs to this user and is world-readable."),

@@ -110,9 +110,9 @@ func (e Endpoint) fieldValue(keys ...string) reflect.Value {
 	return v
 }
 
-// ForEndpoint returns the configuration in which the nodes' servers have the port that the i-th
-// endpoint publishes.
-func (c *Config) ForEndpoint(i int) *Config {
+// WithPortOfEndpoint returns a copy of the configuration in which the server port is the port that
+// the i-th endpoint publishes.
+func (c *Config) WithPortOfEndpoint(i int) *Config {
 	view := *c
 	view.Server.Port = cmp.Or(c.Endpoints[i].Port, c.Server.Port)
 	return &view
@@ -176,8 +176,8 @@ func endpointListKeys() []Key {
 	keys := []Key{
 		newKey("endpoints", BlockList).sameOnAllNodes().
 			withDoc("The ways in which clients find the primary, in addition to VIPs: DNS names, load balancers, and values that applications watch. The primary points all of them to itself in parallel and keeps monitoring them. Failovers and switchovers do not wait for them."),
-		newKey("endpoints[].name", Text).requiredWithRemedy("give the endpoint a name").sameOnAllNodes().withExample("app-config").
-			asEntryName("an", "endpoint").
+		newKey("endpoints[].name", Text).asRequiredWithHint("give the endpoint a name").sameOnAllNodes().withExample("app-config").
+			asListEntryName("an", "endpoint").
 			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
 		newKey("endpoints[].timeout", Duration).withDefault("2s").withRange("10ms", "5m").sameOnAllNodes().
 			withDoc("The timeout of one call. A failed call is retried with a backoff from 100 ms up to the check interval."),
@@ -202,7 +202,7 @@ func (l *loader) validateEndpoints() {
 		var kinds []string
 		for _, b := range endpointKindSpecs() {
 			path := entryPath("endpoints", i, b.kind)
-			if l.invalidPaths[path] { // the block was already reported
+			if l.invalidPaths[path] { // an error was already reported for this block
 				kinds = append(kinds, b.kind)
 			}
 			if !l.isKeySet(path) {

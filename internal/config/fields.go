@@ -18,8 +18,8 @@ func fieldByKey(v reflect.Value, name string) (reflect.Value, bool) {
 	return reflect.Value{}, false
 }
 
-// keyTags returns the YAML keys of a struct type, in field order.
-func keyTags(t reflect.Type) []string {
+// yamlKeysOfStruct returns the YAML keys of a struct type, in field order.
+func yamlKeysOfStruct(t reflect.Type) []string {
 	var all []string
 	for i := range t.NumField() {
 		if tag := t.Field(i).Tag.Get("key"); tag != "" {
@@ -29,7 +29,9 @@ func keyTags(t reflect.Type) []string {
 	return all
 }
 
-func joinKeyTags(t reflect.Type, separator string) string { return strings.Join(keyTags(t), separator) }
+func joinYAMLKeys(t reflect.Type, separator string) string {
+	return strings.Join(yamlKeysOfStruct(t), separator)
+}
 
 // isYAMLMappingType reports whether values of type t are written as YAML mappings.
 func isYAMLMappingType(t reflect.Type) bool {

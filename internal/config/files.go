@@ -31,7 +31,7 @@ func (c *Config) CheckFiles(now time.Time) Findings {
 // checkSocketUser warns if the agent's account has no password and differs from the current system
 // user. Without a password, the server accepts only the system user with the account's name.
 func (c *Config) checkSocketUser() Findings {
-	block, s := c.localServerBlock()
+	block, s := c.localServerConfig()
 	if c.IsWitness() || c.IsService() || s.PasswordFile != "" {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (c *Config) checkCommands() Findings {
 	if c.IsWitness() {
 		return nil
 	}
-	block, s := c.localServerBlock()
+	block, s := c.localServerConfig()
 	return append(c.checkCommand(block+".start", s.Start), c.checkCommand(block+".stop", s.Stop)...)
 }
 

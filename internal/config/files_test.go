@@ -200,7 +200,7 @@ func TestCheckFiles_ReportsUnusableFiles(t *testing.T) {
 	}
 }
 
-func TestCertificateExpiryWarning(t *testing.T) {
+func TestCertificateExpiryWarning_AppearsShortlyBeforeExpiry(t *testing.T) {
 	cfg, _, ca := newNodeWithFiles(t, "db1")
 	if warning := cfg.CertificateExpiryWarning(testNow); warning != "" {
 		t.Errorf("got warning %q for certificates that do not expire soon", warning)

@@ -50,7 +50,7 @@ func hookKeys() []Key {
 	return []Key{
 		newKey("hooks", BlockList).sameOnAllNodes().
 			withDoc("Your own commands that run before or after the phases of a failover or switchover (docs/endpoints/commands.md). They receive JSON on standard input. A failover never waits for them."),
-		newKey("hooks[].name", Text).requiredWithRemedy("give the hook a name").sameOnAllNodes().withExample("notify-batch-jobs").asEntryName("a", "hook").
+		newKey("hooks[].name", Text).asRequiredWithHint("give the hook a name").sameOnAllNodes().withExample("notify-batch-jobs").asListEntryName("a", "hook").
 			withDoc("The hook's name in the log and the timeline."),
 		newKey("hooks[].command", StringList).withExample("[/etc/baton/hooks/notify-batch-jobs]").asCommand().
 			withDoc("The program and its arguments. It runs without a shell."),

@@ -115,7 +115,7 @@ func (l *loader) validateHTTP() {
 		}
 	}
 	if len(h.Certificates) > 0 && h.TLS.CA == "" && (h.TLS.Cert != "" || l.cfg.TLS.Cert == "") {
-		l.reportStrictError("http.certificates", "has no effect: clients are not asked for a certificate",
+		l.reportConfigCheckOnlyError("http.certificates", "has no effect: clients are not asked for a certificate",
 			"set http.tls.ca to the CA of the client certificates, or remove http.certificates")
 	}
 	switch t := h.TLS; {
@@ -147,7 +147,7 @@ func (l *loader) validatePortConflict(path, address string) {
 	taken(c.PeerLink.Port, "peer.port", "the peer link")
 	if n, ok := c.NodeByName(c.Node); ok && n.Role == cluster.DataRole {
 		for _, port := range c.ClientPorts(c.Node) {
-			taken(port, c.clientPortsKey(), c.terms().Text("the database server"))
+			taken(port, c.clientPortsKey(), c.terminology().Text("the database server"))
 		}
 	}
 }

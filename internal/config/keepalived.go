@@ -26,7 +26,7 @@ type KeepalivedOptions struct {
 func (c *Config) KeepalivedConfig(k KeepalivedOptions) (string, error) {
 	switch {
 	case c.IsWitness():
-		return "", errors.New(c.terms().Sprintf("%s is a witness and has no database server for a VIP to point to", c.Node))
+		return "", errors.New(c.terminology().Sprintf("%s is a witness and has no database server for a VIP to point to", c.Node))
 	case len(k.Addresses) == 0:
 		return "", fmt.Errorf("no address is specified: give one with its prefix length, such as 10.77.0.60/24")
 	case k.Interface == "":

@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// Kind is the type of a configuration value.
-type Kind string
+// ValueKind is the type of a configuration value.
+type ValueKind string
 
 // The types of configuration values.
 const (
-	Text       Kind = "text"
-	File       Kind = "path"
-	Choice     Kind = "choice"
-	Integer    Kind = "number"
-	Ratio      Kind = "ratio"
-	Duration   Kind = "duration"
-	Size       Kind = "size"
-	Rate       Kind = "size per second"
-	Boolean    Kind = "true or false"
-	IP         Kind = "IP address"
-	StringList Kind = "list"
-	PortList   Kind = "list of ports"
-	BlockList  Kind = "list of blocks"
-	Override   Kind = "block"
+	Text       ValueKind = "text"
+	File       ValueKind = "path"
+	Choice     ValueKind = "choice"
+	Integer    ValueKind = "number"
+	Ratio      ValueKind = "ratio"
+	Duration   ValueKind = "duration"
+	Size       ValueKind = "size"
+	Rate       ValueKind = "size per second"
+	Boolean    ValueKind = "true or false"
+	IP         ValueKind = "IP address"
+	StringList ValueKind = "list"
+	PortList   ValueKind = "list of ports"
+	BlockList  ValueKind = "list of blocks"
+	Override   ValueKind = "block"
 )
 
 // Key defines one key of baton.yaml: its type, range, default and documentation.
 type Key struct {
 	Path       string // the key path, such as "timing.lease" or "nodes[].role"
-	Kind       Kind
+	Kind       ValueKind
 	Unit       string   // the unit of a number; empty for durations
 	ChoiceNoun string   // the name of a Choice value in error messages
 	Choices    []string // the allowed values of kind Choice
@@ -85,7 +85,7 @@ func (k Key) Name() string {
 	return k.Path[strings.LastIndexByte(k.Path, '.')+1:]
 }
 
-func newKey(path string, kind Kind) Key { return Key{Path: path, Kind: kind} }
+func newKey(path string, kind ValueKind) Key { return Key{Path: path, Kind: kind} }
 
 func newChoiceKey(path, noun string, choices ...string) Key {
 	return Key{Path: path, Kind: Choice, ChoiceNoun: noun, Choices: choices}
@@ -98,16 +98,16 @@ func (k Key) withProfileDefaults(fast, balanced, wan string) Key {
 	return k
 }
 
-func (k Key) withShortDefault(v string) Key { k.ShortDefault = v; return k }
+func (k Key) withShortProfileDefault(v string) Key { k.ShortDefault = v; return k }
 
 func (k Key) withDerivedDefault(rule string, from func(*Config) string) Key {
 	k.DefaultRule, k.deriveDefault = rule, func(c *Config, _ string) string { return from(c) }
 	return k
 }
 
-// withEntryDefault is like withDerivedDefault, for a default that depends on an earlier key of the
-// same list entry. from receives the index of that entry.
-func (k Key) withEntryDefault(rule string, from func(c *Config, i int) string) Key {
+// withDefaultFromListEntry is like withDerivedDefault, for a default that depends on an earlier key
+// of the same list entry. The function from receives the index of that entry.
+func (k Key) withDefaultFromListEntry(rule string, from func(c *Config, i int) string) Key {
 	k.DefaultRule, k.deriveDefault = rule, func(c *Config, path string) string {
 		i, _ := strconv.Atoi(strings.Trim(listIndexPattern.FindString(path), "[]"))
 		return from(c, i)
@@ -120,7 +120,7 @@ func (k Key) withUnitName(unit string) Key         { k.Unit = unit; return k }
 func (k Key) sameOnAllNodes() Key                  { k.SameOnAllNodes = true; return k }
 func (k Key) asAddedInLaterRelease() Key           { k.AddedInLaterRelease = true; return k }
 func (k Key) asReloadable() Key                    { k.Reloadable = true; return k }
-func (k Key) requiredWithRemedy(remedy string) Key { k.MissingRemedy = remedy; return k }
+func (k Key) asRequiredWithHint(remedy string) Key { k.MissingRemedy = remedy; return k }
 func (k Key) withExample(example string) Key       { k.Example = example; return k }
 func (k Key) withDoc(lines ...string) Key          { k.Doc = strings.Join(lines, " "); return k }
 

@@ -92,12 +92,12 @@ func load(file, dir string, content []byte, s Shared) *loader {
 	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: newKeyTable(),
 		invalidPaths: map[string]bool{}, emptyPaths: map[string]bool{}}
 	if root := l.parseDocument(content); root != nil {
-		if over := l.parseShared(s); over != nil {
+		if over := l.parseClusterSettings(s); over != nil {
 			// Cluster settings without a service block must not turn a service into a database.
 			if _, name := lookupMappingKey(root, "service"); name != nil {
 				l.cfg.lines["service"] = name.Line
 			}
-			root = l.table.mergeShared(root, over, "")
+			root = l.table.mergeClusterSettings(root, over, "")
 		}
 		l.decodeMapping(root, reflect.ValueOf(l.cfg).Elem(), "")
 		l.applyDefaults()
@@ -142,9 +142,9 @@ func (l *loader) reportError(path, problem, remedy string) {
 // warn records a warning about a value that the operator may not have intended.
 func (l *loader) warn(path, problem, remedy string) { l.addFinding(Warning, path, problem, remedy) }
 
-// reportStrictError reports a mistake that fails `config check` but does not prevent an agent from
+// reportConfigCheckOnlyError reports a mistake that fails `config check` but does not prevent an agent from
 // starting.
-func (l *loader) reportStrictError(path, problem, remedy string) {
+func (l *loader) reportConfigCheckOnlyError(path, problem, remedy string) {
 	before := len(l.findings)
 	if l.warn(path, problem, remedy); len(l.findings) > before {
 		l.findings[before].FailsCheck = true
@@ -157,7 +157,7 @@ func (l *loader) addFinding(s Severity, path, problem, remedy string) {
 			return
 		}
 	}
-	file, line := l.cfg.resolveLine(l.cfg.lineOf(path))
+	file, line := l.cfg.sourceAndLineNumber(l.cfg.lineNumberOfKey(path))
 	l.findings = append(l.findings, Finding{File: file, Line: line, Key: path, Problem: redact.Credentials(problem),
 		Remedy: redact.Credentials(remedy), Severity: s})
 }
@@ -166,13 +166,13 @@ func (l *loader) addFinding(s Severity, path, problem, remedy string) {
 func (l *loader) reportAtLine(line int, key, problem, remedy string) {
 	file := l.file
 	if line < 0 {
-		file, line = l.cfg.resolveLine(line)
+		file, line = l.cfg.sourceAndLineNumber(line)
 	}
 	l.findings = append(l.findings, Finding{File: file, Line: line, Key: key, Problem: problem, Remedy: remedy, Severity: Error})
 }
 
-// reportInvalid records an error for a value that cannot be parsed. The key keeps its default.
-func (l *loader) reportInvalid(path, problem, remedy string) {
+// reportInvalidValue records an error for a value that cannot be parsed. The key keeps its default.
+func (l *loader) reportInvalidValue(path, problem, remedy string) {
 	l.reportError(path, problem, remedy)
 	l.invalidPaths[path] = true
 }
@@ -189,7 +189,7 @@ func (l *loader) parseDocument(content []byte) *yaml.Node {
 	if len(content) > maxFileSize {
 		return whole(0, fmt.Sprintf("the file is larger than %d bytes", maxFileSize), "specify the path of a baton.yaml")
 	}
-	content = DecodeText(content)
+	content = DecodeToUTF8(content)
 	if line := firstInvalidUTF8Line(content); line > 0 {
 		return whole(line, "the file is not valid UTF-8",
 			"save the file as UTF-8, or use only ASCII characters in this line")
@@ -268,20 +268,20 @@ func (l *loader) decodeValue(n *yaml.Node, v reflect.Value, path string) {
 	case v.Type() == reflect.TypeFor[*Server]():
 		// Server overrides are decoded last, on top of the common server block.
 		if n.Kind != yaml.MappingNode {
-			l.reportInvalid(path, "must be a mapping", "use a value such as server: {port: 3307}")
+			l.reportInvalidValue(path, "must be a mapping", "use a value such as server: {port: 3307}")
 			return
 		}
 		l.serverOverrides = append(l.serverOverrides, serverOverride{node: n, target: v, path: path})
 
 	case isYAMLMappingType(v.Type()):
 		if n.Kind != yaml.MappingNode {
-			l.reportInvalid(path, "must be a mapping", "its valid keys are: "+joinKeyTags(v.Type(), ", "))
+			l.reportInvalidValue(path, "must be a mapping", "its valid keys are: "+joinYAMLKeys(v.Type(), ", "))
 			return
 		}
 		l.decodeMapping(n, v, path)
 
 	case v.Kind() == reflect.Slice && isYAMLMappingType(v.Type().Elem()):
-		l.decodeBlockList(n, v, path)
+		l.decodeListOfMappings(n, v, path)
 	case v.Kind() == reflect.Slice:
 		l.decodeStringList(n, v, path)
 	default:
@@ -289,10 +289,10 @@ func (l *loader) decodeValue(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
-// decodeBlockList decodes a list of mappings.
-func (l *loader) decodeBlockList(n *yaml.Node, v reflect.Value, path string) {
+// decodeListOfMappings decodes a list of mappings.
+func (l *loader) decodeListOfMappings(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
-		l.reportInvalid(path, "must be a list", "start each entry with a dash: - {"+joinKeyTags(v.Type().Elem(), ": …, ")+": …}")
+		l.reportInvalidValue(path, "must be a list", "start each entry with a dash: - {"+joinYAMLKeys(v.Type().Elem(), ": …, ")+": …}")
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
@@ -300,7 +300,7 @@ func (l *loader) decodeBlockList(n *yaml.Node, v reflect.Value, path string) {
 		entry := entryPath(path, i, "")
 		l.cfg.lines[entry] = item.Line
 		if item = resolveAlias(item); item.Kind != yaml.MappingNode {
-			l.reportInvalid(entry, "must be a mapping", "use the form {"+joinKeyTags(v.Type().Elem(), ": …, ")+": …}")
+			l.reportInvalidValue(entry, "must be a mapping", "use the form {"+joinYAMLKeys(v.Type().Elem(), ": …, ")+": …}")
 			continue
 		}
 		l.decodeMapping(item, v.Index(i), entry)
@@ -314,7 +314,7 @@ func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 		if n.Kind == yaml.ScalarNode {
 			remedy += ": [" + strings.Join(strings.Fields(n.Value), ", ") + "]"
 		}
-		l.reportInvalid(path, "must be a list", remedy)
+		l.reportInvalidValue(path, "must be a list", remedy)
 		return
 	}
 
@@ -322,7 +322,7 @@ func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 	for i, item := range n.Content {
 		l.cfg.lines[entryPath(path, i, "")] = item.Line
 		if item = resolveAlias(item); item.Kind != yaml.ScalarNode || isNull(item) {
-			l.reportInvalid(entryPath(path, i, ""), "must be a string", "use plain strings, separated by commas")
+			l.reportInvalidValue(entryPath(path, i, ""), "must be a string", "use plain strings, separated by commas")
 			continue
 		}
 		list = append(list, item.Value)
@@ -339,11 +339,11 @@ func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 func (l *loader) decodeScalar(n *yaml.Node, v reflect.Value, path string) {
 	k, _ := l.table.lookup(path)
 	if n.Kind != yaml.ScalarNode {
-		l.reportInvalid(path, "must be a single value", "use a value such as "+k.Name()+": "+k.exampleValue())
+		l.reportInvalidValue(path, "must be a single value", "use a value such as "+k.Name()+": "+k.exampleValue())
 		return
 	}
 	if problem, remedy := k.parseInto(v, n.Value); problem != "" {
-		l.reportInvalid(path, problem, remedy)
+		l.reportInvalidValue(path, problem, remedy)
 	}
 }
 

@@ -28,16 +28,16 @@ func (k Key) isHostOnly() bool {
 	case k.SameOnAllNodes:
 		return false
 	}
-	return slices.Contains([]Kind{Text, IP, StringList, BlockList}, k.Kind)
+	return slices.Contains([]ValueKind{Text, IP, StringList, BlockList}, k.Kind)
 }
 
-// isClusterOwned reports whether the file's value is ignored as soon as the cluster has shared
+// isClusterSettingOnly reports whether the file's value is ignored as soon as the cluster has shared
 // settings. For other keys, the file's value applies unless the cluster settings also set the key.
-func (k Key) isClusterOwned() bool { return k.SameOnAllNodes && !k.isHostOnly() }
+func (k Key) isClusterSettingOnly() bool { return k.SameOnAllNodes && !k.isHostOnly() }
 
-// mergeShared merges the cluster settings into the file's mapping at path. The cluster settings
+// mergeClusterSettings merges the cluster settings into the file's mapping at path. The cluster settings
 // take precedence.
-func (t keyTable) mergeShared(file, shared *yaml.Node, path string) *yaml.Node {
+func (t keyTable) mergeClusterSettings(file, shared *yaml.Node, path string) *yaml.Node {
 	out := *file
 	out.Content = nil
 	present := map[string]bool{}
@@ -67,7 +67,7 @@ func (t keyTable) mergeValue(file, shared *yaml.Node, path string) *yaml.Node {
 	file, override := resolveAlias(file), resolveAlias(shared)
 	switch {
 	case file.Kind == yaml.MappingNode && override.Kind == yaml.MappingNode:
-		return t.mergeShared(file, override, path)
+		return t.mergeClusterSettings(file, override, path)
 	case file.Kind != yaml.SequenceNode || override.Kind != yaml.SequenceNode:
 		return shared
 	}
@@ -75,7 +75,7 @@ func (t keyTable) mergeValue(file, shared *yaml.Node, path string) *yaml.Node {
 	out.Content = nil
 	for _, entry := range override.Content {
 		if own := findMatchingEntry(file, resolveAlias(entry)); own != nil {
-			merged := t.mergeShared(own, resolveAlias(entry), path+"[]")
+			merged := t.mergeClusterSettings(own, resolveAlias(entry), path+"[]")
 			merged.Line = entry.Line
 			entry = merged
 		}
@@ -88,7 +88,7 @@ func (t keyTable) mergeValue(file, shared *yaml.Node, path string) *yaml.Node {
 // returns nil if nothing remains.
 func (t keyTable) withoutClusterKeys(n *yaml.Node, path string) *yaml.Node {
 	if k, known := t[path]; known {
-		if k.isClusterOwned() {
+		if k.isClusterSettingOnly() {
 			return nil
 		}
 		return n
@@ -105,7 +105,7 @@ func (t keyTable) withoutClusterKeys(n *yaml.Node, path string) *yaml.Node {
 func (t keyTable) onlyClusterKeys(n *yaml.Node, path string) *yaml.Node {
 	k, known := t[path]
 	switch n = resolveAlias(n); {
-	case known && !k.isClusterOwned():
+	case known && !k.isClusterSettingOnly():
 		return nil
 	case n.Kind == yaml.SequenceNode && k.Kind == BlockList:
 		out := *n
@@ -184,20 +184,20 @@ func entryID(entry *yaml.Node) string {
 	return ""
 }
 
-// markSharedLines negates the line numbers in a YAML tree, to mark them as lines of the cluster
+// markClusterSettingsLines negates the line numbers in a YAML tree, to mark them as lines of the cluster
 // settings.
-func markSharedLines(n *yaml.Node) *yaml.Node {
+func markClusterSettingsLines(n *yaml.Node) *yaml.Node {
 	if n.Line > 0 {
 		n.Line = -n.Line
 	}
 	for _, c := range n.Content {
-		markSharedLines(c)
+		markClusterSettingsLines(c)
 	}
 	return n
 }
 
-// parseShared parses the cluster settings. It returns nil if they are empty or cannot be parsed.
-func (l *loader) parseShared(s Shared) *yaml.Node {
+// parseClusterSettings parses the cluster settings. It returns nil if they are empty or cannot be parsed.
+func (l *loader) parseClusterSettings(s Shared) *yaml.Node {
 	if strings.TrimSpace(s.Text) == "" {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (l *loader) parseShared(s Shared) *yaml.Node {
 	if root == nil {
 		return nil
 	}
-	return markSharedLines(root)
+	return markClusterSettingsLines(root)
 }
 
 // validateSharedKeys rejects host-only keys and duplicate keys in the cluster settings.

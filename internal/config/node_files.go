@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// TextForNode returns the configuration file for a new node: this node's file merged with the
+// FileContentForNewNode returns the configuration file for a new node: this node's file merged with the
 // cluster settings, with the given node name and node list.
-func (c *Config) TextForNode(node Node, nodes []Node) (string, error) {
+func (c *Config) FileContentForNewNode(node Node, nodes []Node) (string, error) {
 	l, root, err := c.parseLocalFile()
 	if err != nil {
 		return "", err
 	}
-	if over := l.parseShared(c.Shared); over != nil {
-		root = l.table.mergeShared(root, over, "")
+	if over := l.parseClusterSettings(c.Shared); over != nil {
+		root = l.table.mergeClusterSettings(root, over, "")
 	}
 	text, err := encodeYAML(root)
 	if err == nil {
@@ -31,9 +31,9 @@ func (c *Config) TextForNode(node Node, nodes []Node) (string, error) {
 var hostCreatedFileKeys = []string{"data_dir", "run_dir", "server.socket", "server.datadir", "endpoints[].template.file",
 	"endpoints[].nginx.file", "endpoints[].mysqlrouter.file"}
 
-// FilesToCopy returns the full paths of the files that the configuration references and that must
+// FilesToCopyToNewNode returns the full paths of the files that the configuration references and that must
 // be copied to the host.
-func (c *Config) FilesToCopy() []string {
+func (c *Config) FilesToCopyToNewNode() []string {
 	var all []string
 	for _, x := range c.values() {
 		file := formatValue(x.v)

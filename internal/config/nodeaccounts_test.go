@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPerNodeAccounts_FailConfigCheckButAllowAgentStart(t *testing.T) {
+func TestPerNodeAccounts_AreRejectedOnlyByConfigCheck(t *testing.T) {
 	for block, want := range map[string]string{
 		"{replication: {user: other}}":          "nodes[1].server.replication.user",
 		"{replication: {password_file: other}}": "nodes[1].server.replication.password_file",

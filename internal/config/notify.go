@@ -43,10 +43,10 @@ func notifyKeys() []Key {
 			withDoc("How long a problem must persist, or stay resolved, before a notification is sent. This suppresses conditions that appear and clear during a failover or switchover. Failovers and switchovers themselves are reported immediately."),
 		newKey("notify.targets", BlockList).
 			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/monitoring.md). One node sends the notifications, and no operation waits for them."),
-		newKey("notify.targets[].name", Text).requiredWithRemedy("give the target a name").withExample("dba-chat").asEntryName("a", "target").
+		newKey("notify.targets[].name", Text).asRequiredWithHint("give the target a name").withExample("dba-chat").asListEntryName("a", "target").
 			withDoc("The target's name in the log and for `baton notify test`."),
 		newChoiceKey("notify.targets[].kind", "target kind", "webhook", "slack", "dingtalk", "feishu", "wecom",
-			mailKind).requiredWithRemedy("use webhook, slack, dingtalk, feishu, wecom or mail").
+			mailKind).asRequiredWithHint("use webhook, slack, dingtalk, feishu, wecom or mail").
 			withDoc("The kind of target: a webhook that receives JSON, a chat bot, or email."),
 		newChoiceKey("notify.targets[].least", "severity", "notice", "warning", "critical").withDefault("notice").
 			withDoc("The minimum severity that is sent to this target. The start of a failover is critical and its end is a warning. A switchover is a notice."),

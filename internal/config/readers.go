@@ -15,9 +15,9 @@ func readerKeys() []Key {
 	return []Key{
 		newKey("readers.addresses", BlockList).sameOnAllNodes().
 			withDoc("The VIPs that route clients to replicas. Each is assigned to a healthy replica with acceptable lag. Several VIPs are distributed across the replicas."),
-		newKey("readers.addresses[].address", IP).requiredWithRemedy("specify the VIP").sameOnAllNodes().withExample("10.77.0.60").
+		newKey("readers.addresses[].address", IP).asRequiredWithHint("specify the VIP").sameOnAllNodes().withExample("10.77.0.60").
 			withDoc("The VIP, in the same form as in addresses."),
-		newKey("readers.addresses[].interface", Text).requiredWithRemedy(
+		newKey("readers.addresses[].interface", Text).asRequiredWithHint(
 			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
 			withDoc("The interface that binds the VIP."),
 		newKey("readers.addresses[].mac", Text).sameOnAllNodes().withExample("auto").

@@ -6,16 +6,18 @@ import (
 	"strings"
 )
 
-// destinationKeys are the keys of an endpoint, other than those named url, that decide where
-// its secret is sent or whether that is encrypted. A webhook's templates can contain the secret.
+// destinationKeys lists the endpoint keys, in addition to url, that determine where the endpoint's
+// secret is sent and whether it is encrypted in transit. The webhook templates are included because
+// they can contain the secret.
 var destinationKeys = []string{
 	"consul.urls", "etcd.endpoints", "mysqlrouter.listen", "proxysql.admins", "proxysql.any_name", "proxysql.encrypted",
 	"webhook.body", "webhook.headers", "webhook.then[].body", "zookeeper.encrypted", "zookeeper.servers",
 }
 
-// RedirectedSecrets returns the keys through which next would make this node send a secret to a
-// destination that is neither in c nor in the host's own file.
-func (c *Config) RedirectedSecrets(next *Config) []string {
+// KeysSendingSecretsToNewHosts returns the keys in the new configuration next that would make this
+// node send a secret to a new destination. A destination is new if neither the current
+// configuration nor the host's own file contains it.
+func (c *Config) KeysSendingSecretsToNewHosts(next *Config) []string {
 	known := []map[string]string{c.secretDestinations()}
 	if file, _ := LoadWithSettings(c.File, Shared{}); file != nil {
 		known = append(known, file.secretDestinations())
@@ -38,8 +40,9 @@ func (c *Config) secretDestinations() map[string]string {
 		all[fmt.Sprintf("nodes[%s].address", n.Name)] = n.Address.String()
 	}
 	for _, check := range c.Service.Checks {
-		// Such a check logs in with the client certificate, or shows a value of the response in the
-		// status. That value could be a credential that only this host can read.
+		// The URL of an HTTP check is sensitive if the check logs in with the client certificate,
+		// or shows a value from the response in the status. That value could be a credential that
+		// only this host can read.
 		if check.TLS.Cert != "" || check.JSON != "" {
 			entry := serviceCheckList + "[" + check.Name + "]"
 			all[entry+".http"], all[entry+".host"] = check.HTTP, check.Host

@@ -7,11 +7,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestRedirectedSecrets_ReportsChecksThatReadOrAuthenticate(t *testing.T) {
+func TestSecretLeakCheck_CoversServiceHealthChecks(t *testing.T) {
 	c, _ := mustLoad(t, writeHostConfig(t, serviceConfig+`    - {name: plain, http: "http://127.0.0.1/"}
     - {name: login, http: "https://127.0.0.1/", tls: {cert: c.pem, key: k.pem}}
 `))
-	text, err := c.SharedText()
+	text, err := c.SharedSettingsText()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestRedirectedSecrets_ReportsChecksThatReadOrAuthenticate(t *testing.T) {
 		if next == nil {
 			t.Fatal(found)
 		}
-		if diff := cmp.Diff(want, c.RedirectedSecrets(next)); diff != "" {
+		if diff := cmp.Diff(want, c.KeysSendingSecretsToNewHosts(next)); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", changes, diff)
 		}
 	}

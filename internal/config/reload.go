@@ -20,14 +20,14 @@ type Change struct {
 
 // String formats the change on one line, such as "timing.hang: 3s becomes 2s".
 func (c Change) String() string {
-	s := fmt.Sprintf("%s: %s becomes %s", c.Key, valueOrNothing(c.Old), valueOrNothing(c.New))
+	s := fmt.Sprintf("%s: %s becomes %s", c.Key, formatPossiblyEmptyValue(c.Old), formatPossiblyEmptyValue(c.New))
 	if c.Reason != "" {
 		s += ": " + c.Reason
 	}
 	return s
 }
 
-func valueOrNothing(s string) string {
+func formatPossiblyEmptyValue(s string) string {
 	if s == "" || s == "[]" {
 		return "nothing"
 	}
@@ -48,7 +48,7 @@ func Diff(old, new *Config) []Change {
 		if had && formatValue(was.v) == formatValue(x.v) {
 			continue
 		}
-		c := Change{Key: x.namedPath, New: x.redactedText(), Line: max(0, new.lineOf(x.path)), Reloadable: had && x.key.Reloadable}
+		c := Change{Key: x.namedPath, New: x.redactedText(), Line: max(0, new.lineNumberOfKey(x.path)), Reloadable: had && x.key.Reloadable}
 		if had {
 			c.Old = was.redactedText()
 		} else if c.New == "" || c.New == "[]" {
@@ -70,10 +70,10 @@ func Diff(old, new *Config) []Change {
 // refused ones with their reasons. It modifies neither old nor new.
 func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	if old.IsService() != new.IsService() {
-		return old, nil, markRefused(Diff(old, new), "a cluster cannot change between a service and a database, so no change was applied")
+		return old, nil, markChangesRefused(Diff(old, new), "a cluster cannot change between a service and a database, so no change was applied")
 	}
 	if old.Profile != new.Profile || old.Node != new.Node {
-		return old, nil, markRefused(Diff(old, new), "the profile and the node name cannot be reloaded, so no change was applied: restart the agent")
+		return old, nil, markChangesRefused(Diff(old, new), "the profile and the node name cannot be reloaded, so no change was applied: restart the agent")
 	}
 	next = old.clone()
 	next.Shared, next.Previous = new.Shared, new.Previous
@@ -81,7 +81,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	for _, x := range new.values() {
 		wanted[x.namedPath] = x
 	}
-	next.lines = next.remapLines(new, wanted)
+	next.lines = next.remapLineNumbers(new, wanted)
 	next.reloadServiceChecks(new)
 	for _, x := range next.values() {
 		w, ok := wanted[x.namedPath]
@@ -101,39 +101,39 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 
 	l := &loader{file: new.File, cfg: next, table: newKeyTable()}
 	if l.validate(); len(l.findings.Errors()) > 0 {
-		return old, nil, markRefused(Diff(old, new), "conflicts with settings that cannot be reloaded: "+
+		return old, nil, markChangesRefused(Diff(old, new), "conflicts with settings that cannot be reloaded: "+
 			l.findings.Errors()[0].String())
 	}
 	applied = Diff(old, next)
 	for i, c := range applied {
-		applied[i].Line = max(0, new.lineOf(wanted[c.Key].path))
+		applied[i].Line = max(0, new.lineNumberOfKey(wanted[c.Key].path))
 	}
 	refused = slices.DeleteFunc(Diff(next, new), func(c Change) bool { return c.Reloadable })
-	return next, applied, markRefused(refused, "this key cannot be reloaded: restart the agent")
+	return next, applied, markChangesRefused(refused, "this key cannot be reloaded: restart the agent")
 }
 
 // reloadServiceChecks replaces the whole list of checks, so that a reload can also add and remove
 // checks.
 func (c *Config) reloadServiceChecks(new *Config) {
 	c.Service.Checks = slices.Clone(new.Service.Checks)
-	maps.DeleteFunc(c.lines, func(path string, _ int) bool { return isAtOrBelow(path, serviceCheckList) })
+	maps.DeleteFunc(c.lines, func(path string, _ int) bool { return isKeyWithinBlock(path, serviceCheckList) })
 	for path, line := range new.lines {
-		if isAtOrBelow(path, serviceCheckList) {
+		if isKeyWithinBlock(path, serviceCheckList) {
 			c.lines[path] = line
 		}
 	}
 }
 
-func markRefused(changes []Change, why string) []Change {
+func markChangesRefused(changes []Change, why string) []Change {
 	for i := range changes {
 		changes[i].Reason = why
 	}
 	return changes
 }
 
-// remapLines returns the line in the new file of each value of c. List entries may be in a
-// different order there.
-func (c *Config) remapLines(new *Config, wanted map[string]configValue) map[string]int {
+// remapLineNumbers returns, for each key of c, its line number in the reloaded file. List entries
+// may be in a different order in that file.
+func (c *Config) remapLineNumbers(new *Config, wanted map[string]configValue) map[string]int {
 	lines := make(map[string]int)
 	for path, line := range new.lines {
 		if !strings.Contains(path, "[") {
@@ -142,7 +142,7 @@ func (c *Config) remapLines(new *Config, wanted map[string]configValue) map[stri
 	}
 
 	for path, line := range c.lines {
-		if strings.HasPrefix(path, "endpoints[") { // endpoints are not reloaded; these entries determine their kinds
+		if strings.HasPrefix(path, "endpoints[") { // endpoints are not reloaded; their old keys determine their kinds
 			lines[path] = line
 		}
 	}

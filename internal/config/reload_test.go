@@ -36,7 +36,7 @@ func mutateValue(v reflect.Value) {
 		*x++
 	case *Bytes:
 		*x++
-	case *Speed:
+	case *BytesPerSecond:
 		*x++
 	case *float64:
 		*x += 0.001
@@ -62,7 +62,7 @@ func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 			t.Errorf("%s: the hash differs: %v, want %v", x.path, differs, x.key.SameOnAllNodes)
 		}
 		want := []Change{{Key: x.namedPath, Old: formatValue(old.v), New: formatValue(x.v),
-			Line: after.lineOf(x.path), Reloadable: x.key.Reloadable}}
+			Line: after.lineNumberOfKey(x.path), Reloadable: x.key.Reloadable}}
 		if diff := cmp.Diff(want, Diff(before, after)); diff != "" {
 			t.Errorf("%s: %s", x.path, diff)
 		}
@@ -200,7 +200,7 @@ func TestReload_PreservesEndpointKinds(t *testing.T) {
 // An endpoint must not show the keys of other kinds, even if those have defaults.
 func TestConfigRows_ShowOnlyKeysOfEndpointKind(t *testing.T) {
 	c := mustParse(t, configWithEndpoints)
-	for _, row := range c.Rows() {
+	for _, row := range c.KeyValueRows() {
 		if strings.Contains(row.Key, ".webhook.") || strings.HasPrefix(row.Key, "endpoints[1].dns") {
 			t.Errorf("unexpected row %s = %s", row.Key, row.Value)
 		}

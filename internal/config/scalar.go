@@ -204,7 +204,7 @@ func (k Key) exampleValue() string {
 	case len(k.Choices) > 0:
 		return k.Choices[0]
 	}
-	return map[Kind]string{Duration: "2s", Size: "256MiB", Rate: "50MiB/s", Integer: "1", Boolean: "true", IP: "10.77.0.11",
+	return map[ValueKind]string{Duration: "2s", Size: "256MiB", Rate: "50MiB/s", Integer: "1", Boolean: "true", IP: "10.77.0.11",
 		File: "/etc/baton/file"}[k.Kind]
 }
 

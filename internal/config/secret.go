@@ -87,7 +87,7 @@ func (p Passwords) ValuesToRedact() []string {
 func (c *Config) Passwords() (Passwords, Findings) {
 	var p Passwords
 	var found Findings
-	block, s := c.localServerBlock()
+	block, s := c.localServerConfig()
 	p.Probe = c.readSecret(&found, block+".probe.password_file", s.Probe.PasswordFile)
 	if !c.IsWitness() {
 		p.Agent = c.readSecret(&found, block+".password_file", s.PasswordFile)
@@ -132,7 +132,8 @@ func (c *Config) Passwords() (Passwords, Findings) {
 	return p, append(found, bad...).sorted()
 }
 
-// readPrometheusPassword returns the password of the query at block, from its file or its URL.
+// readPrometheusPassword returns the password of a Prometheus query, from its password file or its
+// URL. block is the key path of the query.
 func (c *Config) readPrometheusPassword(found *Findings, block string, q PrometheusQuery) Secret {
 	if u, err := url.Parse(q.URL); err == nil && q.PasswordFile == "" {
 		password, _ := u.User.Password()
@@ -208,8 +209,8 @@ func (b endpointKindSpec) secretValidators() []valueValidator {
 	}}
 }
 
-// localServerBlock returns the key path and the configuration of this node's server.
-func (c *Config) localServerBlock() (path string, s Server) {
+// localServerConfig returns the key path and the configuration of this node's server.
+func (c *Config) localServerConfig() (path string, s Server) {
 	for i, n := range c.Nodes {
 		if n.Name == c.Node && n.Server != nil {
 			return entryPath("nodes", i, "server"), *n.Server
@@ -226,7 +227,7 @@ func (c *Config) newFinding(path, problem, remedy string) Finding {
 			path = keyPattern(path)
 		}
 	}
-	file, line := c.resolveLine(c.lineOf(path))
+	file, line := c.sourceAndLineNumber(c.lineNumberOfKey(path))
 	return Finding{File: file, Line: line, Key: path, Problem: problem, Remedy: remedy, Severity: Error}
 }
 
@@ -265,7 +266,7 @@ func readPassword(file string) (text, problem, remedy string) {
 	if err != nil {
 		return "", fmt.Sprintf("read %s: %s", file, errorCause(err)), "specify a readable file"
 	}
-	text = strings.TrimRight(string(DecodeText(content)), "\r\n")
+	text = strings.TrimRight(string(DecodeToUTF8(content)), "\r\n")
 	switch {
 	case text == "":
 		return "", file + " is empty", "write the password into it, on one line"

@@ -90,7 +90,7 @@ func (c *Config) ClientPorts(name cluster.NodeName) []int {
 	if c.IsService() {
 		return c.Service.Ports
 	}
-	return []int{c.ServerOf(name).Port}
+	return []int{c.ServerConfigOf(name).Port}
 }
 
 // clientPortsKey returns the key that sets ClientPorts.
@@ -101,27 +101,27 @@ func (c *Config) clientPortsKey() string {
 	return "server.port"
 }
 
-// terms returns the terms for messages about this cluster.
-func (c *Config) terms() cluster.Terminology { return cluster.TerminologyFor(c.IsService()) }
+// terminology returns the wording, database or service, for messages about this cluster.
+func (c *Config) terminology() cluster.Terminology { return cluster.TerminologyFor(c.IsService()) }
 
 const serviceCheckList = "service.checks"
 
-// minDefaultCheckTimeout keeps the short probe intervals of the fast profiles from becoming the
-// timeout of a command or an HTTP request.
+// minDefaultCheckTimeout is the lowest default timeout of a service health check. The probe
+// intervals of the fast profiles would be too short as the timeout of a command or an HTTP request.
 const minDefaultCheckTimeout = time.Second
 
 func serviceKeys() []Key {
 	const check = serviceCheckList + "[]."
 	keys := []Key{
-		newKey("service.ports", PortList).requiredWithRemedy("list the TCP ports of the service, such as ports: [80, 443]").
+		newKey("service.ports", PortList).asRequiredWithHint("list the TCP ports of the service, such as ports: [80, 443]").
 			withRange("1", "65535").sameOnAllNodes().withExample("[80, 443]").
 			withDoc("The TCP ports on which the service accepts clients. Only the active node answers on these ports of the VIPs, and a node on which one of them has no listener cannot be active.",
 				"Endpoints publish the first port, unless they set endpoints[].port."),
 		newKey(serviceCheckList, BlockList).sameOnAllNodes().
 			withDoc("The health checks that each node runs against its own instance of the service. Each has exactly one of http, tcp, command and prometheus.",
 				"If a check fails on the active node, a standby node that passes all checks takes over. If there is none, the VIPs stay and an alert is raised."),
-		newKey(check+"name", Text).requiredWithRemedy("give the health check a name").sameOnAllNodes().withExample("page").
-			asEntryName("a", "health check").
+		newKey(check+"name", Text).asRequiredWithHint("give the health check a name").sameOnAllNodes().withExample("page").
+			asListEntryName("a", "health check").
 			withDoc("The name of the check in `baton status`, the history and the metrics."),
 		newKey(check+"http", Text).sameOnAllNodes().withExample("http://127.0.0.1/health").withValidator(validateCheckURL).
 			withDoc("The http or https URL of a GET request. Redirects are not followed. $address is replaced with the node's own address. The host must not be a VIP, because a standby node would then test the active node."),
@@ -148,7 +148,7 @@ func serviceKeys() []Key {
 		newKey(check+"every", Duration).withDerivedDefault("detection.normal",
 			func(c *Config) string { return c.Detection.Normal.String() }).withRange("20ms", "10m").
 			withDoc("The interval between two runs of the check. Runs never overlap."),
-		newKey(check+"timeout", Duration).withEntryDefault("every, but at least 1s", func(c *Config, i int) string {
+		newKey(check+"timeout", Duration).withDefaultFromListEntry("every, but at least 1s", func(c *Config, i int) string {
 			return max(c.Service.Checks[i].Every, minDefaultCheckTimeout).String()
 		}).withRange("10ms", "10m").
 			withDoc("A run that takes longer than this has failed."),
@@ -157,7 +157,7 @@ func serviceKeys() []Key {
 		newKey(check+"rise", Integer).withDefault("2").withRange("1", "100").withUnitName("runs").
 			withDoc("The number of consecutive successes after which a failed check passes again."))
 	for i, k := range keys {
-		keys[i].Reloadable = isAtOrBelow(k.Path, serviceCheckList)
+		keys[i].Reloadable = isKeyWithinBlock(k.Path, serviceCheckList)
 	}
 	return keys
 }
@@ -168,9 +168,9 @@ func serviceCheckKinds() []string { return []string{"http", "tcp", "command", "p
 // httpCheckKeys returns the keys that only an HTTP check can have.
 func httpCheckKeys() []string { return []string{"status", "json", "equals", "host", "tls", "insecure"} }
 
-// checkKeyApplies reports whether a key of a service check is relevant for the kind of that check.
+// isKeyRelevantToCheckKind reports whether a key of a service check is relevant for the kind of that check.
 // key is the path below the list entry.
-func (c *Config) checkKeyApplies(entry, key string) bool {
+func (c *Config) isKeyRelevantToCheckKind(entry, key string) bool {
 	block, _, _ := strings.Cut(key, ".")
 	if slices.Contains(httpCheckKeys(), block) {
 		block = "http"
@@ -185,7 +185,8 @@ func (c *Config) checkKeyApplies(entry, key string) bool {
 // databaseOnlyKey is a key or block that has no meaning for a service.
 type databaseOnlyKey struct{ path, reason string }
 
-// databaseOnlyKeys returns what a file with a service block must not set.
+// databaseOnlyKeys returns the configuration keys that are not allowed in a file with a service
+// block.
 func databaseOnlyKeys() []databaseOnlyKey {
 	const (
 		noServer      = "a cluster has either a service or a database server"
@@ -221,15 +222,15 @@ func databaseOnlyKeys() []databaseOnlyKey {
 func isDatabaseOnly(path string) bool {
 	pattern := listIndexPattern.ReplaceAllString(path, "[]")
 	for _, k := range databaseOnlyKeys() {
-		if isAtOrBelow(pattern, k.path) {
+		if isKeyWithinBlock(pattern, k.path) {
 			return true
 		}
 	}
 	return false
 }
 
-// isAtOrBelow reports whether path is block, or a key inside block.
-func isAtOrBelow(path, block string) bool {
+// isKeyWithinBlock reports whether path is block, or a key inside block.
+func isKeyWithinBlock(path, block string) bool {
 	rest, ok := strings.CutPrefix(path, block)
 	return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
 }
@@ -238,9 +239,9 @@ func isAtOrBelow(path, block string) bool {
 // of a database, because a needless failover of a service loses no cache and no transaction.
 const ShortServiceLease = 250 * time.Millisecond
 
-// applyServiceValues replaces the database settings with the values that describe a service: an
+// overrideSettingsForService replaces the database settings with the values that describe a service: an
 // asynchronous cluster that has no data to copy, repair or measure.
-func (c *Config) applyServiceValues() {
+func (c *Config) overrideSettingsForService() {
 	c.Server = Server{}
 	if len(c.Service.Ports) > 0 {
 		c.Server.Port = c.Service.Ports[0] // the port that the other nodes probe and endpoints publish
@@ -264,7 +265,7 @@ func (l *loader) decodePorts(words []string, v reflect.Value, path string) {
 		entry := entryPath(path, i, "")
 		port, ok := parsePort(word)
 		if !ok {
-			l.reportInvalid(entry, strconv.Quote(word)+" is not a TCP port", "use a number from 1 to 65535, and list each port separately")
+			l.reportInvalidValue(entry, strconv.Quote(word)+" is not a TCP port", "use a number from 1 to 65535, and list each port separately")
 			continue
 		}
 		l.requireUnique(seen, entry, strconv.Itoa(port), "list each port only once")

@@ -45,7 +45,7 @@ func TestParse_ReportsAllServiceProblemsAtOnce(t *testing.T) {
 	compareGolden(t, "testdata/wrong-service.golden", found.String()+"\n")
 }
 
-func TestParse_ServiceLease(t *testing.T) {
+func TestParse_SetsLeaseDurationOfServiceCluster(t *testing.T) {
 	for extra, want := range map[string]time.Duration{
 		"":                 2 * time.Second,
 		"profile: short\n": 250 * time.Millisecond,
@@ -61,7 +61,7 @@ func TestParse_ServiceLease(t *testing.T) {
 	}
 }
 
-func TestParse_ServicePortConflicts(t *testing.T) {
+func TestParse_ReportsServicePortConflicts(t *testing.T) {
 	const nodes = serviceNodes + serviceWitness
 	wantFindings(t, nodes+"service:\n",
 		"baton.yaml:7: service.ports: is missing; list the TCP ports of the service, such as ports: [80, 443]")
@@ -77,7 +77,7 @@ func TestParse_ServicePortConflicts(t *testing.T) {
 	}
 }
 
-func TestParse_ServicePairNeedsWitnessOrExternalEtcd(t *testing.T) {
+func TestParse_TwoNodeServiceNeedsWitnessOrExternalEtcd(t *testing.T) {
 	const pair = serviceNodes + "service: {ports: [80]}\n"
 	wantFindings(t, pair+"store: {endpoints: [https://10.0.0.1:2379]}\n")
 	wantFindings(t, serviceNodes+serviceWitness+"service: {ports: [80]}\n")
@@ -96,7 +96,7 @@ func TestServiceSettings_DescribeClusterWithoutData(t *testing.T) {
 		s.Rejoin != (cluster.RejoinPolicy{Acknowledged: cluster.RejoinHold, Unacknowledged: cluster.RejoinHold}) {
 		t.Errorf("the settings are %+v", s)
 	}
-	if diff := cmp.Diff(Server{Port: 80}, cfg.ServerOf("lb1")); diff != "" {
+	if diff := cmp.Diff(Server{Port: 80}, cfg.ServerConfigOf("lb1")); diff != "" {
 		t.Errorf("a service could reach a database server on its host:\n%s", diff)
 	}
 	if _, found := cfg.Passwords(); len(found) > 0 {
@@ -104,7 +104,7 @@ func TestServiceSettings_DescribeClusterWithoutData(t *testing.T) {
 	}
 }
 
-func TestLocalServiceChecks_HaveDefaultsAndOwnAddress(t *testing.T) {
+func TestLocalServiceChecks_UseDefaultsAndLocalNodeAddress(t *testing.T) {
 	for node, host := range map[string]string{"lb1": "10.0.0.21", "lb2": "[fd77::22]"} {
 		want := []ServiceCheck{
 			{Name: "page", HTTP: "http://" + host + "/health", JSON: "/status", Equals: "healthy",
@@ -124,7 +124,7 @@ func TestLocalServiceChecks_HaveDefaultsAndOwnAddress(t *testing.T) {
 func TestConfigRows_SeparateServiceAndDatabaseKeys(t *testing.T) {
 	cfg := mustParse(t, serviceConfig)
 	rows := map[string]string{}
-	for _, r := range cfg.Rows() {
+	for _, r := range cfg.KeyValueRows() {
 		rows[r.Key] = r.Value + " from " + r.Source
 	}
 	for key, want := range map[string]string{
@@ -145,7 +145,7 @@ func TestConfigRows_SeparateServiceAndDatabaseKeys(t *testing.T) {
 	}
 }
 
-func TestHash_CoversWhatServiceNodesShare(t *testing.T) {
+func TestConfigHash_CoversClusterWideServiceSettings(t *testing.T) {
 	before := mustParse(t, serviceConfig)
 	for _, tt := range []struct {
 		old, new string
@@ -186,7 +186,7 @@ func TestReload_ReplacesServiceChecksButNotPorts(t *testing.T) {
 func TestSharedSettings_ChangeServiceChecksButNotCommands(t *testing.T) {
 	file := writeHostConfig(t, serviceConfig)
 	before, _ := mustLoad(t, file)
-	shared, err := before.SharedText()
+	shared, err := before.SharedSettingsText()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,8 @@ type Shared struct {
 	Changes []string `json:"changes,omitempty"`
 	// HandOver allows a switchover if the primary's agent cannot be restarted in place.
 	HandOver bool `json:"hand_over,omitempty"`
-	// SkippedNodes lists the nodes that were unavailable and were not asked to agree.
+	// SkippedNodes lists the nodes that were unavailable and were therefore not asked to accept
+	// this settings version.
 	SkippedNodes []cluster.NodeName `json:"without,omitempty"`
 }
 
@@ -134,7 +135,7 @@ func (c *Config) warnOverriddenKeys(file *Config) Findings {
 			continue
 		}
 		f := Finding{File: file.File, Line: line, Key: x.namedPath, Severity: Warning,
-			Problem: fmt.Sprintf("%s is ignored: it is set to %s by the %s", valueOrNothing(x.redactedText()), valueOrNothing(redact.Credentials(now)), c.Shared),
+			Problem: fmt.Sprintf("%s is ignored: it is set to %s by the %s", formatPossiblyEmptyValue(x.redactedText()), formatPossiblyEmptyValue(redact.Credentials(now)), c.Shared),
 			Remedy:  "remove it here, or change it for all nodes with `baton config edit`"}
 		if entry := listEntryOf(x.namedPath); !entries[entry] {
 			if seen[entry] {

@@ -52,7 +52,7 @@ func mustLoad(t *testing.T, file string) (*Config, Findings) {
 
 // The first cluster settings are taken from the files, so they must not change the configuration of
 // any node.
-func TestSharedSettings_TakenFromFileLeaveConfigUnchanged(t *testing.T) {
+func TestSharedSettings_DoNotChangeConfigIfEqualToFile(t *testing.T) {
 	files := map[string]string{"rich": configWithOptionalBlocks, "endpoints": configWithEndpoints, "hooks": validConfig + "hooks: [{name: notify, command: [/bin/true], before: [handoff]}]\n"}
 	examples, _ := filepath.Glob("testdata/hash/*.yaml")
 	more, _ := filepath.Glob("../../docs/examples/*.yaml")
@@ -72,7 +72,7 @@ func TestSharedSettings_TakenFromFileLeaveConfigUnchanged(t *testing.T) {
 		text = strings.ReplaceAll(text, "\ndata_dir:", "\n# data_dir:")
 		file := writeHostConfig(t, text)
 		before, _ := mustLoad(t, file)
-		part, err := before.SharedText()
+		part, err := before.SharedSettingsText()
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -111,7 +111,7 @@ detection: {failures: 4}
 	cfg, found := mustLoad(t, file)
 
 	got := map[string]string{}
-	for _, r := range cfg.Rows() {
+	for _, r := range cfg.KeyValueRows() {
 		got[r.Key] = r.Value + " from " + r.Source
 	}
 	for key, want := range map[string]string{
@@ -229,7 +229,7 @@ func TestSetSharedNodes_ReplacesNodeList(t *testing.T) {
 func TestPreviewSharedSettings_ReportsChanges(t *testing.T) {
 	file := writeHostConfig(t, validConfig)
 	cfg, _ := mustLoad(t, file)
-	text, err := cfg.SharedText()
+	text, err := cfg.SharedSettingsText()
 	for key, value := range map[string]string{"timing.lease": "3s", "timing.hang": "5s"} {
 		if err == nil {
 			text, err = SetSharedKey(text, key, value)

@@ -17,13 +17,13 @@ import (
 type Row struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
-	Source string `json:"source"` // "line 12", "line 3 of the cluster settings, version 7", "profile fast", "lease / 4", "default"
+	Source string `json:"source"` // origin of the value, such as "line 12", "profile fast", "lease / 4" or "default"
 	Doc    string `json:"doc"`
 }
 
-// Rows returns every key with its value and the source of that value, in the order of the
+// KeyValueRows returns every key with its value and the source of that value, in the order of the
 // documentation. For secrets, it shows only the file names.
-func (c *Config) Rows() []Row {
+func (c *Config) KeyValueRows() []Row {
 	var rows []Row
 	for _, x := range c.values() {
 		source := "default"
@@ -68,7 +68,7 @@ func (c *Config) values() []configValue {
 	t := newKeyTable()
 	walkValues(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
 		if k, ok := t.lookup(path); ok && c.keyApplies(path) {
-			all = append(all, configValue{path: path, namedPath: c.withEntryNames(path), key: k, v: v})
+			all = append(all, configValue{path: path, namedPath: c.replaceIndexesWithNames(path), key: k, v: v})
 		}
 	})
 	return all
@@ -79,11 +79,11 @@ func (c *Config) values() []configValue {
 // are relevant.
 func (c *Config) keyApplies(path string) bool {
 	switch {
-	case c.IsService() && isDatabaseOnly(path), !c.IsService() && isAtOrBelow(path, "service"):
+	case c.IsService() && isDatabaseOnly(path), !c.IsService() && isKeyWithinBlock(path, "service"):
 		return false
-	case isAtOrBelow(path, serviceCheckList):
+	case isKeyWithinBlock(path, serviceCheckList):
 		entry, key, _ := strings.Cut(path, "].")
-		return c.checkKeyApplies(entry+"]", key)
+		return c.isKeyRelevantToCheckKind(entry+"]", key)
 	case !strings.HasPrefix(path, "endpoints["):
 		return true
 	}
@@ -97,9 +97,9 @@ func (c *Config) keyApplies(path string) bool {
 	return true
 }
 
-// withEntryNames replaces the list index in a path with the node name, check name or VIP, so that
+// replaceIndexesWithNames replaces the list index in a path with the node name, check name or VIP, so that
 // reordering a list does not count as a change.
-func (c *Config) withEntryNames(path string) string {
+func (c *Config) replaceIndexesWithNames(path string) string {
 	for i, n := range c.Nodes {
 		if rest, ok := strings.CutPrefix(path, entryPath("nodes", i, "")); ok {
 			return "nodes[" + string(n.Name) + "]" + rest

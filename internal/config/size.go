@@ -10,14 +10,14 @@ import (
 // Bytes is a size in bytes. It is written with a unit, such as 256MiB.
 type Bytes int64
 
-// Speed is a rate in bytes per second. It is written with a unit, such as 50MiB/s.
-type Speed int64
+// BytesPerSecond is a rate in bytes per second. It is written with a unit, such as 50MiB/s.
+type BytesPerSecond int64
 
 const perSecond = "/s"
 
 func (b Bytes) String() string { return formatSize(int64(b)) }
 
-func (s Speed) String() string {
+func (s BytesPerSecond) String() string {
 	if s == 0 {
 		return "0"
 	}

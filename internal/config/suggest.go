@@ -9,7 +9,7 @@ import (
 // suggestKey returns the remedy for an unknown key in the block at path. It suggests a similar key
 // in that block, or a key with the same or a similar name elsewhere.
 func (l *loader) suggestKey(path, name string, block reflect.Type) string {
-	here := keyTags(block)
+	here := yamlKeysOfStruct(block)
 	if near, ok := closestMatch(name, here); ok {
 		return "did you mean " + joinPath(path, near) + "?"
 	}

@@ -8,9 +8,9 @@ import (
 
 func identityKeys() []Key {
 	return []Key{
-		newKey("node", Text).requiredWithRemedy("specify which entry of nodes: this file is for").withExample("db1").
+		newKey("node", Text).asRequiredWithHint("specify which entry of nodes: this file is for").withExample("db1").
 			withDoc("The name of the node that this file is for. This is the only key that differs between the files of a cluster."),
-		newKey("cluster", Text).requiredWithRemedy("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
+		newKey("cluster", Text).asRequiredWithHint("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
 			withFormat(namePattern.MatchString, "is not a valid cluster name", nameRemedy).
 			withDoc("The name of the cluster: at most 32 lower-case letters, digits and dashes. Baton includes it in the name of everything that it creates on a host."),
 		newChoiceKey("profile", "profile", string(ShortProfile), string(FastProfile), string(BalancedProfile), string(WANProfile)).withDefault(string(BalancedProfile)).sameOnAllNodes().
@@ -27,13 +27,13 @@ func identityKeys() []Key {
 
 func nodeKeys() []Key {
 	return []Key{
-		newKey("nodes", BlockList).requiredWithRemedy("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
+		newKey("nodes", BlockList).asRequiredWithHint("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
 			withDoc("The members of the cluster. At least three are required, so that a quorum remains when one is lost. For a service with an external store, two are enough."),
-		newKey("nodes[].name", Text).requiredWithRemedy("give the node a name").sameOnAllNodes().withExample("db1").asEntryName("a", "node").
+		newKey("nodes[].name", Text).asRequiredWithHint("give the node a name").sameOnAllNodes().withExample("db1").asListEntryName("a", "node").
 			withDoc("The name of the node, unique in the cluster: at most 32 lower-case letters, digits and dashes."),
 		newChoiceKey("nodes[].role", "role", "data", "witness").withDefault("data").sameOnAllNodes().
 			withDoc("A data node has a database server or runs the service. A witness has neither, and only monitors and votes."),
-		newKey("nodes[].address", IP).requiredWithRemedy("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
+		newKey("nodes[].address", IP).asRequiredWithHint("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
 			withUniqueValues("use a different address for each node").
 			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),
 		newKey("nodes[].site", Text).sameOnAllNodes().asReloadable().withExample("a").
@@ -87,9 +87,9 @@ func vipKeys() []Key {
 	return []Key{
 		newKey("addresses", BlockList).sameOnAllNodes().
 			withDoc("The virtual IP addresses (VIPs), which are always bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
-		newKey("addresses[].address", IP).requiredWithRemedy("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
+		newKey("addresses[].address", IP).asRequiredWithHint("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
 			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. The VIP must be in a network of the interface or, on lo, outside all networks of this host. The VIP must not be configured anywhere else."),
-		newKey("addresses[].interface", Text).requiredWithRemedy(
+		newKey("addresses[].interface", Text).asRequiredWithHint(
 			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
 			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
 		newKey("addresses[].mac", Text).sameOnAllNodes().withExample("auto").

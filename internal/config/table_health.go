@@ -108,7 +108,7 @@ func healthKeys() []Key {
 	keys = append(keys,
 		newKey("health.prometheus", BlockList).
 			withDoc("Health checks that query a Prometheus server. In a query, $node is replaced with the node's name."),
-		newKey("health.prometheus[].name", Text).requiredWithRemedy("give the check a name").withExample("replication-lag").
+		newKey("health.prometheus[].name", Text).asRequiredWithHint("give the check a name").withExample("replication-lag").
 			withDoc("The name of the check. The name must differ from the names of the built-in checks."),
 	)
 	keys = append(keys, prometheusQueryKeys("health.prometheus[].")...)
@@ -122,12 +122,12 @@ func healthKeys() []Key {
 // prometheusQueryKeys returns the keys that define a query and its limit. block ends with a dot.
 func prometheusQueryKeys(block string) []Key {
 	return []Key{
-		newKey(block+"url", Text).requiredWithRemedy("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
+		newKey(block+"url", Text).asRequiredWithHint("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
 			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
 			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
 		newKey(block+"user", Text).withExample("baton").withDoc("The user name for basic authentication. If empty, Baton does not authenticate."),
 		newKey(block+"password_file", File).withDoc("The file that contains the user's password."),
-		newKey(block+"query", Text).requiredWithRemedy("specify the query").withExample(`node_load1{instance="$node:9100"}`).
+		newKey(block+"query", Text).asRequiredWithHint("specify the query").withExample(`node_load1{instance="$node:9100"}`).
 			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
 		newKey(block+"above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
 			withDoc("The upper limit."),
@@ -194,7 +194,8 @@ func (l *loader) validatePrometheusQuery(block string, q PrometheusQuery) {
 	}
 }
 
-// hasCheck reports whether a check that also applies to a service has the given name.
+// hasCheck reports whether name is the name of a Prometheus check, or of a built-in resource check
+// that is not limited to databases.
 func (h Health) hasCheck(name string) bool {
 	return slices.ContainsFunc(builtinChecks(), func(r builtinCheck) bool { return r.name == name && !isDatabaseOnly("health."+name) }) ||
 		slices.ContainsFunc(h.Prometheus, func(q PrometheusQuery) bool { return q.Name == name })

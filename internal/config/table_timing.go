@@ -8,15 +8,15 @@ func fractionOfLease(times, parts time.Duration) func(*Config) string {
 	return func(c *Config) string { return (c.Timing.Lease * times / parts).String() }
 }
 
-// fractionOfTimingPace returns a function that computes a default duration as a fraction of
+// defaultAsFractionOfPace returns a function that computes a default duration as a fraction of
 // timing.pace. times is the numerator and parts is the denominator.
-func fractionOfTimingPace(times, parts time.Duration) func(*Config) string {
+func defaultAsFractionOfPace(times, parts time.Duration) func(*Config) string {
 	return func(c *Config) string { return (c.Timing.Pace * times / parts).String() }
 }
 
 func timingKeys() []Key {
 	return []Key{
-		newKey("timing.lease", Duration).withProfileDefaults("750ms", "2s", "10s").withShortDefault("350ms").withRange("100ms", "5m").sameOnAllNodes().
+		newKey("timing.lease", Duration).withProfileDefaults("750ms", "2s", "10s").withShortProfileDefault("350ms").withRange("100ms", "5m").sameOnAllNodes().
 			withDoc("The lease duration L: how long the primary may serve after it has requested a renewal from the other nodes. A failed host is replaced after about L.",
 				"For a service, the default in the short profile is "+FormatDuration(ShortServiceLease)+".",
 				"If the agents cannot all reach each other on peer.port, the lease is renewed through the store and lasts at least timing.pace.",
@@ -30,15 +30,15 @@ func timingKeys() []Key {
 			return c.Timing.Lease.String()
 		}).withRange("100ms", "5m").sameOnAllNodes().asAddedInLaterRelease().
 			withDoc("How long nodes wait for events that normally happen immediately: a response from the store, the election promise of a better candidate, or an old primary disconnecting its clients. Each node polls its own server four times in this interval."),
-		newKey("timing.call", Duration).withDerivedDefault("pace / 8", fractionOfTimingPace(1, 8)).withRange("5ms", "5m").sameOnAllNodes().
+		newKey("timing.call", Duration).withDerivedDefault("pace / 8", defaultAsFractionOfPace(1, 8)).withRange("5ms", "5m").sameOnAllNodes().
 			withDoc("The timeout of one call to the store. This timeout must be at most a quarter of the lease, or of timing.pace if that is longer. A call that hangs does not delay the next renewal."),
 		newKey("timing.drift", Ratio).withDefault("0.01").withRange("0", "0.2").sameOnAllNodes().
 			withDoc("The maximum difference between the clock rates of two hosts: 0.01 is 36 seconds per hour. Other nodes wait for lease × (1 + drift) + margin."),
-		newKey("timing.margin", Duration).withProfileDefaults("20ms", "50ms", "200ms").withShortDefault("10ms").withRange("0s", "1m").sameOnAllNodes().
+		newKey("timing.margin", Duration).withProfileDefaults("20ms", "50ms", "200ms").withShortProfileDefault("10ms").withRange("0s", "1m").sameOnAllNodes().
 			withDoc("The safety margin of the lease. The firewall gate closes this long before the lease expires, and other nodes wait this much longer."),
 		newKey("timing.beat", Duration).withProfileDefaults("1s", "1s", "5s").withRange("100ms", "1m").sameOnAllNodes().
 			withDoc("The heartbeat interval: each node refreshes its own state and its observations of the other nodes at least this often. Changes are published immediately."),
-		newKey("timing.hang", Duration).withProfileDefaults("1s", "3s", "10s").withShortDefault("350ms").withRange("200ms", "10m").sameOnAllNodes().asReloadable().
+		newKey("timing.hang", Duration).withProfileDefaults("1s", "3s", "10s").withShortProfileDefault("350ms").withRange("200ms", "10m").sameOnAllNodes().asReloadable().
 			withDoc("A server that neither responds nor makes progress for this long is considered hung. Writing or syncing a large commit counts as progress. Waiting for an acknowledgement does not count as a hang.",
 				"If the host has more than three runnable threads per CPU, the server may only be waiting for CPU time. On such a host, Baton waits at least 2 × timing.pace for a runnable server."),
 		newKey("timing.drain", Duration).withProfileDefaults("5s", "10s", "30s").withRange("0s", "1h").sameOnAllNodes().asReloadable().
@@ -60,20 +60,20 @@ func timingKeys() []Key {
 			func(c *Config) string { return (c.Timing.PromoteStall / 5).String() }).withRange("0s", "1h").asReloadable().
 			withDoc("How long a session may prevent the next primary from accepting writes, for example with a backup lock or a long query that blocks replication.",
 				"After that time the session is killed, and the log and the history record its owner. With 0s, no session is killed."),
-		newKey("timing.ack_leave", Duration).withDerivedDefault("2 × pace", fractionOfTimingPace(2, 1)).withRange("100ms", "1h").sameOnAllNodes().asReloadable().
+		newKey("timing.ack_leave", Duration).withDerivedDefault("2 × pace", defaultAsFractionOfPace(2, 1)).withRange("100ms", "1h").sameOnAllNodes().asReloadable().
 			withDoc("A replica in the ack set that does not respond for this long is removed from the set. Commits may block for this long, but not for a server that is known to be down."),
-		newKey("timing.promise_wait", Duration).withDerivedDefault("pace / 2", fractionOfTimingPace(1, 2)).withRange("0s", "10m").sameOnAllNodes().asReloadable().
+		newKey("timing.promise_wait", Duration).withDerivedDefault("pace / 2", defaultAsFractionOfPace(1, 2)).withRange("0s", "10m").sameOnAllNodes().asReloadable().
 			withDoc("In async mode: how long an election waits for further promises after the first one. In lossless mode, the ack set determines which election promises are required."),
 	}
 }
 
 func detectionKeys() []Key {
 	return []Key{
-		newKey("detection.normal", Duration).withProfileDefaults("250ms", "1s", "2s").withShortDefault("80ms").withRange("20ms", "1m").asReloadable().
+		newKey("detection.normal", Duration).withProfileDefaults("250ms", "1s", "2s").withShortProfileDefault("80ms").withRange("20ms", "1m").asReloadable().
 			withDoc("The interval between probes of a healthy server. To detect a frozen server within timing.hang, this interval must be at most a quarter of timing.hang."),
-		newKey("detection.suspect", Duration).withProfileDefaults("100ms", "250ms", "1s").withShortDefault("40ms").withRange("10ms", "1m").asReloadable().
+		newKey("detection.suspect", Duration).withProfileDefaults("100ms", "250ms", "1s").withShortProfileDefault("40ms").withRange("10ms", "1m").asReloadable().
 			withDoc("The interval between probes after one failure."),
-		newKey("detection.critical", Duration).withProfileDefaults("50ms", "100ms", "500ms").withShortDefault("20ms").withRange("10ms", "1m").asReloadable().
+		newKey("detection.critical", Duration).withProfileDefaults("50ms", "100ms", "500ms").withShortProfileDefault("20ms").withRange("10ms", "1m").asReloadable().
 			withDoc("The interval between probes after the second failure, while the server is down, and while it recovers."),
 		newKey("detection.failures", Integer).withDefault("3").withRange("2", "100").withUnitName("probes").asReloadable().
 			withDoc("The number of consecutive failed probes after which a host or port is considered down. For a server, only refusals count; timing.hang applies if it does not respond."),
@@ -91,7 +91,7 @@ func detectionKeys() []Key {
 			withDoc("The timeout of your own check statements (server.business). Baton's write probe uses timing.hang instead."),
 		newKey("detection.track", BlockList).
 			withDoc("Client networks that the store and replication do not use. A primary that loses one of them hands over its role."),
-		newKey("detection.track[].interface", Text).requiredWithRemedy("specify the interface to track").withExample("eth1").
+		newKey("detection.track[].interface", Text).asRequiredWithHint("specify the interface to track").withExample("eth1").
 			withDoc("The interface whose carrier (link state) is monitored."),
 		newKey("detection.track[].gateway", IP).withExample("10.0.0.1").
 			withDoc("A gateway on that interface that must respond. If empty, only the carrier is monitored."),

@@ -78,14 +78,14 @@ func (l *loader) validateMembers() {
 	switch n := len(c.Nodes); {
 	case n == 0:
 	case n <= 2 && c.IsService():
-		l.validateServicePair(data)
+		l.validateTwoNodeService(data)
 	case n == 1:
 		l.reportError("nodes", "a single node cannot fail over", "at least three nodes are required: two data nodes and a witness")
 	case n == 2:
 		l.reportError("nodes", "two voters have no quorum when one is lost",
 			"add a third node, which may be a witness: - {name: w1, role: witness, address: …}")
 	case data < 2:
-		l.reportError("nodes", c.terms().Sprintf("only %d of %d nodes have a database server, so no failover is possible", data, n),
+		l.reportError("nodes", c.terminology().Sprintf("only %d of %d nodes have a database server, so no failover is possible", data, n),
 			"set role: data on at least two of them")
 	case n%2 == 0:
 		before := len(l.findings)
@@ -129,7 +129,7 @@ func (l *loader) validateRoles() {
 			set bool
 		}{{"server", n.Server != nil}, {"prefer", n.Prefer != 0}, {"never", n.Never}} {
 			if k.set {
-				l.reportError(entryPath("nodes", i, k.key), l.cfg.terms().Text("a witness has no database server"), "remove this key, or set role: data")
+				l.reportError(entryPath("nodes", i, k.key), l.cfg.terminology().Text("a witness has no database server"), "remove this key, or set role: data")
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func (l *loader) validateRoles() {
 	switch {
 	case len(data) < 2:
 	case len(promotable) == 0:
-		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terms().PrimaryRoleName(),
+		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terminology().PrimaryRoleName(),
 			"remove never: true from at least two of them")
 	case len(promotable) == 1:
 		l.warn("nodes", fmt.Sprintf("all data nodes except %s have never: true, so no node can take over from it", promotable[0]),
@@ -187,7 +187,7 @@ func (l *loader) validateSiteLossTolerance() {
 	}
 	if len(promotable) > 1 && len(slices.Compact(promotable)) == 1 {
 		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
-			describeSite(promotable[0]), l.cfg.terms().PrimaryRoleName()), "add a data node in another site")
+			describeSite(promotable[0]), l.cfg.terminology().PrimaryRoleName()), "add a data node in another site")
 	}
 	if l.cfg.Store.IsExternal() {
 		return // the members of an external etcd do not run on the nodes
@@ -276,8 +276,8 @@ func (l *loader) validateElectionTimeout(s Store) {
 			fmt.Sprintf("use at least %s, or a shorter heartbeat", FormatDuration(5*s.Heartbeat)))
 		return
 	}
-	// An election takes up to twice the election timeout. A lease that was last renewed before the
-	// election should still be valid after it.
+	// An etcd leader election takes up to twice the election timeout. The primary's lease should
+	// stay valid for that long without a renewal.
 	if need := 2*s.Election + l.cfg.Timing.Renew + l.cfg.Timing.Call; need > l.cfg.Timing.storeLeaseDuration() {
 		l.warn("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(l.cfg.Timing.Lease)),
 			fmt.Sprintf("use at most %s, or a lease of at least %s",

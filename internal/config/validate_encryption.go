@@ -34,7 +34,7 @@ func (l *loader) validateEncryption() {
 	for i, t := range c.Notify.Targets {
 		block := entryPath("notify.targets", i, "")
 		if t.Kind == mailKind && t.Security == "none" && t.TLS != (TLS{}) {
-			l.reportStrictError(block+".tls", "has no effect with security: none", "set security: starttls or implicit, or remove tls")
+			l.reportConfigCheckOnlyError(block+".tls", "has no effect with security: none", "set security: starttls or implicit, or remove tls")
 		}
 		if t.Kind != mailKind {
 			l.validateURLEncryption(block, ".url", t.TLS, t.URL)
@@ -55,8 +55,8 @@ func (l *loader) warnPlaintextPrometheusLogin(block string, q PrometheusQuery) {
 	}
 }
 
-// validateURLEncryption checks the URLs at block+key. It reports unencrypted URLs of remote hosts,
-// and TLS keys in the block that no URL uses.
+// validateURLEncryption checks the URLs of one key in a configuration block. It reports unencrypted
+// URLs of remote hosts, and TLS settings in the block that no URL uses.
 func (l *loader) validateURLEncryption(block, key string, t TLS, urls ...string) {
 	if slices.ContainsFunc(l.findings.Errors(), func(f Finding) bool { return strings.HasPrefix(f.Key, block+".") }) {
 		return // the block already has an error
@@ -77,7 +77,7 @@ func (l *loader) validateURLEncryption(block, key string, t TLS, urls ...string)
 	}
 	switch {
 	case plain && !encrypted && t != (TLS{}):
-		l.reportStrictError(block+".tls", "has no effect: no URL is encrypted", "use https://, or remove tls")
+		l.reportConfigCheckOnlyError(block+".tls", "has no effect: no URL is encrypted", "use https://, or remove tls")
 	case remote != "":
 		l.warn(block+key, "requests to "+remote+" are not encrypted, including any secrets in them", "use https://")
 	}

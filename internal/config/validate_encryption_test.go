@@ -57,7 +57,7 @@ health: {prometheus: [{name: p, url: 'https://u:hunter2@p', query: up, below: 1}
 endpoints: [{name: e, webhook: {url: 'https://a/?token=hunter3', headers: ['Authorization: Bearer hunter4']}}]`)
 	_, invalid := Parse("baton.yaml", []byte(validConfig+"health: {prometheus: [{name: p, url: 'ftp://u:hunter2@p', query: up, below: 1}]}"))
 	other := mustParse(t, validConfig)
-	for _, shown := range []any{c.Rows(), c.String(), Diff(other, c), Diff(c, other), other.warnOverriddenKeys(c), invalid} {
+	for _, shown := range []any{c.KeyValueRows(), c.String(), Diff(other, c), Diff(c, other), other.warnOverriddenKeys(c), invalid} {
 		if text := fmt.Sprint(shown); strings.Contains(text, "hunter") {
 			t.Errorf("a credential is shown in %s", text)
 		}
@@ -73,13 +73,13 @@ func TestValuesToRedact_IncludesSecretOfCloudAccessKey(t *testing.T) {
 	}
 }
 
-func TestRedirectedSecrets_ReportsNewDestinations(t *testing.T) {
+func TestSecretLeakCheck_ReportsSecretsSentToNewDestinations(t *testing.T) {
 	c, _ := mustLoad(t, writeHostConfig(t, validConfig+`endpoints:
   - {name: hook, webhook: {url: 'https://a/', secret_file: s}}
   - {name: open, consul: {urls: ['https://a'], key: k}}
   - {name: sql, proxysql: {admins: ['10.0.0.1:6032'], user: u, password_file: p, encrypted: true}}
 `))
-	text, err := c.SharedText()
+	text, err := c.SharedSettingsText()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,10 +100,10 @@ func TestRedirectedSecrets_ReportsNewDestinations(t *testing.T) {
 		if next == nil {
 			t.Fatal(found)
 		}
-		if diff := cmp.Diff(want, c.RedirectedSecrets(next)); diff != "" {
+		if diff := cmp.Diff(want, c.KeysSendingSecretsToNewHosts(next)); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", change, diff)
 		}
-		if back := next.RedirectedSecrets(c); len(back) > 0 {
+		if back := next.KeysSendingSecretsToNewHosts(c); len(back) > 0 {
 			t.Errorf("%s: going back to the host's file redirects %q", change, back)
 		}
 	}

@@ -36,7 +36,7 @@ func (l *loader) rejectPerNodeAccounts(block string, s Server) {
 		{"probe.password_file", s.Probe.PasswordFile, common.Probe.PasswordFile},
 	} {
 		if k.own != k.common {
-			l.reportStrictError(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
+			l.reportConfigCheckOnlyError(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
 				"remove it, and set server."+k.key)
 		}
 	}

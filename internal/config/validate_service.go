@@ -22,17 +22,17 @@ func (l *loader) rejectDatabaseKeys() {
 			if listIndexPattern.ReplaceAllString(path, "[]") != k.path {
 				continue
 			}
-			l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool { return isAtOrBelow(f.Key, path) })
+			l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool { return isKeyWithinBlock(f.Key, path) })
 			delete(l.invalidPaths, path)
-			l.reportInvalid(path, fmt.Sprintf("cannot be used together with service: (%s), because %s",
-				l.cfg.describeLine(l.cfg.lineOf("service")), k.reason), "remove it, or remove service: if the nodes run a database")
+			l.reportInvalidValue(path, fmt.Sprintf("cannot be used together with service: (%s), because %s",
+				l.cfg.describeLine(l.cfg.lineNumberOfKey("service")), k.reason), "remove it, or remove service: if the nodes run a database")
 		}
 	}
 }
 
-// validateServicePair validates a service with fewer than three nodes. Two nodes cannot distinguish
+// validateTwoNodeService validates a service with fewer than three nodes. Two nodes cannot distinguish
 // a failed peer from a broken link, so they need an external etcd to decide between them.
-func (l *loader) validateServicePair(dataNodes int) {
+func (l *loader) validateTwoNodeService(dataNodes int) {
 	switch {
 	case dataNodes < 2:
 		l.reportError("nodes", "fewer than two nodes run the service, so no failover is possible",
@@ -61,7 +61,8 @@ func (l *loader) validateService() {
 	}
 }
 
-// validateEndpointPort requires an endpoint's own port to be a port of the service.
+// validateEndpointPort verifies that the port configured for an endpoint is listed in
+// service.ports.
 func (l *loader) validateEndpointPort(path string, port int) {
 	ports := l.cfg.Service.Ports
 	switch {
@@ -96,7 +97,8 @@ func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
 	}
 }
 
-// requireOneCheckKind reports a check that tests nothing, or more than one thing.
+// requireOneCheckKind reports an error unless a service health check sets exactly one of http, tcp,
+// command and prometheus.
 func (l *loader) requireOneCheckKind(block string, check ServiceCheck) {
 	isEmpty := map[string]bool{"http": check.HTTP == "", "tcp": check.TCP == "", "command": len(check.Command) == 0 || check.Command[0] == "",
 		"prometheus": l.emptyPaths[block+".prometheus"]}

@@ -411,7 +411,7 @@ func TestParse_RejectsMalformedFiles(t *testing.T) {
 	}
 }
 
-func TestClosestMatch(t *testing.T) {
+func TestClosestMatch_SuggestsCorrectionForTypo(t *testing.T) {
 	words := []string{"lease", "hang", "drain", "heartbeat"}
 	for word, want := range map[string]string{"leese": "lease", "laese": "lease", "Lease": "lease",
 		"hertbeat": "heartbeat", "hartbet": "heartbeat", "x": "", "colour": "", "": ""} {

@@ -43,17 +43,17 @@ func (k Key) withUniqueValues(remedy string) Key { k.duplicateRemedy = remedy; r
 // asCommand marks a list as a command with its arguments.
 func (k Key) asCommand() Key { k.isCommand = true; return k }
 
-// requiredWithExample marks the key as required, with a remedy that suggests the key's example.
-func (k Key) requiredWithExample() Key {
-	return k.requiredWithRemedy("specify a value such as " + k.Example)
+// asRequiredWithExample marks the key as required, with a remedy that suggests the key's example.
+func (k Key) asRequiredWithExample() Key {
+	return k.asRequiredWithHint("specify a value such as " + k.Example)
 }
 
 var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 const nameRemedy = "use at most 32 lower-case letters, digits and dashes"
 
-// asEntryName marks the key as the name of a list entry, which must be valid and unique.
-func (k Key) asEntryName(article, noun string) Key {
+// asListEntryName marks the key as the name of a list entry, which must be valid and unique.
+func (k Key) asListEntryName(article, noun string) Key {
 	return k.withFormat(namePattern.MatchString, "is not a valid name for "+article+" "+noun, nameRemedy).withUniqueValues("give each " + noun +
 		" a unique name")
 }
@@ -108,7 +108,7 @@ func (l *loader) requireUnique(seen map[string]int, path, value, remedy string) 
 		l.reportError(path, fmt.Sprintf("%s already appears on %s", value, l.cfg.describeLine(line)), remedy)
 		return
 	}
-	seen[value] = l.cfg.lineOf(path)
+	seen[value] = l.cfg.lineNumberOfKey(path)
 }
 
 // validateCommand reports a command that is written as one string instead of a list of arguments.

@@ -34,7 +34,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	for _, n := range c.Nodes {
 		known := server.Node{Name: n.Name, Address: n.Address}
 		if n.Role == cluster.DataRole {
-			known.Port = uint16(c.ServerOf(n.Name).Port)
+			known.Port = uint16(c.ServerConfigOf(n.Name).Port)
 		}
 		z.Nodes = append(z.Nodes, known)
 	}

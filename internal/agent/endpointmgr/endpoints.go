@@ -64,7 +64,7 @@ func Open(o Options) (*Manager, error) {
 			continue
 		}
 		kind := o.Config.EndpointKindOf(i)
-		opened, err := endpointConstructors()[kind](endpointParams{config: o.Config.ForEndpoint(i), Endpoint: e, secret: o.Passwords.Endpoints[i],
+		opened, err := endpointConstructors()[kind](endpointParams{config: o.Config.WithPortOfEndpoint(i), Endpoint: e, secret: o.Passwords.Endpoints[i],
 			neighborPasswords: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())

@@ -87,7 +87,7 @@ func (o endpointParams) servers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole {
-			all = append(all, tmpl.Server{Node: n.Name, Address: n.Address, Port: o.config.ServerOf(n.Name).Port})
+			all = append(all, tmpl.Server{Node: n.Name, Address: n.Address, Port: o.config.ServerConfigOf(n.Name).Port})
 		}
 	}
 	return all

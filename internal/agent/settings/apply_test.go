@@ -66,7 +66,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 		return c
 	}
 	c := load()
-	text, err := c.SharedText()
+	text, err := c.SharedSettingsText()
 	if err == nil {
 		text, err = config.SetSharedKey(text, "timing.hang", "42s")
 	}
@@ -107,7 +107,7 @@ service: {ports: [80]}
 	if err = errors.Join(err, found.Err()); err != nil {
 		t.Fatal(err)
 	}
-	text, err := c.SharedText()
+	text, err := c.SharedSettingsText()
 	if err == nil {
 		text, err = config.SetSharedKey(text, "service.ports", "[81]")
 	}

@@ -72,7 +72,7 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	}
 	text := now.Text
 	if text == "" {
-		if text, err = m.opts.ActiveConfig().SharedText(); err != nil {
+		if text, err = m.opts.ActiveConfig().SharedSettingsText(); err != nil {
 			return none, err
 		}
 	}

@@ -56,7 +56,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 		// A restart also runs the host checks, and the agent must be able to start again.
 		found = append(found, preflight.CheckStart(ctx, next)...)
 		found = append(found, preflight.CheckServiceChange(ctx, now, next)...)
-		v.Redirects = now.RedirectedSecrets(next)
+		v.Redirects = now.KeysSendingSecretsToNewHosts(next)
 	}
 	for _, f := range found.Errors() {
 		v.Refused = append(v.Refused, f.String())

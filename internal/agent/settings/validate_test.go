@@ -51,7 +51,7 @@ service: {ports: [%d]}
 			if c == nil {
 				t.Fatal(found)
 			}
-			text, err := c.SharedText()
+			text, err := c.SharedSettingsText()
 			if err == nil {
 				text, err = config.SetSharedKey(text, "service.ports", tt.next)
 			}

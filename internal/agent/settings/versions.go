@@ -80,7 +80,7 @@ func (m *Manager) CurrentSettings(ctx context.Context) (api.SettingsVersion, err
 	}
 	now := newestVersion(all)
 	if now.Text == "" {
-		now.Text, err = m.opts.ActiveConfig().SharedText()
+		now.Text, err = m.opts.ActiveConfig().SharedSettingsText()
 	}
 	return versionToAPI(now), err
 }

@@ -36,7 +36,7 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 	}
 	fmt.Fprintf(&w.b, header, node, opts.Cluster)
 	lists := map[string]string{"nodes": formatNodes(opts), "addresses": formatVIPs(opts)}
-	for _, r := range cfg.Rows() {
+	for _, r := range cfg.KeyValueRows() {
 		list, _, isList := strings.Cut(r.Key, "[")
 		switch {
 		case strings.HasPrefix(r.Key, "service."):

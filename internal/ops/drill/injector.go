@@ -46,7 +46,7 @@ const serverStartGrace = time.Minute
 
 // newFaultSpec identifies the target process and returns the input for the injector.
 func (d *drill) newFaultSpec(ctx context.Context) (faultSpec, error) {
-	own := d.Config.ServerOf(d.Config.Node)
+	own := d.Config.ServerConfigOf(d.Config.Node)
 	o := faultSpec{Action: d.fault.action, Duration: d.FaultDuration, Cluster: d.Cluster}
 	socket := own.Socket
 	switch o.Action {

@@ -38,7 +38,7 @@ func (d *drill) checkPreconditions(ctx context.Context) (expected string, err er
 		return "", conflictError("run `baton resume` first", "cluster %s is paused and would not fail over", st.Cluster)
 	case d.fault.OnPrimaryHost && !d.isPrimaryLocal():
 		return "", invalidInputError("the fault %s affects the primary's host: run this command on %s", d.fault.Name, st.Primary)
-	case d.fault.NeedsServerStart && len(c.ServerOf(c.Node).Start) == 0:
+	case d.fault.NeedsServerStart && len(c.ServerConfigOf(c.Node).Start) == 0:
 		return "", conflictError("set server.start", "the server could not be started again after the drill")
 	}
 	return d.predictOutage(ctx)

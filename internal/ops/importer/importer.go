@@ -164,7 +164,7 @@ var codeFencePattern = regexp.MustCompile("(?m)^```.*$")
 // normalizeText converts content to UTF-8 with Unix line endings. Invalid UTF-8 is decoded as
 // Windows-1252, which is safe because these files use non-ASCII characters only in comments.
 func normalizeText(content []byte) string {
-	content = config.DecodeText(content)
+	content = config.DecodeToUTF8(content)
 	if !utf8.Valid(content) {
 		content, _ = charmap.Windows1252.NewDecoder().Bytes(content) // every byte is valid in Windows-1252
 	}

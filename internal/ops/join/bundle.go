@@ -28,7 +28,7 @@ func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found 
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
 	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(o config.Node) bool { return o.Name == n.Name })
-	text, err := c.TextForNode(n, append(others, n))
+	text, err := c.FileContentForNewNode(n, append(others, n))
 	if err != nil {
 		return refuse(err)
 	}
@@ -38,7 +38,7 @@ func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found 
 		return refuse(err)
 	}
 	dir := filepath.Dir(file)
-	if b.Files, err = collectConfigDirFiles(dir, c.FilesToCopy(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
+	if b.Files, err = collectConfigDirFiles(dir, c.FilesToCopyToNewNode(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
 		return refuse(err)
 	}
 	mode := fs.FileMode(0o644)
@@ -69,7 +69,7 @@ func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found 
 		}
 	}
 
-	for _, file := range next.FilesToCopy() {
+	for _, file := range next.FilesToCopyToNewNode() {
 		name, err := filepath.Rel(dir, file)
 		inside := err == nil && filepath.IsLocal(name)
 		if own := next.Server; next.IsWitness() && file != own.Probe.PasswordFile &&

@@ -94,7 +94,7 @@ func withoutVirtualSchemas(databases string) string {
 // CheckPrimaryFitness returns the reasons why the local server's settings make it unsuitable as
 // primary, or "" if there are none. It also returns the server's filters.
 func CheckPrimaryFitness(ctx context.Context, c *config.Config, agent db.Account) (why string, filters []string, err error) {
-	server := c.ServerOf(c.Node)
+	server := c.ServerConfigOf(c.Node)
 	seen, err := readServerInfo(ctx, "unix", server.Socket, agent)
 	if err == nil && seen.Unsupported == nil {
 		err = addFiltersAndDelay(ctx, server, agent, &seen)

@@ -48,7 +48,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	if seen.Interfaces, err = listInterfaces(); err != nil {
 		return config.HostInfo{}, err
 	}
-	seen.OtherClusters, seen.HeldClaims = installed.List().Without(h.Config.Cluster).Configs(), h.Config.HeldClaims()
+	seen.OtherClusters, seen.HeldClaims = installed.List().Without(h.Config.Cluster).Configs(), h.Config.SavedResourceClaims()
 	seen.ClockSynchronised, err = isClockSynchronised()
 	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid adjtimex, and no decision needs it
 	seen.ClockSource = h.clockSource()
@@ -71,9 +71,9 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	default:
 		seen.SocketDestroyError = oneLine(fence.CheckSocketDestroySupport(ctx))
 	}
-	seen.SocketUnits = ActiveSocketUnits(ctx, h.Config.ServerOf(h.Config.Node))
+	seen.SocketUnits = ActiveSocketUnits(ctx, h.Config.ServerConfigOf(h.Config.Node))
 	seen.NftablesRulesetFlushers = h.findRulesetFlushers()
-	seen.RecloneProblems = recloneProblems(h.Config.ServerOf(h.Config.Node))
+	seen.RecloneProblems = recloneProblems(h.Config.ServerConfigOf(h.Config.Node))
 	seen.Mismatches, err = vipMismatches(h.Config)
 	return seen, err
 }
@@ -155,7 +155,7 @@ func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 
 // fenceScope returns the database ports and the node addresses that the firewall gate applies to.
 func fenceScope(c *config.Config) fence.Scope {
-	own := c.ServerOf(c.Node)
+	own := c.ServerConfigOf(c.Node)
 	s := fence.Scope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
@@ -285,7 +285,7 @@ func containsFlushRuleset(file string) bool {
 // database server. It returns nil on a host without systemd.
 func ActiveSocketUnits(ctx context.Context, s config.Server) (active []string) {
 	suffix := ".socket"
-	if _, instance, ok := strings.Cut(config.UnitOfCommand(s.Start), "@"); ok {
+	if _, instance, ok := strings.Cut(config.SystemdUnitOfCommand(s.Start), "@"); ok {
 		suffix = "@" + strings.TrimSuffix(instance, ".service") + suffix
 	}
 	units := []string{"mariadb" + suffix, "mariadb-extra" + suffix, "mysql" + suffix, "mysqld" + suffix}

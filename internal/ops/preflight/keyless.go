@@ -30,7 +30,7 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 // columns. It reads row counts only for these tables, because that makes the server open each
 // table.
 func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableSize, error) {
-	server := s.cfg.ServerOf(s.cfg.Node)
+	server := s.cfg.ServerConfigOf(s.cfg.Node)
 	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 // findUnreadableFile returns a file that the agent needs and that the current user is not permitted
 // to read, or "".
 func findUnreadableFile(cfg *config.Config) string {
-	own := cfg.ServerOf(cfg.Node)
+	own := cfg.ServerConfigOf(cfg.Node)
 	for _, file := range []string{own.PasswordFile, own.Probe.PasswordFile, cfg.TLS.Key} {
 		f, err := os.Open(file)
 		if errors.Is(err, fs.ErrPermission) {

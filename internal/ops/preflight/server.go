@@ -39,7 +39,7 @@ func newServerInspector(cfg *config.Config, patience time.Duration) ServerInspec
 func (s ServerInspector) Inspect(ctx context.Context, n config.Node) (config.ServerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	server := s.cfg.ServerOf(n.Name)
+	server := s.cfg.ServerConfigOf(n.Name)
 	if n.Name != s.cfg.Node {
 		at := netip.AddrPortFrom(n.Address, uint16(server.Port)).String()
 		seen, err := readServerInfoWithTLS(ctx, "tcp", at, db.Account{User: server.Probe.User, Password: s.passwords.Probe.Reveal()}, s.tlsPolicy(n))
@@ -100,7 +100,7 @@ func IsServerReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
 	s := newServerInspector(cfg, serverCheckTimeout)
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	server := cfg.ServerOf(cfg.Node)
+	server := cfg.ServerConfigOf(cfg.Node)
 	driver, err := s.openDriver(server, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()})
 	if err != nil {
 		return false, err
@@ -176,7 +176,7 @@ func loginFailure(user, host, passwordFile string, why error) config.PrivilegePr
 // checkReplicationAccount reports the account problems that prevent the local server from
 // replicating from the server at address.
 func (s ServerInspector) checkReplicationAccount(ctx context.Context, address string, tls *dbtls.Client) []config.PrivilegeProblem {
-	account := s.cfg.ServerOf(s.cfg.Node).Replication
+	account := s.cfg.ServerConfigOf(s.cfg.Node).Replication
 	pool, err := openPoolWithTLS("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil, tls)
 	if err != nil {
 		return nil // empty user name; the configuration check reports it

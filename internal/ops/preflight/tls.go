@@ -14,7 +14,7 @@ import (
 // server.replication.tls it uses TLS if the server offers it, because the accounts of an adopted
 // cluster may require TLS.
 func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
-	r := s.cfg.ServerOf(s.cfg.Node).Replication
+	r := s.cfg.ServerConfigOf(s.cfg.Node).Replication
 	if !r.TLS {
 		return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}
 	}
@@ -24,7 +24,7 @@ func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
 // certificateProblem explains why replicas could not use the configured TLS with the local server.
 // It returns "" if they could, or if that is unknown.
 func (s ServerInspector) certificateProblem(ctx context.Context, driver db.Server) string {
-	r := s.cfg.ServerOf(s.cfg.Node).Replication
+	r := s.cfg.ServerConfigOf(s.cfg.Node).Replication
 	if !r.TLS {
 		return ""
 	}
@@ -52,7 +52,7 @@ func (s ServerInspector) checkReplicationLogin(ctx context.Context, n config.Nod
 		return problems
 	}
 	tls.Cert, tls.Key = files.Cert, files.Key
-	pool, err := openPoolWithTLS("tcp", address, db.Account{User: s.cfg.ServerOf(s.cfg.Node).Replication.User,
+	pool, err := openPoolWithTLS("tcp", address, db.Account{User: s.cfg.ServerConfigOf(s.cfg.Node).Replication.User,
 		Password: s.passwords.Replication.Reveal()}, nil, tls)
 	if err != nil {
 		return problems
@@ -68,7 +68,7 @@ func (s ServerInspector) checkReplicationLogin(ctx context.Context, n config.Nod
 // of its replication channel, or else the server's own. It returns the zero value if that is
 // unknown.
 func (s ServerInspector) clientCertificate(ctx context.Context) (files cluster.ChannelTLS) {
-	own := s.cfg.ServerOf(s.cfg.Node)
+	own := s.cfg.ServerConfigOf(s.cfg.Node)
 	driver, err := s.openDriver(own, db.Account{User: own.User, Password: s.passwords.Agent.Reveal()})
 	if err != nil {
 		return files

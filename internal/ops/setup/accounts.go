@@ -21,7 +21,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 		return found.Err()
 	}
 	p.cfg = cfg
-	own := cfg.ServerOf(cfg.Node)
+	own := cfg.ServerConfigOf(cfg.Node)
 	passwords, found := cfg.Passwords()
 	if err := found.Err(); err != nil {
 		return err

@@ -102,7 +102,7 @@ func (p *plan) chooseOptionFile(own config.Server, dir, groupSuffix string) (fil
 	switch {
 	case groupSuffix != "":
 		return filepath.Join(dir, "zz-baton@"+p.cfg.Cluster+".cnf"), groupSuffix
-	case p.agentUnit == defaultUnit, generate.IsDefaultServerUnit(config.UnitOfCommand(own.Start)):
+	case p.agentUnit == defaultUnit, generate.IsDefaultServerUnit(config.SystemdUnitOfCommand(own.Start)):
 		return filepath.Join(dir, "zz-baton.cnf"), ""
 	}
 	return "", ""

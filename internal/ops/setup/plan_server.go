@@ -24,7 +24,7 @@ import (
 
 // planServer adds the steps that prepare the local database server for the cluster.
 func (p *plan) planServer(ctx context.Context) config.Findings {
-	own := p.cfg.ServerOf(p.cfg.Node)
+	own := p.cfg.ServerConfigOf(p.cfg.Node)
 	about := "server of " + string(p.cfg.Node)
 	passwords, found := p.cfg.Passwords()
 	if len(found.Errors()) > 0 {

@@ -123,7 +123,7 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	found = append(found, p.findAgentUnit(ctx)...)
 	if p.cfg.IsService() {
 		found = append(found, p.checkService(ctx)...)
-	} else if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
+	} else if own := p.cfg.ServerConfigOf(p.cfg.Node); !p.cfg.IsWitness() {
 		found = append(found, p.planServer(ctx)...)
 		found = append(found, p.checkServerUnit(ctx, own)...)
 		found = append(found, p.checkExistingData()...)
@@ -139,7 +139,7 @@ func (p *plan) checkStart(ctx context.Context) config.Findings {
 		if p.serverState.version == "" {
 			return config.ServerInfo{}, config.ErrServerUnreachable // the cause was already reported
 		}
-		return p.serverState.predictAfterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
+		return p.serverState.predictAfterSetup(p.cfg.ServerConfigOf(p.cfg.Node).Flavor), nil
 	}
 	host := func(ctx context.Context) (config.HostInfo, error) {
 		seen, err := preflight.Host{Config: p.cfg}.Inspect(ctx)

@@ -120,7 +120,7 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	}
 
 	for _, words := range [][]string{own.Start, own.Stop} {
-		unit := config.UnitOfCommand(words)
+		unit := config.SystemdUnitOfCommand(words)
 		if unit == "" {
 			continue
 		}
@@ -153,7 +153,7 @@ func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool,
 	if cfg.IsWitness() || cfg.IsService() {
 		return false, nil
 	}
-	server, err := proc.FindBySocket(ctx, cfg.ServerOf(cfg.Node).Socket)
+	server, err := proc.FindBySocket(ctx, cfg.ServerConfigOf(cfg.Node).Socket)
 	if err != nil {
 		return false, err
 	}
@@ -171,7 +171,7 @@ var generatedDropInParts = regexp.MustCompile(`--config \S+ |\[Unit\]\nAfter=bat
 // default configuration. Any other unit or configuration gets its own. A drop-in that the operator
 // has edited is kept.
 func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
-	unit := config.UnitOfCommand(own.Stop)
+	unit := config.SystemdUnitOfCommand(own.Stop)
 	template, err := os.ReadFile(filepath.Join(p.packageUnitDir, dropInTemplate))
 	if unit == "" || err != nil {
 		return nil // the server or Baton was not installed from a package

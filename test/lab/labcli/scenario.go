@@ -28,7 +28,7 @@ func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if err != nil {
 				return cli.UsageErrorf("read the scenario: %w", err)
 			}
-			s, err := scenario.Parse(string(config.DecodeText(b)))
+			s, err := scenario.Parse(string(config.DecodeToUTF8(b)))
 			if err != nil {
 				return cli.UsageErrorf("%s: %w", args[0], err)
 			}
