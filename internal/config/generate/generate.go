@@ -45,8 +45,8 @@ type Options struct {
 	// socket, so that it can share hosts with other clusters. With 0, it uses the defaults.
 	Instance int
 
-	// Service is set if the nodes run a service instead of a database server. Of its checks, only
-	// the name, http, json, equals, tcp and command are used.
+	// Service is set if the nodes run a service instead of a database server. In its health checks,
+	// only the keys name, http, json, equals, tcp and command are used.
 	Service *config.Service
 	Etcd    ExternalEtcd // the zero value selects the embedded store
 
@@ -126,7 +126,7 @@ func Init(opts Options) (GeneratedFiles, config.Findings) {
 		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.DataRole)
 	}
 	found := validateOutputDir(opts)
-	found = append(found, opts.applyInstance()...)
+	found = append(found, opts.applyInstancePorts()...)
 	p := outputPlan{opts: opts, accounts: newAccounts(opts)}
 	p.addConfigs(&found)
 	if len(found.Errors()) == 0 {
@@ -223,7 +223,7 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 		return
 	}
 	for i, n := range p.opts.Nodes {
-		text, problems := Configuration(p.opts, n.Name)
+		text, problems := ConfigFileContent(p.opts, n.Name)
 		mode := fs.FileMode(publicFileMode)
 		if len(p.opts.Existing.Text) > 0 {
 			text, problems = p.opts.Existing.forNode(n.Name)
@@ -286,7 +286,7 @@ func (p *outputPlan) addDatabaseFiles() error {
 			if file := p.opts.Existing.WriterPasswordFile; file != "" {
 				p.addFile(secretFileMode, passwordFileContent(p.accounts.Writer), name, file)
 			}
-			p.addFile(publicFileMode, OptionFile(p.opts.groupSuffix(), ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
+			p.addFile(publicFileMode, OptionFile(p.opts.optionGroupSuffix(), ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
 		}
 	}
 	sql, err := p.opts.SQL(p.accounts)
@@ -357,8 +357,8 @@ func (p *outputPlan) describeOutput() GeneratedFiles {
 		fmt.Sprintf("Store %s in a safe place: it is needed only to issue further node certificates (docs/operate.md).",
 			filepath.Join(b.Dir, "ca", "ca.key")),
 	}
-	if p.opts.groupSuffix() != "" {
-		b.NextSteps = slices.Insert(b.NextSteps, 0, p.opts.instanceServerStep())
+	if p.opts.optionGroupSuffix() != "" {
+		b.NextSteps = slices.Insert(b.NextSteps, 0, p.opts.instanceSetupInstruction())
 	}
 	return b
 }

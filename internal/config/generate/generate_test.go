@@ -167,7 +167,7 @@ func TestConfiguration_UncommentedDefaultsChangeNothing(t *testing.T) {
 	for _, profile := range []config.Profile{config.FastProfile, config.BalancedProfile, config.WANProfile} {
 		opts := testOptions("")
 		opts.Profile = profile
-		text, found := Configuration(opts, "db1")
+		text, found := ConfigFileContent(opts, "db1")
 		if err := found.Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -190,7 +190,7 @@ func TestConfiguration_UncommentedDefaultsChangeNothing(t *testing.T) {
 }
 
 func TestConfiguration_DocumentsEveryKey(t *testing.T) {
-	text, _ := Configuration(testOptions(""), "db1")
+	text, _ := ConfigFileContent(testOptions(""), "db1")
 	for _, k := range config.Keys() {
 		if k.Doc == "" {
 			t.Errorf("%s is not documented", k.Path)
@@ -311,7 +311,7 @@ func FuzzQuote(f *testing.F) {
 			opts.Nodes[i].Site = site
 		}
 		opts.Sites = []string{site}
-		text, found := Configuration(opts, "db1")
+		text, found := ConfigFileContent(opts, "db1")
 		if err := found.Err(); err != nil {
 			t.Fatalf("%q: %v", site, err)
 		}

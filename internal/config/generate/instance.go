@@ -12,15 +12,17 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// InstanceFileName is the file in a node's directory that marks a cluster with an instance number.
-// `baton setup` never installs such a cluster as the default cluster, so that it has the same
-// directory and unit on every host.
+// InstanceFileName is the name of a marker file in a node's directory. The file exists if the
+// cluster was generated with --instance. `baton setup` never installs such a cluster as the default
+// cluster, so that it has the same directory and systemd unit on every host.
 const InstanceFileName = "instance"
 
-// MaxInstance is the highest instance number.
+// MaxInstance is the highest value of --instance, the number that distinguishes clusters on the
+// same hosts.
 const MaxInstance = 999
 
-// instanceAgentPorts returns the keys and values of the ports that the agents of an instance use.
+// instanceAgentPorts returns the configuration keys and values of the agent ports for the given
+// --instance number.
 func instanceAgentPorts(instance int, hasExternalStore bool) map[string]string {
 	ports := map[string]string{"peer.port": strconv.Itoa(7481 + 10*instance)}
 	if !hasExternalStore {
@@ -29,17 +31,18 @@ func instanceAgentPorts(instance int, hasExternalStore bool) map[string]string {
 	return ports
 }
 
-// instanceServerPort returns the port of the database servers of an instance.
+// instanceServerPort returns the database port that is derived from the --instance number.
 func (o Options) instanceServerPort() int { return 3306 + o.Instance }
 
-// instanceSocket returns the unix socket of the database servers of an instance.
+// instanceSocket returns the database servers' unix socket for a cluster that is generated with
+// --instance.
 func (o Options) instanceSocket() string {
 	return cmp.Or(o.Socket, "/run/mysqld/mysqld-"+o.Cluster+".sock")
 }
 
-// groupSuffix returns the suffix of the option group that the servers' template unit selects, or ""
-// if the servers are not instances of such a unit.
-func (o Options) groupSuffix() string {
+// optionGroupSuffix returns the suffix of the [mysqld] option group that a server reads when a
+// systemd template unit starts it. It returns "" if the servers do not use a template unit.
+func (o Options) optionGroupSuffix() string {
 	switch {
 	case o.Instance == 0 || o.isService() || len(o.Existing.Text) > 0 || !strings.HasSuffix(o.ServerUnit, "@"+o.Cluster):
 		return ""
@@ -54,23 +57,24 @@ func IsDefaultServerUnit(unit string) bool {
 	return slices.Contains([]string{"mariadb", "mysql", "mysqld"}, strings.TrimSuffix(unit, ".service"))
 }
 
-// addInstanceKeys adds the ports and the socket of an instance, if the cluster is one.
+// addInstanceKeys adds the configuration keys for separate ports and a separate server socket, if
+// --instance is set.
 func (o Options) addInstanceKeys(keys map[string]string) {
 	if o.Instance == 0 {
 		return
 	}
 	maps.Copy(keys, instanceAgentPorts(o.Instance, len(o.Etcd.Endpoints) > 0))
-	if !IsDefaultServerUnit(o.ServerUnit) { // otherwise the cluster shares only its witness hosts
+	if !IsDefaultServerUnit(o.ServerUnit) { // a server under the default unit keeps the default port and socket
 		keys["server.port"], keys["server.socket"] = strconv.Itoa(o.instanceServerPort()), Quote(o.instanceSocket())
 	}
 }
 
-// applyInstance validates the instance number, and sets the agent ports in an existing
-// configuration. The server settings in it are kept, because they describe servers that exist.
-func (o *Options) applyInstance() config.Findings {
+// applyInstancePorts validates the --instance number, and sets the agent ports in an existing
+// configuration. It keeps the database server settings, because those servers already exist.
+func (o *Options) applyInstancePorts() config.Findings {
 	if o.Instance < 0 || o.Instance > MaxInstance {
 		problem := fmt.Sprintf("%d is not between 1 and %d", o.Instance, MaxInstance)
-		o.Instance = 0 // the ports that it would give need no further findings
+		o.Instance = 0 // avoid further errors about ports derived from the invalid number
 		return config.Findings{{Key: "--instance", Problem: problem, Severity: config.Error,
 			Remedy: "use a number that no other cluster on these hosts has"}}
 	}
@@ -89,8 +93,9 @@ func (o *Options) applyInstance() config.Findings {
 	return nil
 }
 
-// instanceServerStep returns the instruction for creating the database servers of an instance.
-func (o Options) instanceServerStep() string {
+// instanceSetupInstruction returns the instruction that tells the operator how to create the
+// database servers of a cluster generated with --instance.
+func (o Options) instanceSetupInstruction() string {
 	return fmt.Sprintf("On every data node, start the server %s with port = %d, socket = %s and its own datadir and pid_file in the option group [mysqld%s] (docs/multiple-clusters.md).",
-		o.ServerUnit, o.instanceServerPort(), o.instanceSocket(), o.groupSuffix())
+		o.ServerUnit, o.instanceServerPort(), o.instanceSocket(), o.optionGroupSuffix())
 }

@@ -21,7 +21,7 @@ type Option struct {
 	// Reason is the comment for the operator who reads the file.
 	Reason string
 	// TakesEffect specifies when a changed value takes effect.
-	TakesEffect EffectTime
+	TakesEffect OptionApplyTime
 	// Alternatives lists other values that are also acceptable.
 	Alternatives []string
 	// Variable is a server variable that exists only if the option's plugin is loaded. Install is
@@ -29,14 +29,14 @@ type Option struct {
 	Variable, Install string
 }
 
-// EffectTime specifies when a changed server option takes effect.
-type EffectTime int
+// OptionApplyTime specifies when a changed server option takes effect.
+type OptionApplyTime int
 
 // The times at which an option can take effect.
 const (
-	Immediately  EffectTime = iota // the option can be changed with SET GLOBAL
-	AfterRestart                   // the option requires a server restart
-	StartupOnly                    // the option affects only future starts and needs no restart
+	Immediately  OptionApplyTime = iota // the option can be changed with SET GLOBAL
+	AfterRestart                        // the option requires a server restart
+	StartupOnly                         // the option affects only future starts and needs no restart
 )
 
 // ServerOptions returns the options that Baton needs on a server of the given flavor and address.
@@ -78,10 +78,10 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 	}
 
 	return append(all, []Option{
-		// With the value 1, the final commit record is not synced, because the binary log already
-		// contains the transaction. But with init_rpl_role = SLAVE, crash recovery removes such
-		// transactions from the binary log, and after a power loss on all hosts no replica has them
-		// either.
+		// With innodb_flush_log_at_trx_commit = 1, the final commit record is not synced, because
+		// the binary log already contains the transaction. But with init_rpl_role = SLAVE, crash
+		// recovery removes such transactions from the binary log, and after a power loss on all
+		// hosts no replica has them either.
 		{Name: "innodb_flush_log_at_trx_commit", Value: "3", Reason: "no acknowledged transaction is lost if all hosts fail at once"},
 		{Name: "log_slave_updates", Value: "ON", TakesEffect: AfterRestart, Reason: "any server can become the primary"},
 		{Name: "gtid_strict_mode", Value: "ON", Reason: "a server's GTID position identifies its data"},

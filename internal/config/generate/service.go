@@ -38,12 +38,12 @@ func formatService(opts Options) string {
 	}
 	text += "  checks:\n"
 	for _, c := range opts.Service.Checks {
-		text += "    - {" + formatCheckKeys(c) + "}\n"
+		text += "    - {" + formatServiceCheck(c) + "}\n"
 	}
 	return text
 }
 
-func formatCheckKeys(c config.ServiceCheck) string {
+func formatServiceCheck(c config.ServiceCheck) string {
 	text := "name: " + Quote(c.Name)
 	for _, k := range [][2]string{{"http", c.HTTP}, {"json", c.JSON}, {"equals", c.Equals}, {"tcp", c.TCP}} {
 		if k[1] != "" {

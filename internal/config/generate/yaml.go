@@ -16,10 +16,10 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// Configuration returns the text of a node's baton.yaml. It contains the chosen values, and every
+// ConfigFileContent returns the text of a node's baton.yaml. It contains the chosen values, and every
 // other key commented out with its default and description. The file of a service has only the
 // chosen values, because most descriptions are about databases. The findings come from the loader.
-func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings) {
+func ConfigFileContent(opts Options, node cluster.NodeName) ([]byte, config.Findings) {
 	chosen := minimalConfigText(opts, node)
 	cfg, found := config.Parse("baton.yaml", []byte(chosen))
 	for i := range found {
@@ -164,10 +164,11 @@ func Quote(s string) string {
 	return text
 }
 
-// configWriter writes keys in row order. It opens each block when it reaches the block's first key.
+// configWriter writes configuration keys as YAML, in the order of Config.Rows. It writes the header
+// of each block before the block's first key.
 type configWriter struct {
 	b            strings.Builder
-	terms        cluster.Terminology // the terms of the comments
+	terms        cluster.Terminology // selects database or service wording for the YAML comments
 	keys         map[string]config.Key
 	explicit     map[string]string
 	openBlocks   []string // the path of the current block
@@ -182,8 +183,8 @@ func newConfigWriter(explicit map[string]string) *configWriter {
 	return w
 }
 
-// writeList writes a whole block list when its first row is reached, and ignores later calls
-// for that list.
+// writeList writes a complete YAML list, such as nodes, on the first call for that list. It ignores
+// later calls for the same list.
 func (w *configWriter) writeList(name, text string) {
 	if slices.Contains(w.writtenLists, name) {
 		return
@@ -196,7 +197,7 @@ func (w *configWriter) writeList(name, text string) {
 func (w *configWriter) writeRow(r config.Row) {
 	k := w.keys[r.Key]
 	parts := strings.Split(r.Key, ".")
-	w.enterBlocks(parts[:len(parts)-1])
+	w.writeParentBlockHeaders(parts[:len(parts)-1])
 	indent := strings.Repeat("  ", len(parts)-1)
 	name := parts[len(parts)-1]
 	w.b.WriteString(wrapComment(indent, w.terms.Text(k.Doc)))
@@ -215,9 +216,9 @@ func (w *configWriter) writeRow(r config.Row) {
 	}
 }
 
-// enterBlocks writes the headers of the blocks that enclose a key. A block without explicit values
+// writeParentBlockHeaders writes the headers of the blocks that enclose a key. A block without explicit values
 // is commented out.
-func (w *configWriter) enterBlocks(blocks []string) {
+func (w *configWriter) writeParentBlockHeaders(blocks []string) {
 	common := 0
 	for common < len(blocks) && common < len(w.openBlocks) && blocks[common] == w.openBlocks[common] {
 		common++
