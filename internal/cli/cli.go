@@ -158,7 +158,7 @@ func (e *Env) Prepare(root *cobra.Command) {
 
 	flags := root.PersistentFlags()
 	flags.StringVarP(&e.output, "output", "o", "table", "output format: table or json")
-	flags.StringVar(&e.config, "config", installed.DefaultFile(), "configuration `file`")
+	flags.StringVar(&e.config, "config", installed.DefaultConfigFile(), "configuration `file`")
 	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the agent (default: from the configuration)")
 	e.remote.registerFlags(flags)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })

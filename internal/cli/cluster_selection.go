@@ -77,7 +77,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	if name := cmp.Or(flag, os.Getenv(installed.ClusterEnv)); name != "" {
 		return e.selectClusterByName(cmd, all, name, flag != "")
 	}
-	hasDefault := len(all) > 0 && all[0].File == installed.DefaultFile()
+	hasDefault := len(all) > 0 && all[0].File == installed.DefaultConfigFile()
 	switch {
 	case len(all) == 0, path == "baton run": // baton.service must never start another cluster's agent
 	case len(all) == 1:
@@ -100,7 +100,7 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 	}
 	selected, ok := all.Find(name)
 	if !ok {
-		selected = installed.Cluster{Name: name, File: installed.FileOf(name)}
+		selected = installed.Cluster{Name: name, File: installed.ConfigFileOf(name)}
 		socket := filepath.Join(defaultRunDir, name+".sock")
 		switch _, err := os.Stat(socket); {
 		case cmd.CommandPath() == "baton clean": // `baton clean` also works after the configuration was deleted

@@ -17,7 +17,7 @@ func TestClusterSelection_ListsOnlyExistingCommands(t *testing.T) {
 }
 
 func TestSuggestedCommands_IncludeClusterName(t *testing.T) {
-	e := &Env{cluster: clusterSelection{hint: installed.Cluster{Name: "crm", File: installed.FileOf("crm")}}}
+	e := &Env{cluster: clusterSelection{hint: installed.Cluster{Name: "crm", File: installed.ConfigFileOf("crm")}}}
 	for text, want := range map[string]string{
 		"see `baton status`":                        "see `baton --cluster crm status`",
 		"run baton resume first":                    "run baton --cluster crm resume first",

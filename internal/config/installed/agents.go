@@ -27,7 +27,7 @@ func findAgents() (agents Clusters) {
 		}
 		if command, err := os.ReadFile(filepath.Join(dir, "cmdline")); err == nil && isAgentCommandLine(command) {
 			environment, _ := os.ReadFile(filepath.Join(dir, "environ"))
-			if lastValue(splitWords(environment), dirEnv) != os.Getenv(dirEnv) {
+			if lastFlagValue(splitWords(environment), dirEnv) != os.Getenv(dirEnv) {
 				continue
 			}
 			workDir, _ := os.Readlink(filepath.Join(dir, "cwd"))
@@ -52,27 +52,27 @@ func splitWords(content []byte) []string {
 
 // clusterOfAgent returns the cluster that an agent's arguments and environment select.
 func clusterOfAgent(args, environment []string, workDir string) Cluster {
-	file, name := lastValue(args, "--config"), cmp.Or(lastValue(args, "--cluster"), lastValue(environment, ClusterEnv))
+	file, name := lastFlagValue(args, "--config"), cmp.Or(lastFlagValue(args, "--cluster"), lastFlagValue(environment, ClusterEnv))
 	switch {
 	case file == "" && name != "":
 		if c, ok := listFiles().Find(name); ok {
 			return c
 		}
-		return Cluster{Name: name, File: FileOf(name)}
+		return Cluster{Name: name, File: ConfigFileOf(name)}
 	case file == "":
-		file = DefaultFile()
+		file = DefaultConfigFile()
 	case !filepath.IsAbs(file):
 		file = filepath.Join(workDir, file)
 	}
 	c := Cluster{Name: config.ReadClusterName(file), File: filepath.Clean(file)}
-	if dir := filepath.Base(filepath.Dir(file)); c.Name == "" && c.File == FileOf(dir) {
+	if dir := filepath.Base(filepath.Dir(file)); c.Name == "" && c.File == ConfigFileOf(dir) {
 		c.Name = dir // the file was deleted while the agent was running
 	}
 	return c
 }
 
-// lastValue returns the last value of a flag or variable, written as NAME=VALUE or as two words.
-func lastValue(words []string, name string) (value string) {
+// lastFlagValue returns the last value of a flag or variable, written as NAME=VALUE or as two words.
+func lastFlagValue(words []string, name string) (value string) {
 	for i, word := range words {
 		if rest, ok := strings.CutPrefix(word, name+"="); ok {
 			value = rest

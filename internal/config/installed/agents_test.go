@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestIsAgentCommandLine(t *testing.T) {
+func TestIsAgentCommandLine_RecognizesBatonRun(t *testing.T) {
 	for command, want := range map[string]bool{
 		"/usr/bin/baton run":                   true,
 		"baton --config /etc/baton/x.yaml run": true,
@@ -39,15 +39,15 @@ func TestList_MergesFilesAndRunningAgents(t *testing.T) {
 		{"baton run", ""},
 		{"baton run", "BATON_CLUSTER=billing"},
 		{"baton --config=other/baton.yaml run", "BATON_CLUSTER=billing"},
-		{"baton run --config " + FileOf("deleted"), ""},
+		{"baton run --config " + ConfigFileOf("deleted"), ""},
 	} {
 		agent := clusterOfAgent(strings.Fields(process[0]), []string{process[1]}, dir)
 		agent.PID = i + 1
 		agents = append(agents, agent)
 	}
-	want := Clusters{{"shop", DefaultFile(), 1}, {"billing", FileOf("billing"), 2}, {"blog", FileOf("blog"), 0},
-		{"crm", FileOf("other"), 3}, {"deleted", FileOf("deleted"), 4}}
-	if got := merge(listFiles(), agents); !slices.Equal(got, want) {
+	want := Clusters{{"shop", DefaultConfigFile(), 1}, {"billing", ConfigFileOf("billing"), 2}, {"blog", ConfigFileOf("blog"), 0},
+		{"crm", ConfigFileOf("other"), 3}, {"deleted", ConfigFileOf("deleted"), 4}}
+	if got := mergeRunningAgents(listFiles(), agents); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -20,8 +20,8 @@ import (
 const (
 	// ClusterEnv is the environment variable that selects a cluster, like the flag --cluster.
 	ClusterEnv = "BATON_CLUSTER"
-	// dirEnv is the environment variable with which tests replace /etc/baton. They then see only the
-	// agents that have the same value.
+	// dirEnv is the environment variable that tests set to use another directory instead of
+	// /etc/baton. A test then finds only the agents that run with the same value.
 	dirEnv = "BATON_CONFIG_DIR"
 	// FileName is the name of a configuration file.
 	FileName = "baton.yaml"
@@ -29,28 +29,30 @@ const (
 	DefaultUnit = "baton.service"
 )
 
-// DefaultFile returns the configuration file of the default cluster.
-func DefaultFile() string {
+// DefaultConfigFile returns the configuration file of the default cluster.
+func DefaultConfigFile() string {
 	return filepath.Join(cmp.Or(os.Getenv(dirEnv), "/etc/baton"), FileName)
 }
 
-// FileOf returns the configuration file of a cluster that is not the default cluster.
-func FileOf(name string) string { return filepath.Join(filepath.Dir(DefaultFile()), name, FileName) }
+// ConfigFileOf returns the configuration file of a cluster that is not the default cluster.
+func ConfigFileOf(name string) string {
+	return filepath.Join(filepath.Dir(DefaultConfigFile()), name, FileName)
+}
 
-// UnitOf returns the systemd unit of a cluster that is not the default cluster.
-func UnitOf(name string) string { return "baton@" + name + ".service" }
+// SystemdUnitOf returns the systemd unit of a cluster that is not the default cluster.
+func SystemdUnitOf(name string) string { return "baton@" + name + ".service" }
 
 // Cluster is a cluster that has a node on this host.
 type Cluster struct {
-	Name string // empty if the file cannot be read and its path does not show the name
+	Name string // cluster name; empty if neither the file nor its path gives the name
 	File string
 	PID  int // the agent's process; 0 if no agent is running or this user cannot see it
 }
 
 // Unit returns the systemd unit that the package provides for the cluster's file.
 func (c Cluster) Unit() string {
-	if c.File == FileOf(c.Name) {
-		return UnitOf(c.Name)
+	if c.File == ConfigFileOf(c.Name) {
+		return SystemdUnitOf(c.Name)
 	}
 	return DefaultUnit
 }
@@ -76,39 +78,39 @@ func (all Clusters) Without(name string) Clusters {
 // removed from their cluster, because no agent can start with them.
 func (all Clusters) Configs() (configs []*config.Config) {
 	for _, c := range all {
-		if cfg, _ := config.Load(c.File); cfg != nil && !IsRemoved(cfg) {
+		if cfg, _ := config.Load(c.File); cfg != nil && !IsNodeRemoved(cfg) {
 			configs = append(configs, cfg)
 		}
 	}
 	return configs
 }
 
-// IsRemoved reports whether `baton node remove` has removed the node from its cluster.
-func IsRemoved(c *config.Config) bool {
+// IsNodeRemoved reports whether `baton node remove` has removed the node from its cluster.
+func IsNodeRemoved(c *config.Config) bool {
 	_, err := os.Stat(filepath.Join(c.StateDir(), "removed.json"))
 	return err == nil
 }
 
-// List returns the clusters of this host, beginning with the default cluster. If several files name
-// one cluster, the file of its running agent counts.
-func List() Clusters { return merge(listFiles(), findAgents()) }
+// List returns the clusters of this host, beginning with the default cluster. If several
+// configuration files name the same cluster, List uses the file of the running agent.
+func List() Clusters { return mergeRunningAgents(listFiles(), findAgents()) }
 
 func listFiles() (all Clusters) {
-	if _, err := os.Stat(DefaultFile()); err == nil {
-		all = append(all, Cluster{Name: config.ReadClusterName(DefaultFile()), File: DefaultFile()})
+	if _, err := os.Stat(DefaultConfigFile()); err == nil {
+		all = append(all, Cluster{Name: config.ReadClusterName(DefaultConfigFile()), File: DefaultConfigFile()})
 	}
-	root := filepath.Dir(DefaultFile())
+	root := filepath.Dir(DefaultConfigFile())
 	entries, _ := os.ReadDir(root) // without the directory, no cluster is installed
 	for _, entry := range entries {
 		if _, listed := all.Find(entry.Name()); !listed && IsClusterDir(filepath.Join(root, entry.Name())) {
-			all = append(all, Cluster{Name: entry.Name(), File: FileOf(entry.Name())})
+			all = append(all, Cluster{Name: entry.Name(), File: ConfigFileOf(entry.Name())})
 		}
 	}
 	return all
 }
 
-// IsClusterDir reports whether dir has the configuration of the cluster that it is named after. A
-// backup of a configuration in a directory with another name does not count.
+// IsClusterDir reports whether dir contains the configuration of a cluster with the same name as
+// dir. It is false for a backup copy in a directory with another name.
 func IsClusterDir(dir string) bool {
 	file, name := filepath.Join(dir, FileName), filepath.Base(dir)
 	if _, err := os.Stat(file); err != nil && !errors.Is(err, fs.ErrPermission) || !config.IsClusterName(name) {
@@ -118,11 +120,12 @@ func IsClusterDir(dir string) bool {
 	return inFile == name || inFile == "" && !slices.Contains(ReservedNames, name)
 }
 
-// ReservedNames lists the subdirectories of the default cluster, which no other cluster can use.
+// ReservedNames lists the names that no cluster directory may have, because the default cluster
+// uses subdirectories with these names.
 var ReservedNames = []string{"tls", "hooks"}
 
-// merge adds the running agents to the clusters that have files.
-func merge(all, agents Clusters) Clusters {
+// mergeRunningAgents adds the running agents to the clusters that have files.
+func mergeRunningAgents(all, agents Clusters) Clusters {
 	for _, agent := range agents {
 		i := slices.IndexFunc(all, func(c Cluster) bool { return c.File == agent.File })
 		if i >= 0 {

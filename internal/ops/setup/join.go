@@ -207,7 +207,7 @@ func (p *plan) planFormerNodeCleanup() {
 	_, begun := os.Stat(filepath.Join(old.StateDir(), "agent.json"))
 	same := old.Cluster == p.joiningHost.bundle.Cluster && old.Node == p.joiningHost.bundle.Node
 	neverBegan := same && begun != nil
-	if !installed.IsRemoved(old) && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
+	if !installed.IsNodeRemoved(old) && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
 		return // planFileInstall reports the conflict or continues the join
 	}
 

@@ -43,7 +43,7 @@ func (p *plan) isDefaultPlaceFree() bool {
 		return true
 	}
 	old, _ := config.Load(p.defaultConfig)
-	return p.joiningHost != nil && old != nil && installed.IsRemoved(old)
+	return p.joiningHost != nil && old != nil && installed.IsNodeRemoved(old)
 }
 
 // moveConfigAside moves a cluster's configuration directory. The directories of other clusters in

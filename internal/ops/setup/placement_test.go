@@ -68,7 +68,7 @@ func TestSetup_ReplacesDropInOfRemovedCluster(t *testing.T) {
 	}
 	dropInFor := func(p *plan, name string) string {
 		t.Helper()
-		p.Config, p.agentUnit, p.steps = "/etc/baton/"+name+"/baton.yaml", installed.UnitOf(name), nil
+		p.Config, p.agentUnit, p.steps = "/etc/baton/"+name+"/baton.yaml", installed.SystemdUnitOf(name), nil
 		if found := p.planSwitchoverDropIn(config.Server{Stop: []string{"systemctl", "stop", "mariadb@two"}}); len(found) > 0 {
 			t.Fatal(found)
 		}

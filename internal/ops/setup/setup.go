@@ -87,7 +87,7 @@ func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
 
 func newPlan(o Options) *plan {
 	return &plan{Options: o, systemctl: systemctl, clusters: installed.List(), optionDirs: optionDirs, packageUnitDir: findPackageUnitDir(),
-		adminUnitDir: "/etc/systemd/system", defaultConfig: installed.DefaultFile()}
+		adminUnitDir: "/etc/systemd/system", defaultConfig: installed.DefaultConfigFile()}
 }
 
 func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) {

@@ -52,7 +52,7 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 	p.agentUnit = ""
 	own := "baton-" + p.cfg.Cluster + ".service"
 	var other string // the configuration of the default unit
-	for _, unit := range []string{defaultUnit, own, installed.UnitOf(p.cfg.Cluster)} {
+	for _, unit := range []string{defaultUnit, own, installed.SystemdUnitOf(p.cfg.Cluster)} {
 		props := p.unitProperties(ctx, unit)
 		reads := p.defaultConfig
 		if m := configFlagPattern.FindStringSubmatch(props["ExecStart"]); m != nil {
