@@ -112,7 +112,7 @@ type MessageClient struct {
 	ctx                   context.Context
 	conn                  *messageConn
 	lastSeq               uint32
-	awaitingResponseSince time.Time // send time of the first message after the last response; zero if none
+	awaitingResponseSince time.Time // send time of the oldest message since the last response; zero if none
 	lastDialAt            time.Time
 	activeDials           int
 	lastErr               error // most recent connection error

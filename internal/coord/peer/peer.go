@@ -42,7 +42,7 @@ type Options struct {
 	Nodes map[cluster.NodeName]netip.AddrPort // peer addresses of all nodes, including this one
 
 	Server    *tls.Config                        // TLS settings of the listener; must verify client certificates
-	ClientTLS func(cluster.NodeName) *tls.Config // returns TLS settings that verify the given node
+	ClientTLS func(cluster.NodeName) *tls.Config // returns the TLS settings for connecting to the given node
 	// SelfSigned means that ServerTLS and ClientTLS verify certificates by key fingerprint, because
 	// no CA has signed them.
 	SelfSigned bool
