@@ -202,7 +202,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 		a.recorder.RecordClockSyncPoint(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
-	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeView, func(v cluster.View, rev cluster.Revision) {})
+	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeResults, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
 		return node.StepResult{}, errors.New("a witness does not execute steps")
 	},

@@ -163,9 +163,9 @@ func mustFailDecoding(t *testing.T, key string, b []byte) error {
 	return err
 }
 
-func keyKind(key string) store.Kind {
+func keyKind(key string) store.ValueKind {
 	kind, _, _ := strings.Cut(key, "/")
-	return map[string]store.Kind{"record": store.KindClusterRecord, "lease": store.KindLease, "facts": store.KindNodeFact,
+	return map[string]store.ValueKind{"record": store.KindClusterRecord, "lease": store.KindLease, "facts": store.KindNodeFact,
 		"views": store.KindProbeView, "requests": store.KindRequest}[kind]
 }
 

@@ -39,7 +39,7 @@ type Backend interface {
 	Keys(ctx context.Context, prefix string) ([]KV, error)
 	// Commit applies all ops atomically if all guards (revision preconditions) are met, and returns
 	// the new revision. It can return ErrConflict, ErrOutcomeUnknown, ErrNoQuorum and ErrNoSpace.
-	Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Revision, error)
+	Commit(ctx context.Context, guards []RevisionPrecondition, ops []Op) (cluster.Revision, error)
 	// Watch reports all changes under prefix after the given revision, oldest first, until ctx is
 	// done or the stream breaks. A broken stream ends with an EventBatch whose Err is set, for
 	// example to ErrCompacted.
@@ -55,7 +55,7 @@ type KV struct {
 
 // A Guard is a precondition of a commit: the key was last changed at revision Rev. Rev 0 means that
 // the key must not exist.
-type Guard struct {
+type RevisionPrecondition struct {
 	Key string
 	Rev cluster.Revision
 }

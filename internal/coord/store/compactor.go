@@ -176,9 +176,9 @@ func (m Member) quotaBytes() int64 {
 // reported. Baton writes fewer revisions than this in two hours.
 const longHistoryRevisions = 200_000
 
-// CheckGrowth checks once whether a shared etcd is at risk of filling up. It returns a problem that
+// CheckEtcdSize checks once whether a shared etcd is at risk of filling up. It returns a problem that
 // the operator must fix, or "" if there is none.
-func (u *Compactor) CheckGrowth(ctx context.Context) (string, error) {
+func (u *Compactor) CheckEtcdSize(ctx context.Context) (string, error) {
 	rev, others, err := u.detectNonBatonKeys(ctx)
 	if err != nil {
 		return "", err

@@ -165,7 +165,7 @@ func (e *Etcd) listPrefixes(ctx context.Context, prefixes []string, opts ...clie
 }
 
 // Commit implements Backend.
-func (e *Etcd) Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Revision, error) {
+func (e *Etcd) Commit(ctx context.Context, guards []RevisionPrecondition, ops []Op) (cluster.Revision, error) {
 	ifs := make([]clientv3.Cmp, len(guards))
 	elseOps := make([]clientv3.Op, len(guards))
 	for i, g := range guards {
@@ -201,7 +201,7 @@ func (e *Etcd) Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Re
 }
 
 // conflictError returns an ErrConflict that names the guard that failed.
-func conflictError(guards []Guard, resp *clientv3.TxnResponse) error {
+func conflictError(guards []RevisionPrecondition, resp *clientv3.TxnResponse) error {
 	for i, g := range guards {
 		var actual cluster.Revision
 		if kvs := resp.Responses[i].GetResponseRange().Kvs; len(kvs) == 1 {

@@ -67,8 +67,8 @@ func (e *Etcd) preconnect(n int) {
 	}
 }
 
-// callOnce sends a call to one endpoint. If the call is safe to repeat and there are other
-// endpoints, it uses only this endpoint's share of the remaining time.
+// callOnce sends a call to one etcd endpoint. If the call is safe to repeat, its timeout is the
+// remaining time divided by the number of endpoints, which leaves time to try the others.
 func (e *Etcd) callOnce(ctx context.Context, k callKind, at endpointClient, call func(context.Context, *clientv3.Client) error) error {
 	if err := e.connect(ctx, at); err != nil {
 		return err

@@ -164,7 +164,7 @@ func (e *Etcd) listAlarms(ctx context.Context, s Status) ([]Alarm, error) {
 		return err
 	})
 	if errors.Is(err, ErrNoQuorum) || errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return nil, nil // listing alarms needs a quorum; Status.Members shows its loss
+		return nil, nil // listing alarms needs a quorum; Status.Members shows if the quorum is lost
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list the alarms of the store: %w", err)

@@ -51,7 +51,7 @@ func FuzzDecodeChange_DecodesCompletelyOrNotAtAll(f *testing.F) {
 	})
 }
 
-func TestDecodeChange_RejectsNameMismatch(t *testing.T) {
+func TestDecodeChange_RejectsValueWhoseNameDiffersFromKey(t *testing.T) {
 	s := New(nil, "shop", Options{})
 	for key, value := range map[string]string{
 		"facts/db1":   `{"schema":1,"node":"db2"}`,

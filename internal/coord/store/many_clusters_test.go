@@ -101,7 +101,7 @@ func (c *backgroundLoad) addNode(ctx context.Context, backend *store.Etcd, name 
 	c.callPeriodically(ctx, 15*time.Second, func() (any, error) { return backend.Status(ctx) })
 	c.callPeriodically(ctx, time.Minute, func() (any, error) { return s.History(ctx) })
 	c.callPeriodically(ctx, time.Minute, func() (any, error) { return s.PutNodeFact(ctx, fact) })
-	c.callPeriodically(ctx, time.Minute, func() (any, error) { return s.PutProbeView(ctx, cluster.View{Schema: 1, Observer: n}) })
+	c.callPeriodically(ctx, time.Minute, func() (any, error) { return s.PutProbeResults(ctx, cluster.View{Schema: 1, Observer: n}) })
 }
 
 func (c *backgroundLoad) callPeriodically(ctx context.Context, pause time.Duration, call func() (any, error)) {

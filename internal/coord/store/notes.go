@@ -53,16 +53,16 @@ func (s *Store) WaitForDocumentChange(ctx context.Context, kind string, after cl
 // of that kind whose names sort first, so that at most keep documents remain. If keep is 0, none is
 // deleted.
 func (s *Store) PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
-	return s.putNote(ctx, nil, kind, name, value, keep)
+	return s.putSharedDocument(ctx, nil, kind, name, value, keep)
 }
 
 // CreateDocument is like PutNote, but returns ErrConflict if a shared document with that name already
 // exists.
 func (s *Store) CreateDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
-	return s.putNote(ctx, []Guard{{s.fullKey(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
+	return s.putSharedDocument(ctx, []RevisionPrecondition{{s.fullKey(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
 }
 
-func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, value []byte, keep int) error {
+func (s *Store) putSharedDocument(ctx context.Context, guards []RevisionPrecondition, kind, name string, value []byte, keep int) error {
 	wrap := func(err error) error {
 		return fmt.Errorf("write the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
@@ -97,7 +97,7 @@ func (s *Store) DeleteDocumentIfPresent(ctx context.Context, kind, name string) 
 		err = ErrConflict
 	}
 	if err == nil {
-		_, err = s.backend.Commit(ctx, []Guard{{key, existing.Rev}}, []Op{{Key: key}})
+		_, err = s.backend.Commit(ctx, []RevisionPrecondition{{key, existing.Rev}}, []Op{{Key: key}})
 	}
 	if err != nil {
 		return fmt.Errorf("claim the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)

@@ -51,22 +51,22 @@ func (s Snapshot) UnreadableKeys() map[string]error {
 	return all
 }
 
-// Kind identifies the type of value that a key holds.
-type Kind string
+// ValueKind identifies the type of value that a key holds.
+type ValueKind string
 
 // The kinds of stored values that Store.Watch reports.
 const (
-	KindClusterRecord Kind = "record"
-	KindLease         Kind = "lease"
-	KindNodeFact      Kind = "fact"
-	KindProbeView     Kind = "view"
-	KindRequest       Kind = "request"
+	KindClusterRecord ValueKind = "record"
+	KindLease         ValueKind = "lease"
+	KindNodeFact      ValueKind = "fact"
+	KindProbeView     ValueKind = "view"
+	KindRequest       ValueKind = "request"
 )
 
 // A Change describes the write or deletion of one value. The field that matches Kind holds the new
 // value. It holds the zero value after a deletion or if the value cannot be decoded.
 type Change struct {
-	Kind    Kind
+	Kind    ValueKind
 	Key     string           // the changed key, without the cluster's key prefix
 	Name    string           // node name or request ID; empty for cluster record and lease
 	Rev     cluster.Revision // store revision of the write or the deletion
@@ -116,11 +116,11 @@ func (s *Snapshot) Apply(c Change) {
 			s.Lease = entryFromChange(c, c.Lease)
 		}
 	case KindNodeFact:
-		applyToMap(s.Facts, cluster.NodeName(c.Name), c, c.Fact)
+		applyChangeToMap(s.Facts, cluster.NodeName(c.Name), c, c.Fact)
 	case KindProbeView:
-		applyToMap(s.Views, cluster.NodeName(c.Name), c, c.View)
+		applyChangeToMap(s.Views, cluster.NodeName(c.Name), c, c.View)
 	case KindRequest:
-		applyToMap(s.Requests, c.Name, c, c.Request)
+		applyChangeToMap(s.Requests, c.Name, c, c.Request)
 	}
 
 	s.At = max(s.At, c.Rev)
@@ -133,7 +133,7 @@ func entryFromChange[T any](c Change, v T) Entry[T] {
 	return Entry[T]{Value: v, Rev: c.Rev, Err: c.Err}
 }
 
-func applyToMap[K comparable, T any](to map[K]Entry[T], k K, c Change, v T) {
+func applyChangeToMap[K comparable, T any](to map[K]Entry[T], k K, c Change, v T) {
 	switch {
 	case c.Rev <= to[k].Rev:
 	case c.Deleted:

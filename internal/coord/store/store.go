@@ -62,10 +62,11 @@ func historyKey(epoch cluster.Epoch, node cluster.NodeName) string {
 	return historyPrefix + strconv.FormatUint(uint64(epoch), 10) + "/" + string(node)
 }
 
-// SwapRecord replaces the cluster record at revision prev with next (compare-and-swap). The same
-// transaction deletes the operator requests listed in done, which next executes. If prev is 0, it
-// creates the first cluster record. If lease is not nil, the lease key must still be at that
-// revision, so that a lease renewal that the caller has not seen makes the write fail.
+// SwapRecord replaces the cluster record with next if the stored record is still at revision prev
+// (compare-and-swap). If prev is 0, it creates the first cluster record. The same transaction
+// deletes the completed operator requests listed in done. If lease is not nil, the lease key must
+// still be at that revision, so that a lease renewal that the caller has not seen makes the write
+// fail.
 //
 // It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the write may have
 // been applied. It can also return ErrNoQuorum and ErrNoSpace.
@@ -79,7 +80,7 @@ func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cl
 // request has been withdrawn.
 func (s *Store) SwapRecordForRequest(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
 	id string, request cluster.Revision) (cluster.Revision, error) {
-	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, []string{id}, Guard{s.fullKey(requestsPrefix, id), request})
+	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, []string{id}, RevisionPrecondition{s.fullKey(requestsPrefix, id), request})
 }
 
 // SwapRecordAndLease replaces the cluster record and writes the lease key in one transaction. It is
@@ -95,14 +96,14 @@ func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revi
 }
 
 func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
-	more []Op, done []string, guards ...Guard) (cluster.Revision, error) {
+	more []Op, done []string, guards ...RevisionPrecondition) (cluster.Revision, error) {
 	b, err := cluster.Encode(next)
 	if err != nil {
 		return 0, err
 	}
-	guards = append([]Guard{{s.fullKey(clusterRecordKey), prev}}, guards...)
+	guards = append([]RevisionPrecondition{{s.fullKey(clusterRecordKey), prev}}, guards...)
 	if lease != nil {
-		guards = append(guards, Guard{s.fullKey(leaseKey), *lease})
+		guards = append(guards, RevisionPrecondition{s.fullKey(leaseKey), *lease})
 	}
 	ops := append([]Op{{Key: s.fullKey(clusterRecordKey), Value: b}}, more...)
 	for _, id := range done {
@@ -120,17 +121,17 @@ func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision,
 // It returns the same errors as SwapRecord; ErrConflict means that the cluster record has changed.
 func (s *Store) RenewLease(ctx context.Context, record cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, Guard{s.fullKey(clusterRecordKey), record})
+	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), record})
 }
 
 // AcquireLease is like RenewLease, but also requires that the lease key has not changed since the
 // given revision.
 func (s *Store) AcquireLease(ctx context.Context, record, key cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, Guard{s.fullKey(clusterRecordKey), record}, Guard{s.fullKey(leaseKey), key})
+	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), record}, RevisionPrecondition{s.fullKey(leaseKey), key})
 }
 
-func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Guard) (cluster.Revision, error) {
+func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...RevisionPrecondition) (cluster.Revision, error) {
 	b, err := cluster.Encode(lease)
 	if err != nil {
 		return 0, err
@@ -157,8 +158,8 @@ func (s *Store) PutNodeFact(ctx context.Context, f cluster.Fact) (cluster.Revisi
 	return putEncoded(ctx, s, nodeFactsPrefix+string(f.Node), f)
 }
 
-// PutProbeView publishes the results of a node's probes of the other servers.
-func (s *Store) PutProbeView(ctx context.Context, v cluster.View) (cluster.Revision, error) {
+// PutProbeResults publishes the results of a node's probes of the other servers.
+func (s *Store) PutProbeResults(ctx context.Context, v cluster.View) (cluster.Revision, error) {
 	return putEncoded(ctx, s, probeViewsPrefix+string(v.Observer), v)
 }
 
@@ -174,7 +175,7 @@ func (s *Store) DeleteNodeState(ctx context.Context, n cluster.NodeName) error {
 // PutRequest stores a new operator request, such as a switchover request. It returns ErrConflict if
 // a request with the same ID exists.
 func (s *Store) PutRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
-	return putEncoded(ctx, s, requestsPrefix+q.ID, q, Guard{s.fullKey(requestsPrefix, q.ID), 0})
+	return putEncoded(ctx, s, requestsPrefix+q.ID, q, RevisionPrecondition{s.fullKey(requestsPrefix, q.ID), 0})
 }
 
 // UpdateRequest replaces a stored request with q, which carries the reason why it was rejected. It
@@ -187,7 +188,7 @@ func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.R
 	if err != nil {
 		return 0, fmt.Errorf("update request %s of %s: %w", q.ID, s.cluster, err)
 	}
-	return putEncoded(ctx, s, requestsPrefix+q.ID, q, Guard{existing.Key, existing.Rev})
+	return putEncoded(ctx, s, requestsPrefix+q.ID, q, RevisionPrecondition{existing.Key, existing.Rev})
 }
 
 // DeleteRequest deletes a request. It succeeds if the request does not exist.
@@ -199,7 +200,7 @@ func (s *Store) DeleteRequest(ctx context.Context, id string) error {
 }
 
 func putEncoded[T cluster.Fact | cluster.View | cluster.Request](ctx context.Context, s *Store, key string, v T,
-	guards ...Guard) (cluster.Revision, error) {
+	guards ...RevisionPrecondition) (cluster.Revision, error) {
 	b, err := cluster.Encode(v)
 	if err != nil {
 		return 0, err

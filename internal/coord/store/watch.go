@@ -124,7 +124,7 @@ func (w *watcher) relist(ctx context.Context, reason error) {
 		if pause == minListBackoff {
 			w.pendingBatch = WatchBatch{Err: errors.Join(reason, err)}
 		}
-		w.waitAndDeliver(ctx, pause)
+		w.waitWhileDeliveringBatch(ctx, pause)
 	}
 }
 
@@ -134,8 +134,8 @@ func (w *watcher) readSnapshot(ctx context.Context) (Snapshot, error) {
 	return w.store.Snapshot(ctx)
 }
 
-// waitAndDeliver waits for d, and meanwhile delivers the pending batch if the reader is ready.
-func (w *watcher) waitAndDeliver(ctx context.Context, d time.Duration) {
+// waitWhileDeliveringBatch waits for d, and meanwhile delivers the pending batch if the reader is ready.
+func (w *watcher) waitWhileDeliveringBatch(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {

@@ -44,5 +44,5 @@ func checkStoreGrowth(ctx context.Context, cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer etcd.Close()
-	return store.NewCompactor(etcd).CheckGrowth(ctx)
+	return store.NewCompactor(etcd).CheckEtcdSize(ctx)
 }

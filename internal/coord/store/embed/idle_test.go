@@ -43,7 +43,7 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 		case <-beat.C:
 			if _, err = s.PutNodeFact(ctx, cluster.Fact{Schema: cluster.SchemaVersion, Node: self, Seq: seq,
 				Build: strings.Repeat("x", 1000)}); err == nil {
-				_, err = s.PutProbeView(ctx, cluster.View{Schema: cluster.SchemaVersion, Observer: self, Seq: seq,
+				_, err = s.PutProbeResults(ctx, cluster.View{Schema: cluster.SchemaVersion, Observer: self, Seq: seq,
 					Agent: strings.Repeat("x", 500)})
 			}
 		}

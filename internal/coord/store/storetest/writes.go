@@ -177,7 +177,7 @@ func testSnapshot(t *testing.T, r *Harness) {
 	for i, n := range []cluster.NodeName{"db1", "db2", "w1"} {
 		f, v := newNodeFact(n, uint64(i)), newProbeView(n, uint64(i))
 		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: mustWrite(t)(s[i].PutNodeFact(ctx, f))}
-		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: mustWrite(t)(s[i].PutProbeView(ctx, v))}
+		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: mustWrite(t)(s[i].PutProbeResults(ctx, v))}
 	}
 
 	want.Requests["one"] = store.Entry[cluster.Request]{Value: newRequest("one"),
