@@ -29,9 +29,9 @@ type bootstrapConfig struct {
 	initialCluster string // etcd member list in the form name=URL
 }
 
-// chooseBootstrap returns the configuration with which the etcd member may start. A member with
+// chooseBootstrapConfig returns the configuration with which the etcd member may start. A member with
 // data may always start. A member without data needs confirmation from the other nodes.
-func (m *Member) chooseBootstrap(ctx context.Context) (bootstrapConfig, error) {
+func (m *Member) chooseBootstrapConfig(ctx context.Context) (bootstrapConfig, error) {
 	marked, err := readMemberIDFile(m.opts)
 	if err != nil {
 		return bootstrapConfig{}, err
@@ -78,8 +78,9 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity)
 	}
 }
 
-// decideBootstrap decides from the other nodes' responses how this member may start. If it returns
-// neither a configuration nor an error, the nodes in missing must respond first.
+// decideBootstrap decides from the other nodes' responses how this etcd member may start. If it
+// returns neither a configuration nor an error, the caller must wait for the nodes in the result
+// missing to respond.
 func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.NodeName]peerResponse) (f bootstrapConfig,
 	missing []cluster.NodeName, err error) {
 	started, absent := false, cluster.NodeName("")

@@ -53,7 +53,7 @@ func (d *diskMonitor) run(done <-chan struct{}) {
 }
 
 func (d *diskMonitor) probeWrite() error {
-	d.setWriteStart(time.Now())
+	d.setWriteStartTime(time.Now())
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
 		_, err = fmt.Fprintln(f, time.Now().UnixNano())
@@ -62,14 +62,14 @@ func (d *diskMonitor) probeWrite() error {
 		}
 		_ = f.Close() // the data is already synced
 	}
-	d.setWriteStart(time.Time{})
+	d.setWriteStartTime(time.Time{})
 	if err != nil {
 		return fmt.Errorf("probe the store's disk: %w", err)
 	}
 	return nil
 }
 
-func (d *diskMonitor) setWriteStart(began time.Time) {
+func (d *diskMonitor) setWriteStartTime(began time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if began.IsZero() {

@@ -108,7 +108,7 @@ func (m *Member) start(ctx context.Context) error {
 	if err := os.MkdirAll(m.opts.DataDir, 0o700); err != nil {
 		return fmt.Errorf("create the data directory: %w", err)
 	}
-	bootstrap, err := m.chooseBootstrap(ctx)
+	bootstrap, err := m.chooseBootstrapConfig(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (m *Member) start(ctx context.Context) error {
 	m.diskMonitor = newDiskMonitor(m.opts.DataDir, m.opts.ElectionTimeout, m.log)
 	go m.diskMonitor.run(m.done)
 	err = writeMemberIDFile(m.opts, m.etcd.Server.MemberID())
-	if m.opts.RunDir != "" { // etcd creates the socket with the umask; the private directory has protected it so far
+	if m.opts.RunDir != "" { // restrict the socket's mode, which etcd takes from the umask; its directory is private
 		err = errors.Join(err, os.Chmod(m.opts.Socket(), 0o600))
 	}
 	if err != nil {
@@ -183,7 +183,7 @@ func (m *Member) waitForStop() {
 }
 
 func (m *Member) stopReason() error {
-	if m.etcd.Server.IsIDRemoved(uint64(m.etcd.Server.MemberID())) || m.isRemovedByPeers() {
+	if m.etcd.Server.IsIDRemoved(uint64(m.etcd.Server.MemberID())) || m.isMissingFromPeerMemberList() {
 		return fmt.Errorf("%w: the other nodes have replaced it; to rejoin, stop baton here, remove %s, and on another node run `baton store member replace %s`", ErrRemoved, m.opts.DataDir, m.opts.Self)
 	}
 	select {
@@ -237,7 +237,7 @@ func (m *Member) transferLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.ElectionTimeout)
 	defer cancel()
 	over := make(chan error, 1)
-	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // the call returns at the latest when etcd stops
+	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // the goroutine ends when etcd stops, or earlier
 	select {
 	case err := <-over:
 		if err != nil {

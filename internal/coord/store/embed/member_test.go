@@ -80,7 +80,7 @@ func TestMoveLeader_TransfersEtcdLeadership(t *testing.T) {
 
 // This happens if the primary's agent is about to restart, and at the same moment another agent
 // moves the store leadership to the primary's host.
-func TestStepDown_SucceedsWhenLeadershipIsReturned(t *testing.T) {
+func TestStepDown_SucceedsEvenIfLeadershipMovesBack(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)

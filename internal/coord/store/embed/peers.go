@@ -124,8 +124,8 @@ func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) 
 	return a, nil
 }
 
-// isRemovedByPeers reports whether the member list of any other node omits this member.
-func (m *Member) isRemovedByPeers() bool {
+// isMissingFromPeerMemberList reports whether the member list of any other node omits this member.
+func (m *Member) isMissingFromPeerMemberList() bool {
 	self := uint64(m.etcd.Server.MemberID())
 	for _, a := range m.queryAllPeers(context.Background()) {
 		if a.state == peerRunning && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
