@@ -140,7 +140,7 @@ func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 		// to measure progress.
 		call, cancel := context.WithTimeout(ctx, 2*interval)
 		if work, err := h.database.ApplierWork(call); err == nil {
-			sample.ApplierWork = work
+			sample.UncommittedApplierWork = work
 		} else {
 			a.Log.Debug("failed to read the applier's progress", "err", err)
 		}

@@ -19,7 +19,7 @@ func TestTransactionTracker_DerivesApplierState(t *testing.T) {
 		locked     bool
 	}
 	sample := func(at time.Duration, r reading) applierSample {
-		return applierSample{db.ApplierWork{Rows: r.rows, WaitsForLock: r.locked, Tables: []string{"app.events"}},
+		return applierSample{db.UncommittedApplierWork{Rows: r.rows, WaitsForLock: r.locked, Tables: []string{"app.events"}},
 			hoststat.ThreadUsage{CPU: map[int]time.Duration{7: r.cpu}, IO: map[int]uint64{7: r.io}, ProcessWrites: 1 + r.writes}, cluster.Instant(1).Add(at)}
 	}
 	ddl := relaylog.Transaction{IsStatement: true}

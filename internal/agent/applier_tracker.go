@@ -30,7 +30,7 @@ const (
 
 // applierSample is one measurement of the replication applier's progress and resource usage.
 type applierSample struct {
-	db.ApplierWork
+	db.UncommittedApplierWork
 	usage hoststat.ThreadUsage
 	at    cluster.Instant
 }

@@ -21,7 +21,7 @@ const blockerPollInterval = 200 * time.Millisecond
 type blockingSessionKiller struct {
 	isClusterWaiting  func() bool
 	killAfter         func() time.Duration // wait before sessions are killed; 0 disables killing
-	findBlockers      func(ctx context.Context, all bool) (db.Blockers, error)
+	findBlockers      func(ctx context.Context, all bool) (db.BlockingSessions, error)
 	killSession       func(ctx context.Context, thread uint64) error
 	recordEvent       func(timeline.Step, timeline.Outcome, string)
 	log               *slog.Logger

@@ -20,14 +20,14 @@ func TestBlockerKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	var reported []string
 	c := &blockingSessionKiller{
 		log: slog.New(slog.DiscardHandler),
-		findBlockers: func(_ context.Context, all bool) (db.Blockers, error) {
+		findBlockers: func(_ context.Context, all bool) (db.BlockingSessions, error) {
 			switch {
 			case len(sessions) == 0:
-				return db.Blockers{}, nil
+				return db.BlockingSessions{}, nil
 			case all:
-				return db.Blockers{WaitingFor: "a lock", Clients: sessions}, nil
+				return db.BlockingSessions{WaitingFor: "a lock", Clients: sessions}, nil
 			}
-			return db.Blockers{WaitingFor: "a lock", Clients: []db.Client{backup}}, nil
+			return db.BlockingSessions{WaitingFor: "a lock", Clients: []db.Client{backup}}, nil
 		},
 		killSession: func(_ context.Context, thread uint64) error {
 			killed = append(killed, thread)

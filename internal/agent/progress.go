@@ -145,7 +145,7 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 // samples, because a busy server may not respond.
 type activityReader struct {
 	mu       sync.Mutex
-	activity db.Activity
+	activity db.ServerActivity
 	at       cluster.Instant
 }
 

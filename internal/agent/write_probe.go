@@ -101,7 +101,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 func (h *databaseHost) runCustomWriteProbe(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
 	h.progress.businessWrite.begin()
 	defer h.progress.businessWrite.end()
-	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
+	probe := func(ctx context.Context) db.ProbeResult { return h.database.CustomQueryProbe(ctx, statement) }
 	result, _ := h.probeWrite(ctx, limit, probe, classifyCustomWriteProbe)
 	writes = writes.Observe(result)
 	if result.Outcome != detect.WriteTimedOut {
@@ -265,7 +265,7 @@ func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 func (h *databaseHost) recordScheduledEvents(ctx context.Context, a *Agent) {
 	call, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
-	if _, err := h.database.RecordEvents(call); err != nil {
+	if _, err := h.database.SaveScheduledEventStates(call); err != nil {
 		a.Log.Debug("failed to record the scheduled events", "err", err)
 	}
 }

@@ -1,7 +1,7 @@
 package db
 
-// Activity describes the work in a server that can delay commits or a change to read-only.
-type Activity struct {
+// ServerActivity describes the work in a server that can delay commits or a change to read-only.
+type ServerActivity struct {
 	// CommittingThreads and KilledThreads contain operating system thread IDs. A committing thread
 	// has been in a commit, DROP, TRUNCATE or PURGE for at least one second.
 	CommittingThreads, KilledThreads []int

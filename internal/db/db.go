@@ -6,7 +6,7 @@
 // the conformance suite that every driver must pass.
 //
 // A driver never discards transactions that the server has received but not applied. An operation
-// that would do so returns an *UnappliedError instead.
+// that would do so returns an *UnappliedTransactionsError instead.
 package db
 
 import (
@@ -31,7 +31,7 @@ const Schema = "baton"
 type Server interface {
 	Observer
 	Prober
-	Auditor
+	TransactionInspector
 	ConnectivityChecker
 	GroupCommitter
 
@@ -50,21 +50,21 @@ type Server interface {
 	// WriteMarker, it can wait for an acknowledgement, and does not block a session while it waits.
 	EnsureSchema(ctx context.Context) error
 
-	// RecordEvents stores in Baton's schema which scheduled events are enabled on this primary.
+	// SaveScheduledEventStates stores in Baton's schema which scheduled events are enabled on this primary.
 	// This is necessary because a replica shows all events as disabled. It writes only if the list
 	// has changed, and reports whether it wrote.
-	RecordEvents(ctx context.Context) (changed bool, err error)
+	SaveScheduledEventStates(ctx context.Context) (changed bool, err error)
 
 	// ApplierWork returns the applier's progress in the transactions that it has not committed yet.
-	ApplierWork(ctx context.Context) (ApplierWork, error)
+	ApplierWork(ctx context.Context) (UncommittedApplierWork, error)
 
 	// Activity returns the work in the server that can delay commits or a change to read-only.
-	Activity(ctx context.Context) (Activity, error)
+	Activity(ctx context.Context) (ServerActivity, error)
 
 	// ListBlockers lists the client sessions whose locks block replication or Baton's own sessions,
 	// as far as the server reports them. If all is true, it lists every session that could hold
 	// such a lock.
-	ListBlockers(ctx context.Context, all bool) (Blockers, error)
+	ListBlockers(ctx context.Context, all bool) (BlockingSessions, error)
 	// KillSession kills a client session. It returns nil if the session has already ended.
 	KillSession(ctx context.Context, thread uint64) error
 
@@ -104,10 +104,10 @@ type Prober interface {
 	// primary, because the row is replicated. It uses an account that cannot bypass read_only, so
 	// it cannot write on a read-only server.
 	WriteProbe(ctx context.Context) ProbeResult
-	// BusinessProbe runs the operator's custom write statement with the same account as WriteProbe,
+	// CustomQueryProbe runs the operator's custom write statement with the same account as WriteProbe,
 	// without waiting for locks. If an earlier call is still running, it waits for that call and
 	// then runs the statement again.
-	BusinessProbe(ctx context.Context, statement string) ProbeResult
+	CustomQueryProbe(ctx context.Context, statement string) ProbeResult
 }
 
 // Session runs failover and switchover steps on one connection. If the connection fails, or a
@@ -132,12 +132,12 @@ type ReplicaOps interface {
 	// ErrNotReceived if a wanted transaction has not been received and cannot arrive. If progress
 	// is not nil, it is called with the applied set each time that set grows.
 	WaitApplied(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error
-	// ReplicateFrom makes the server replicate from source. It returns an *UnappliedError if a
+	// ReplicateFrom makes the server replicate from source. It returns an *UnappliedTransactionsError if a
 	// received transaction is not applied yet.
 	ReplicateFrom(ctx context.Context, source Source) error
-	// Detach removes the replication source. Like ReplicateFrom, it returns an *UnappliedError if a
+	// DetachFromSource removes the replication source. Like ReplicateFrom, it returns an *UnappliedTransactionsError if a
 	// received transaction is not applied yet. It does nothing if the server has no source.
-	Detach(ctx context.Context) error
+	DetachFromSource(ctx context.Context) error
 	// SetReplicaSemiSync sets whether this server acknowledges the transactions that it receives.
 	// It restarts a running receiver so that the setting takes effect.
 	SetReplicaSemiSync(ctx context.Context, on bool) error

@@ -39,14 +39,14 @@ func (e *AccountRefusedError) Error() string {
 
 func (e *AccountRefusedError) Unwrap() error { return e.Err }
 
-// UnappliedError is returned by a step that would discard transactions that are received but not
+// UnappliedTransactionsError is returned by a step that would discard transactions that are received but not
 // applied.
-type UnappliedError struct {
+type UnappliedTransactionsError struct {
 	Step    string   // name of the refused operation
 	Missing gtid.Set // transactions that are received but not applied
 }
 
-func (e *UnappliedError) Error() string {
+func (e *UnappliedTransactionsError) Error() string {
 	return fmt.Sprintf("%s: transactions %s are received but not applied yet", e.Step, e.Missing)
 }
 

@@ -21,10 +21,10 @@ type ServerIDSetter interface {
 	SetServerID(ctx context.Context, id uint32) error
 }
 
-// PositionAligner is implemented by the Session of a server that stores its replica position
+// ReplicaPositionSetter is implemented by the Session of a server that stores its replica position
 // separately from its binary log position.
-type PositionAligner interface {
-	// AlignPosition sets the replica position to the end of the binary log. It refuses while a
+type ReplicaPositionSetter interface {
+	// SetReplicaPositionFromBinlog sets the replica position to the end of the binary log. It refuses while a
 	// replication channel is configured.
-	AlignPosition(ctx context.Context) error
+	SetReplicaPositionFromBinlog(ctx context.Context) error
 }

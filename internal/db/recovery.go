@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Auditor reads the binary log list, table definitions and rows that a transaction report needs. It
+// TransactionInspector reads the binary log list, table definitions and rows that a transaction report needs. It
 // does not modify the server.
-type Auditor interface {
+type TransactionInspector interface {
 	// BinaryLogs returns the paths of the server's binary logs, oldest first.
 	BinaryLogs(ctx context.Context) ([]string, error)
 	// DescribeTable returns the current definition of a table. If the table does not exist, the
@@ -51,10 +51,10 @@ type Column struct {
 // Rewinder undoes transactions that only this server has. A MariaDB Session implements it. MySQL
 // has no equivalent feature.
 type Rewinder interface {
-	// Undo applies row events in one transaction that is not written to the binary log. The events
+	// UndoTransactions applies row events in one transaction that is not written to the binary log. The events
 	// function supplies them, one BINLOG statement at a time. Undo commits only if check, which can
 	// query rows inside the transaction, returns nil.
-	Undo(ctx context.Context, events func(do func(statement string) error) error, check func(QueryFunc) error) error
+	UndoTransactions(ctx context.Context, events func(do func(statement string) error) error, check func(QueryFunc) error) error
 	// ApplyUnordered is like WaitApplied, but also applies transactions with lower sequence numbers
 	// than those already in the binary log. The server normally rejects them.
 	ApplyUnordered(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error

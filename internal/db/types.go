@@ -151,8 +151,8 @@ type Statement struct {
 	Query  string
 }
 
-// Blockers lists the client sessions that block replication or Baton's own sessions on a server.
-type Blockers struct {
+// BlockingSessions lists the client sessions that block replication or Baton's own sessions on a server.
+type BlockingSessions struct {
 	WaitingFor string // the lock that is being waited for; empty if nothing is blocked
 	Clients    []Client
 }

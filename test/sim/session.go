@@ -137,7 +137,7 @@ func (s adminSession) ReplicateFrom(ctx context.Context, source db.Source) error
 	return s.execAfterRollback(ctx, func(srv *server) error { return srv.changeSourceWithOptions(s.a.w.hostByName(source.Node), source) })
 }
 
-func (s adminSession) Detach(ctx context.Context) error {
+func (s adminSession) DetachFromSource(ctx context.Context) error {
 	return s.execAfterRollback(ctx, (*server).detach)
 }
 

@@ -270,7 +270,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 		return "", err
 	}
 	inverse := func(do func(string) error) error { return job.UndoStatements(ctx, found.Summary.UndoInfo, do) }
-	err = undoing.Undo(ctx, inverse, func(queryRows db.QueryFunc) error {
+	err = undoing.UndoTransactions(ctx, inverse, func(queryRows db.QueryFunc) error {
 		counts, err := countRowStates(rows, queryRows)
 		if err == nil && (counts.withNewValues > 0 || counts.modifiedRow != nil) {
 			err = errors.New("the rewind would not restore all rows to their old values")
@@ -324,8 +324,8 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.SavedBinlogDir)); err != nil {
 		return err
 	}
-	var waiting *db.UnappliedError // not a failure: the relay log is applied after the rewind
-	if err := session.Detach(ctx); err != nil && !errors.As(err, &waiting) {
+	var waiting *db.UnappliedTransactionsError // not a failure: the relay log is applied after the rewind
+	if err := session.DetachFromSource(ctx); err != nil && !errors.As(err, &waiting) {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}
 	if err := undoing.ResetBinlog(ctx, in.State.String(), in.Errant); err != nil {

@@ -23,9 +23,9 @@ func (h *Host) setServerID(ctx context.Context, session db.Session) error {
 }
 
 func alignGTIDSlavePos(ctx context.Context, session db.Session) error {
-	aligner, ok := session.(db.PositionAligner)
+	aligner, ok := session.(db.ReplicaPositionSetter)
 	if !ok {
 		return errors.New("align the replica position: the driver does not support it")
 	}
-	return aligner.AlignPosition(ctx)
+	return aligner.SetReplicaPositionFromBinlog(ctx)
 }

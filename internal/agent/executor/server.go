@@ -207,7 +207,7 @@ func (h *Host) rotateBinlog(ctx context.Context, session db.Session) {
 
 // detachFromSource removes the server's replication source.
 func (h *Host) detachFromSource(ctx context.Context, session db.Session) error {
-	if err := session.Detach(ctx); err != nil {
+	if err := session.DetachFromSource(ctx); err != nil {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}
 	if err := session.SetReplicaSemiSync(ctx, false); err != nil {

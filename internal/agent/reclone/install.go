@@ -57,7 +57,7 @@ func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.Reclo
 	}
 	seeds, can := session.(db.Rewinder)
 	if at.BinlogState == "" || !can {
-		return session.Detach(ctx) // a MySQL clone has the right GTID state, but inherits the donor's replication source
+		return session.DetachFromSource(ctx) // a MySQL clone has the right GTID state, but inherits the donor's replication source
 	}
 	return seeds.ResetBinlog(ctx, at.BinlogState, gtid.Set{})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// testAuditor checks the db.Auditor methods and binary log rotation.
+// testAuditor checks the db.TransactionInspector methods and binary log rotation.
 func testAuditor(t *testing.T, n *testNode) {
 	n.promote()
 	before, err := n.db.BinaryLogs(testContext(t))

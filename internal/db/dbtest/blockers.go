@@ -26,7 +26,7 @@ func testListBlockers(t *testing.T, d Driver) {
 		t.Fatal(err)
 	}
 	defer bystander.Close()
-	listBlockers := func(all bool) db.Blockers {
+	listBlockers := func(all bool) db.BlockingSessions {
 		t.Helper()
 		found, err := db2.db.ListBlockers(testContext(t), all)
 		if err != nil {
@@ -67,7 +67,7 @@ func testListBlockers(t *testing.T, d Driver) {
 		}
 		db1.Exec(t, lock.change)
 		poll.Reset(db.TransactionPollInterval) // an earlier tick would return the stale transaction list
-		var found db.Blockers
+		var found db.BlockingSessions
 		WaitUntil(t, func() bool { <-poll.C; found = listBlockers(false); return found.WaitingFor != "" },
 			func() string { return lock.name + " was not reported" })
 

@@ -120,7 +120,7 @@ func testObserver(t *testing.T, d Driver) {
 		if r := o.Server.Replica; r.Foreign != "127.0.0.1:1" || r.Source != "" || r.Receiver || !r.Started {
 			t.Errorf("want the unmanaged source 127.0.0.1:1 and a started but disconnected receiver; got %+v", r)
 		}
-		db1.runStep(func(ctx context.Context, s db.Session) error { return s.Detach(ctx) })
+		db1.runStep(func(ctx context.Context, s db.Session) error { return s.DetachFromSource(ctx) })
 	})
 	t.Run("observing a frozen server times out", func(t *testing.T) {
 		db2.Freeze(t)

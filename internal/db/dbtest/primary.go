@@ -191,7 +191,7 @@ func testScheduledEvents(t *testing.T, db1, db2 *testNode) {
 	createEvent("goes", "ENABLE")
 	record := func(n *testNode, want bool) {
 		t.Helper()
-		if changed, err := n.db.RecordEvents(testContext(t)); err != nil || changed != want {
+		if changed, err := n.db.SaveScheduledEventStates(testContext(t)); err != nil || changed != want {
 			t.Errorf("recorded a change: %t, %v; want %t", changed, err, want)
 		}
 	}

@@ -249,7 +249,7 @@ func testBusinessProbe(db1 *testNode) {
 	t := db1.t
 	db1.Exec(t, "CREATE TABLE app.health (id INT PRIMARY KEY, at TIMESTAMP(6))")
 	probeWith := func(statement string) func(context.Context) db.ProbeResult {
-		return func(ctx context.Context) db.ProbeResult { return db1.db.BusinessProbe(ctx, statement) }
+		return func(ctx context.Context) db.ProbeResult { return db1.db.CustomQueryProbe(ctx, statement) }
 	}
 	const beat = "REPLACE INTO app.health VALUES (1, NOW(6))"
 	db1.assertProbeVerdict("a business write without the privilege", db1.runProbe(probeWith(beat)), db.VerdictDenied)

@@ -50,7 +50,7 @@ func switchToFilePosition(t *testing.T, replica *testNode) {
 
 func assertUnappliedError(t *testing.T, what string, err error, missing gtid.Set) {
 	t.Helper()
-	var unapplied *db.UnappliedError
+	var unapplied *db.UnappliedTransactionsError
 	if !errors.As(err, &unapplied) || errors.Is(err, db.ErrSessionBroken) {
 		t.Fatalf("%s: got %v, want an UnappliedError", what, err)
 	}
@@ -124,12 +124,12 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		s := db2.openSession()
 		assertUnappliedError(t, "changing the source", s.ReplicateFrom(testContext(t),
 			db.Source{Node: "db3", Host: "127.0.0.1", Port: 1, Account: replicationAccount}), missing)
-		assertUnappliedError(t, "detaching from the source", s.Detach(testContext(t)), missing)
+		assertUnappliedError(t, "detaching from the source", s.DetachFromSource(testContext(t)), missing)
 		if err := s.WaitApplied(testContext(t), want, nil); err != nil {
 			t.Fatal(err)
 		}
 		db2.waitForRow(4)
-		if err := s.Detach(testContext(t)); err != nil {
+		if err := s.DetachFromSource(testContext(t)); err != nil {
 			t.Errorf("Detach failed after all transactions were applied: %v", err)
 		}
 	})
@@ -156,7 +156,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		if held, err := s.StopReceiver(testContext(t)); err != nil || !held.Received.Contains(want) {
 			t.Fatalf("StopReceiver returned %+v, %v; want %s to be received", held, err, want)
 		}
-		assertUnappliedError(t, "detaching from the source", s.Detach(testContext(t)), missing)
+		assertUnappliedError(t, "detaching from the source", s.DetachFromSource(testContext(t)), missing)
 		if err := s.WaitApplied(testContext(t), want, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +214,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		if err := cancelDetach(t, db2, s); err != nil {
 			s = db2.openSession()
 		}
-		if err := s.Detach(testContext(t)); err != nil {
+		if err := s.DetachFromSource(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 		if n := db2.QueryValue(t, "SELECT COUNT(*) FROM app.big"); n != "0" {
@@ -244,7 +244,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		step func(db.Session) error
 	}{
 		{"it can replicate again", func(s db.Session) error { return s.ReplicateFrom(testContext(t), db1.asSource(false)) }},
-		{"it can be promoted", func(s db.Session) error { return s.Detach(testContext(t)) }},
+		{"it can be promoted", func(s db.Session) error { return s.DetachFromSource(testContext(t)) }},
 		{"a recreated channel can replicate again", func(s db.Session) error { return s.ReplicateFrom(testContext(t), db1.asSource(false)) }},
 	} {
 		t.Run("after a power loss destroys the relay log, "+next.what, func(t *testing.T) {
@@ -328,7 +328,7 @@ func cancelDetach(t *testing.T, n *testNode, s db.Session) error {
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	ended := make(chan error, 1)
-	go func() { ended <- s.Detach(ctx) }()
+	go func() { ended <- s.DetachFromSource(ctx) }()
 	WaitUntil(t, func() bool {
 		return len(ended) > 0 || n.QueryValue(t, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '"+
 			n.spec.stopApplierSQL+"%'") != "0"

@@ -131,7 +131,7 @@ func (n *testNode) runStep(step func(context.Context, db.Session) error) {
 func (n *testNode) promote() {
 	n.t.Helper()
 	n.runStep(func(ctx context.Context, s db.Session) error {
-		if err := s.Detach(ctx); err != nil {
+		if err := s.DetachFromSource(ctx); err != nil {
 			return err
 		}
 		if err := s.SetReadOnly(ctx, false, time.Second); err != nil {
@@ -153,7 +153,7 @@ func (n *testNode) replicateFrom(source *testNode, semiSync bool) {
 	n.runStep(func(ctx context.Context, s db.Session) error {
 		for {
 			err := s.ReplicateFrom(ctx, source.asSource(semiSync))
-			var unapplied *db.UnappliedError
+			var unapplied *db.UnappliedTransactionsError
 			if !errors.As(err, &unapplied) {
 				return err
 			}

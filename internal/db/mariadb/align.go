@@ -7,14 +7,14 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-var _ db.PositionAligner = (*session)(nil)
+var _ db.ReplicaPositionSetter = (*session)(nil)
 
 // erPositionConflict is ER_MASTER_GTID_POS_CONFLICTS_WITH_BINLOG.
 const erPositionConflict = 1947
 
-// AlignPosition implements db.PositionAligner. In strict mode the server refuses a position
+// SetReplicaPositionFromBinlog implements db.ReplicaPositionSetter. In strict mode the server refuses a position
 // behind its binary log, so the statement is repeated if a client committed meanwhile.
-func (s *session) AlignPosition(ctx context.Context) error {
+func (s *session) SetReplicaPositionFromBinlog(ctx context.Context) error {
 	return s.RunStep(ctx, "align gtid_slave_pos with the binary log", func() error {
 		channels, err := s.Conn.Query(ctx, showReplicaStatusSQL)
 		if err != nil {

@@ -52,8 +52,8 @@ func (s *session) stopReceiverThread(ctx context.Context, r replicaStatus) error
 	return s.Exec(ctx, "STOP SLAVE IO_THREAD")
 }
 
-// Detach implements db.ReplicaOps.
-func (s *session) Detach(ctx context.Context) error {
+// DetachFromSource implements db.ReplicaOps.
+func (s *session) DetachFromSource(ctx context.Context) error {
 	return s.replica.Detach(ctx, "RESET SLAVE ALL", func() error {
 		// The applier may be in the middle of a partially received transaction. Stopping the
 		// applier rolls it back.
@@ -79,7 +79,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			return err
 		}
 		var discarded gtid.Set
-		if unapplied, is := errors.AsType[*db.UnappliedError](err); is && source.Lagging {
+		if unapplied, is := errors.AsType[*db.UnappliedTransactionsError](err); is && source.Lagging {
 			discarded, err = unapplied.Missing, s.stopLaggingApplier(ctx)
 		} else {
 			err = s.Exec(ctx, "STOP SLAVE")

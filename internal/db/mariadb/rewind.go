@@ -12,10 +12,10 @@ import (
 
 var _ db.Rewinder = (*session)(nil)
 
-// Undo implements db.Rewinder. It applies the row events with BINLOG statements, which are part of
+// UndoTransactions implements db.Rewinder. It applies the row events with BINLOG statements, which are part of
 // the surrounding transaction. Foreign key checks are off, because the events restore the complete
 // earlier state.
-func (s *session) Undo(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
+func (s *session) UndoTransactions(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
 	return s.RunStep(ctx, "undo transactions", func() error {
 		triggers, err := s.Conn.QueryValue(ctx, "SELECT @@global.slave_run_triggers_for_rbr")
 		if err != nil {

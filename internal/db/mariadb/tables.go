@@ -18,7 +18,7 @@ const cascadingKeysSQL = `SELECT f.id AS id, f.type & 1 AS delete_cascade, f.typ
 	WHERE CAST(f.ref_name AS BINARY) = CONCAT(CAST(CONVERT(? USING filename) AS BINARY), '/', CAST(CONVERT(? USING filename) AS BINARY)) AND f.type & 15
 	ORDER BY f.id, c.pos`
 
-// DescribeTable implements db.Auditor.
+// DescribeTable implements db.TransactionInspector.
 func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.Table, error) {
 	t, err := s.Server.DescribeTable(ctx, database, table)
 	if err != nil || t.Engine != "InnoDB" {

@@ -140,8 +140,8 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 	}
 }
 
-// Detach implements db.ReplicaOps.
-func (s *session) Detach(ctx context.Context) error {
+// DetachFromSource implements db.ReplicaOps.
+func (s *session) DetachFromSource(ctx context.Context) error {
 	return s.replica.Detach(ctx, "RESET REPLICA ALL", func() error {
 		if err := s.stopApplier(ctx); err != nil {
 			return err

@@ -15,10 +15,10 @@ var fileRemovingStatement = regexp.MustCompile(`(?is)^\s*(/\*.*?\*/\s*)*(DROP|TR
 // Activity implements db.Server. It uses a separate connection, so that it never delays a probe. If
 // the server refuses a query, for example because of a missing privilege, that part of the result
 // stays empty.
-func (s *Server) Activity(ctx context.Context) (db.Activity, error) {
+func (s *Server) Activity(ctx context.Context) (db.ServerActivity, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
-		return db.Activity{}, err
+		return db.ServerActivity{}, err
 	}
 	defer l.Close()
 
@@ -32,14 +32,14 @@ func (s *Server) Activity(ctx context.Context) (db.Activity, error) {
 			'Innodb_pages_written', 'Innodb_buffer_pool_wait_free')`,
 	} {
 		if results[i], err = l.Query(ctx, query); err != nil && ErrorCode(err) == 0 {
-			return db.Activity{}, fmt.Errorf("read the server's activity: %w", err)
+			return db.ServerActivity{}, fmt.Errorf("read the server's activity: %w", err)
 		}
 	}
 	return parseActivity(results[0], results[1], results[2]), nil
 }
 
-func parseActivity(sessions, transactions, status []map[string]string) db.Activity {
-	a := db.Activity{Rows: map[string]uint64{}}
+func parseActivity(sessions, transactions, status []map[string]string) db.ServerActivity {
+	a := db.ServerActivity{Rows: map[string]uint64{}}
 	for _, row := range sessions {
 		thread, state := int(ParseNumber(row["tid"])), strings.ToLower(row["state"])
 		commits := strings.Contains(state, "commit") || strings.Contains(state, "binary log") || strings.Contains(state, "binlog")

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// BinaryLogs implements db.Auditor.
+// BinaryLogs implements db.TransactionInspector.
 func (s *Server) BinaryLogs(ctx context.Context) (paths []string, err error) {
 	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		at, err := l.Query(ctx, "SELECT @@global.log_bin_basename AS base, @@datadir AS data")
@@ -36,7 +36,7 @@ func (s *Server) BinaryLogs(ctx context.Context) (paths []string, err error) {
 	return paths, nil
 }
 
-// WithSnapshot implements db.Auditor. It uses a separate connection.
+// WithSnapshot implements db.TransactionInspector. It uses a separate connection.
 func (s *Server) WithSnapshot(ctx context.Context, f func(db.QueryFunc) error) error {
 	l, err := s.newDialer(s.Agent, false, nil)(ctx)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Server) WithSnapshot(ctx context.Context, f func(db.QueryFunc) error) e
 	return f(func(query string) ([]map[string]string, error) { return l.Query(ctx, query) })
 }
 
-// DescribeTable implements db.Auditor.
+// DescribeTable implements db.TransactionInspector.
 func (s *Server) DescribeTable(ctx context.Context, database, table string) (t db.Table, err error) {
 	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		got, err := l.Query(ctx, `SELECT c.column_name AS name, c.data_type AS type, c.column_type AS whole, c.character_set_name AS charset,

@@ -32,27 +32,27 @@ func (c processEntry) isKillable() bool {
 // the holder only for row locks. For other locks, the method returns the sessions that could hold
 // the lock, which are few for a global lock. If all is true, it returns every client session in
 // that case.
-func (s *Server) ListBlockers(ctx context.Context, all bool) (db.Blockers, error) {
+func (s *Server) ListBlockers(ctx context.Context, all bool) (db.BlockingSessions, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
-		return db.Blockers{}, err
+		return db.BlockingSessions{}, err
 	}
 	defer l.Close()
 	return s.listBlockers(ctx, l, all)
 }
 
-func (s *Server) listBlockers(ctx context.Context, l *Connection, all bool) (db.Blockers, error) {
+func (s *Server) listBlockers(ctx context.Context, l *Connection, all bool) (db.BlockingSessions, error) {
 	sessions, err := s.queryProcessList(ctx, l)
 	if err != nil {
-		return db.Blockers{}, fmt.Errorf("list the sessions: %w", ClassifyError(err))
+		return db.BlockingSessions{}, fmt.Errorf("list the sessions: %w", ClassifyError(err))
 	}
 	isInternalThread := func(thread uint64) bool {
 		return slices.ContainsFunc(sessions, func(c processEntry) bool { return c.Thread == thread && c.isInternal })
 	}
-	var o db.Blockers
+	var o db.BlockingSessions
 	rows, err := l.Query(ctx, s.dialect.RowLocksSQL)
 	if err != nil {
-		return db.Blockers{}, fmt.Errorf("list the row lock holders: %w", ClassifyError(err))
+		return db.BlockingSessions{}, fmt.Errorf("list the row lock holders: %w", ClassifyError(err))
 	}
 	for _, row := range rows {
 		holder := slices.IndexFunc(sessions, func(c processEntry) bool { return c.Thread == ParseNumber(row["holds"]) && c.isKillable() })

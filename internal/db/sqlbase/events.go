@@ -56,8 +56,8 @@ func readRecordedEvents(ctx context.Context, l *Connection) (map[string]bool, er
 	return wasEnabled, nil
 }
 
-// RecordEvents implements db.Server.
-func (s *Server) RecordEvents(ctx context.Context) (changed bool, err error) {
+// SaveScheduledEventStates implements db.Server.
+func (s *Server) SaveScheduledEventStates(ctx context.Context) (changed bool, err error) {
 	var changes []string
 	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		events, err := listEvents(ctx, l)

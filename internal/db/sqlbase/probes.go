@@ -83,8 +83,8 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 	})
 }
 
-// BusinessProbe implements db.Prober.
-func (s *Server) BusinessProbe(ctx context.Context, statement string) db.ProbeResult {
+// CustomQueryProbe implements db.Prober.
+func (s *Server) CustomQueryProbe(ctx context.Context, statement string) db.ProbeResult {
 	return s.runWriteProbe(ctx, &s.businessProbe, func(ctx context.Context, l *Connection) error {
 		return redactUserError(l.Exec(ctx, statement))
 	})

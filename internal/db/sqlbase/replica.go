@@ -114,6 +114,6 @@ func (r Replica) verifyReceiverStopped() error {
 // SourceCanResend reports whether err means only that the replica has unapplied transactions that
 // the given source will send again.
 func SourceCanResend(err error, source db.Source) bool {
-	var unapplied *db.UnappliedError
+	var unapplied *db.UnappliedTransactionsError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
 }

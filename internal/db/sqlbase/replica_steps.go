@@ -160,7 +160,7 @@ func (s ReplicaSteps[R]) checkNoBacklog(ctx context.Context, step string) (R, er
 		return r, err
 	}
 	if !held.Executed.Contains(held.Received) {
-		return r, &db.UnappliedError{Step: step, Missing: held.Received.Subtract(held.Executed)}
+		return r, &db.UnappliedTransactionsError{Step: step, Missing: held.Received.Subtract(held.Executed)}
 	}
 	return r, nil
 }

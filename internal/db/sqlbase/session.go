@@ -98,7 +98,7 @@ func (s *Session) RunStep(ctx context.Context, what string, f func() error) erro
 // ignoreDriverRefusal returns nil if err is a refusal by the driver itself, which leaves the
 // connection usable. Otherwise it returns err.
 func ignoreDriverRefusal(err error) error {
-	var unapplied *db.UnappliedError
+	var unapplied *db.UnappliedTransactionsError
 	var applier *db.ApplierError
 	var refused RefusalError
 	switch {

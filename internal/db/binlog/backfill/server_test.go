@@ -102,7 +102,7 @@ func (p serverPair) catchUp(t testing.TB) {
 	p.replica.runSteps(t, func(ctx context.Context, s db.Session) error {
 		source := db.Source{Node: "db1", Host: "127.0.0.1", Port: p.primary.Port, Account: replicationAccount}
 		err := s.ReplicateFrom(ctx, source)
-		for unapplied := new(db.UnappliedError); errors.As(err, &unapplied); err = s.ReplicateFrom(ctx, source) {
+		for unapplied := new(db.UnappliedTransactionsError); errors.As(err, &unapplied); err = s.ReplicateFrom(ctx, source) {
 			if err := s.WaitApplied(ctx, unapplied.Missing, nil); err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
 			o, _ := n.db.Observe(ctx)
 			return fmt.Errorf("%w: %s", err, o.Server.Replica.Error)
 		}
-		return s.Detach(ctx)
+		return s.DetachFromSource(ctx)
 	})
 
 	cancel()
