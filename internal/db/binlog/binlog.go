@@ -38,7 +38,7 @@ const (
 	AnonymousGTID      Kind = 34
 	PreviousGTIDs      Kind = 35
 	XAPrepare          Kind = 38
-	TransactionPayload Kind = 40 // a complete compressed transaction
+	TransactionPayload Kind = 40 // an event that contains a whole compressed transaction
 	TaggedGTID         Kind = 42
 	MariaDBGTID        Kind = 162
 	GTIDList           Kind = 163
