@@ -97,7 +97,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	}
 	all := gtid.MustParse(old.QueryValue(t, "SELECT @@global.gtid_binlog_state"))
 	old.Kill(t)
-	log := backfill.Log{Flavor: flavor.MariaDB, Files: old.BinaryLogs(t)}
+	log := backfill.OfflineBinlog{Flavor: flavor.MariaDB, Files: old.BinaryLogs(t)}
 	var byteLimit atomic.Int64 // bytes until the sender freezes
 	byteLimit.Store(-1)
 	db1 := pipeFromSender(func(ctx context.Context, _ cluster.NodeName, q Request, w io.Writer) error {
@@ -106,7 +106,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 			return ctx.Err()
 		}
 		var whole bytes.Buffer
-		sent := log.Send(ctx, q.Have, &whole)
+		sent := log.SendMissingTransactions(ctx, q.Have, &whole)
 		f := &freezingWriter{w, ctx, int(byteLimit.Load())}
 		for whole.Len() > 0 {
 			if _, err := f.Write(whole.Next(100)); err != nil {

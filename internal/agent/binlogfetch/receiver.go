@@ -122,12 +122,12 @@ func contextCauseOrError(ctx context.Context, err error) error {
 
 // replay makes the local server replicate the incoming stream. It returns the transactions that the
 // server holds afterwards.
-func (t *Receiver) replay(ctx, limited context.Context, in *backfill.IncomingTail, flavor string) (held gtid.Set, err error) {
+func (t *Receiver) replay(ctx, limited context.Context, in *backfill.TransactionReceiver, flavor string) (held gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {
 		return held, err
 	}
-	source, err := backfill.NewSource(in, flavor, t.Log)
+	source, err := backfill.NewReplicationSource(in, flavor, t.Log)
 	if err != nil {
 		return held, err
 	}
@@ -149,7 +149,7 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.IncomingTai
 		if err := session.ReplicateFrom(limited, from); err != nil {
 			return err
 		}
-		return session.WaitApplied(limited, in.Tail.Set, source.SetApplied)
+		return session.WaitApplied(limited, in.Tail.Set, source.SetAppliedGTIDs)
 	})
 	if err != nil {
 		err = contextCauseOrError(limited, err)

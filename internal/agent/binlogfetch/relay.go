@@ -28,7 +28,7 @@ func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Requ
 	if err != nil {
 		return err
 	}
-	return backfill.Log{Flavor: k.Flavor, Files: files, IsRelayLog: true}.Send(ctx, q.Have, w)
+	return backfill.OfflineBinlog{Flavor: k.Flavor, Files: files, IsRelayLog: true}.SendMissingTransactions(ctx, q.Have, w)
 }
 
 // FetchRelayLog makes this host's server replicate the missing part of required from the relay

@@ -64,18 +64,18 @@ func (k *Sender) ObserveServer(s cluster.ServerFact) {
 }
 
 // binaryLog returns the binary log files as they are on disk.
-func (k *Sender) binaryLog() (backfill.Log, error) {
+func (k *Sender) binaryLog() (backfill.OfflineBinlog, error) {
 	last, err := k.LastLog()
 	if err != nil {
-		return backfill.Log{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
+		return backfill.OfflineBinlog{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
 	}
 	files, err := txreport.ListSiblingLogs(last)
 	if err != nil {
-		return backfill.Log{}, err
+		return backfill.OfflineBinlog{}, err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return backfill.Log{Flavor: k.Flavor, Files: files, LastKnownGTIDs: k.executedGTIDs}, nil
+	return backfill.OfflineBinlog{Flavor: k.Flavor, Files: files, LastKnownGTIDs: k.executedGTIDs}, nil
 }
 
 // StartUnlessReadingLog calls start to start the server, unless its binary log is being read.
@@ -115,7 +115,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 		return err
 	}
 	k.Log.Info("reading the binary log of the crashed server", "for", from, "have", q.Have.String(), "files", len(log.Files))
-	if err := log.Send(ctx, q.Have, w); err != nil {
+	if err := log.SendMissingTransactions(ctx, q.Have, w); err != nil {
 		return err
 	}
 	if !k.Process.HasExited() {

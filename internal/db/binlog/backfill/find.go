@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Log is the binary log of a server that is not running.
-type Log struct {
+// OfflineBinlog is the binary log of a server that is not running.
+type OfflineBinlog struct {
 	Flavor string
 	Files  []string // paths of the log files, oldest first
 	// LastKnownGTIDs contains the transactions that the server had when it was last observed. It
@@ -23,9 +23,9 @@ type Log struct {
 	IsRelayLog bool
 }
 
-// Find returns the transactions in the log that the receiving server lacks. have is that server's
+// FindMissingTransactions returns the transactions in the log that the receiving server lacks. have is that server's
 // GTID set. If progress is not nil, Find calls it with the number of bytes read.
-func (l Log) Find(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
+func (l OfflineBinlog) FindMissingTransactions(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	if len(l.Files) == 0 {
 		return Tail{}, unreadableError("no log files were found")
 	}
@@ -44,7 +44,7 @@ func (l Log) Find(ctx context.Context, have gtid.Set, progress func(int64)) (Tai
 
 // scanFrom scans the log files from l.Files[from] to the last one and returns the missing
 // transactions.
-func (l Log) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error) {
+func (l OfflineBinlog) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error) {
 	for i, path := range l.Files[from:] {
 		if err := w.scanFile(ctx, path, from+i == len(l.Files)-1); err != nil {
 			return Tail{}, err
@@ -55,7 +55,7 @@ func (l Log) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error
 
 // findStartFile returns the index of the newest log file that can be the start of the scan: the
 // receiving server's GTID set (have) contains all transactions before that file.
-func (l Log) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
+func (l OfflineBinlog) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
 	for i = len(l.Files) - 1; i >= 0; i-- {
 		before, err = l.gtidsBeforeFile(l.Files[i])
 		if err == nil && have.Contains(before) {
@@ -71,7 +71,7 @@ func (l Log) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
 }
 
 // gtidsBeforeFile returns the transactions that were logged before a file.
-func (l Log) gtidsBeforeFile(path string) (set gtid.Set, err error) {
+func (l OfflineBinlog) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 	f, err := openEventReader(path)
 	if err != nil {
 		return set, err

@@ -80,11 +80,11 @@ func FuzzFind(f *testing.F) {
 		if err := os.WriteFile(path, log, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		l, have := Log{Flavor: flavor.MySQL, Files: []string{path}}, gtid.MustParse("00000000-0000-0000-0000-000000000000:1-6")
+		l, have := OfflineBinlog{Flavor: flavor.MySQL, Files: []string{path}}, gtid.MustParse("00000000-0000-0000-0000-000000000000:1-6")
 		if mariadb {
 			l.Flavor, have = flavor.MariaDB, gtid.MustParse("0-3-6")
 		}
-		tail, err := l.Find(t.Context(), have, nil)
+		tail, err := l.FindMissingTransactions(t.Context(), have, nil)
 		if err != nil {
 			return
 		}
@@ -100,7 +100,7 @@ func FuzzFind(f *testing.F) {
 			t.Fatalf("Find returned the inconsistent tail %+v for a server that has %s", tail, have)
 		}
 		var sent bytes.Buffer
-		if err := l.Send(t.Context(), have, &sent); err != nil {
+		if err := l.SendMissingTransactions(t.Context(), have, &sent); err != nil {
 			t.Fatalf("Find succeeded but Send failed: %v", err)
 		}
 		in, err := Receive(&sent)

@@ -14,7 +14,7 @@ import (
 // findInRelayLog implements Find for the relay log of a replica whose receiver has stopped. Relay
 // log files do not list the earlier transactions, so the search starts at a transaction that the
 // other server has.
-func (l Log) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
+func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	for from := len(l.Files) - 1; from >= 0; from-- {
 		head, err := l.readRelayFileStart(l.Files[from])
 		if err != nil {
@@ -38,7 +38,7 @@ func (l Log) findInRelayLog(ctx context.Context, have gtid.Set, progress func(in
 
 // relayFileStart describes the start of a relay log file.
 type relayFileStart struct {
-	descriptionOffset int64 // offset of the source's format description event, after the replica's
+	descriptionOffset int64 // offset of the source's format description event, which follows the replica's own
 	checksums         bool
 	firstGTID         gtid.Set // the first transaction that begins in the file; zero if there is none
 }
@@ -47,7 +47,7 @@ func (h relayFileStart) startsWithKnownTransaction(have gtid.Set) bool {
 	return !h.firstGTID.IsZero() && have.Contains(h.firstGTID)
 }
 
-func (l Log) readRelayFileStart(path string) (head relayFileStart, err error) {
+func (l OfflineBinlog) readRelayFileStart(path string) (head relayFileStart, err error) {
 	f, err := openEventReader(path)
 	if err != nil {
 		return head, err

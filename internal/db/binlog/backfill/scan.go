@@ -15,7 +15,7 @@ import (
 
 // logScanner scans the log files and records the transactions that another server lacks.
 type logScanner struct {
-	log            Log
+	log            OfflineBinlog
 	receiverGTIDs  gtid.Set
 	reportProgress func(int64)
 
@@ -81,7 +81,7 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 		}
 		if ended {
 			if w.currentTransaction.isMissing {
-				w.addToTail(f)
+				w.addMissingTransaction(f)
 				rangeEnd = f.eventEnd
 			}
 			w.currentTransaction = eventGroup{}
@@ -241,8 +241,9 @@ func (w *logScanner) mergePendingGTIDs() {
 	w.pendingGTIDs = w.pendingGTIDs[:0]
 }
 
-// addToTail adds the transaction that has just been read to the missing transactions.
-func (w *logScanner) addToTail(f *eventReader) {
+// addMissingTransaction adds the transaction that has just been read to the list of transactions
+// that the receiving server lacks.
+func (w *logScanner) addMissingTransaction(f *eventReader) {
 	w.tail.Transactions++
 	w.tailGTIDs.add(w.currentTransaction.gtidPrefix, w.currentTransaction.sequenceNumber, w.log.Flavor)
 }

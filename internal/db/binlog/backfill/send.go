@@ -14,15 +14,15 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Send writes the transactions that the receiving server lacks to w. have is that server's GTID
+// SendMissingTransactions writes the transactions that the receiving server lacks to w. have is that server's GTID
 // set. While Send scans the log, it writes progress as JSON lines (StatusMessage). It then writes
 // one line with the result, followed by the events as a replication source would send them. Its
 // memory use is limited to one buffer.
-func (l Log) Send(ctx context.Context, have gtid.Set, w io.Writer) error {
+func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Set, w io.Writer) error {
 	out := json.NewEncoder(w)
 	lastProgress := time.Now()
 	var writeErr error
-	tail, err := l.Find(ctx, have, func(bytes int64) {
+	tail, err := l.FindMissingTransactions(ctx, have, func(bytes int64) {
 		if writeErr == nil && time.Since(lastProgress) >= progressInterval {
 			lastProgress = time.Now()
 			writeErr = out.Encode(StatusMessage{BytesScanned: bytes})

@@ -120,13 +120,13 @@ func (p serverPair) stopReceiver(t testing.TB) {
 	p.replica.runSteps(t, func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
 }
 
-func (n *testNode) binaryLog(t testing.TB) Log {
+func (n *testNode) binaryLog(t testing.TB) OfflineBinlog {
 	t.Helper()
-	return Log{Flavor: n.flavor, Files: n.BinaryLogs(t)}
+	return OfflineBinlog{Flavor: n.flavor, Files: n.BinaryLogs(t)}
 }
 
 // backfillFrom transfers the missing transactions from a dead server's log to this node.
-func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
+func (n *testNode) backfillFrom(t testing.TB, log OfflineBinlog) Tail {
 	t.Helper()
 	r, w := io.Pipe()
 	have := n.executedGTIDs(t)
@@ -134,7 +134,7 @@ func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
 	defer cancel()
 	sending := make(chan error, 1)
 	go func() {
-		err := log.Send(ctx, have, w)
+		err := log.SendMissingTransactions(ctx, have, w)
 		w.CloseWithError(err)
 		sending <- err
 	}()
@@ -143,7 +143,7 @@ func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
 	if err != nil {
 		t.Fatal(err)
 	}
-	source, err := NewSource(in, n.flavor, slog.New(slog.DiscardHandler))
+	source, err := NewReplicationSource(in, n.flavor, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
 		if err := s.ReplicateFrom(ctx, from); err != nil {
 			return err
 		}
-		if err := s.WaitApplied(ctx, in.Tail.Set, source.SetApplied); err != nil {
+		if err := s.WaitApplied(ctx, in.Tail.Set, source.SetAppliedGTIDs); err != nil {
 			o, _ := n.db.Observe(ctx)
 			return fmt.Errorf("%w: %s", err, o.Server.Replica.Error)
 		}
@@ -226,7 +226,7 @@ func TestBackfill_RealServersReceiveMissingTransactions(t *testing.T) {
 }
 
 // checkFind runs Find on the dead primary's log and on damaged variants of it.
-func checkFind(t *testing.T, log Log, had, has gtid.Set) {
+func checkFind(t *testing.T, log OfflineBinlog, had, has gtid.Set) {
 	t.Helper()
 	first := log.Files[0]
 	last := log.Files[len(log.Files)-1]
@@ -236,7 +236,7 @@ func checkFind(t *testing.T, log Log, had, has gtid.Set) {
 	}
 	all := has.Subtract(had)
 	find := func(files []string, have gtid.Set, had gtid.Set) (Tail, error) {
-		return Log{Flavor: log.Flavor, Files: files, LastKnownGTIDs: had}.Find(t.Context(), have, nil)
+		return OfflineBinlog{Flavor: log.Flavor, Files: files, LastKnownGTIDs: had}.FindMissingTransactions(t.Context(), have, nil)
 	}
 	if tail, err := find(log.Files, has, gtid.Set{}); err != nil || tail.Transactions != 0 || tail.Truncation != "" {
 		t.Errorf("up-to-date server: got %d missing transactions, %v; want none", tail.Transactions, err)
@@ -259,7 +259,7 @@ func checkFind(t *testing.T, log Log, had, has gtid.Set) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := log.Send(ctx, had, io.Discard); !errors.Is(err, context.Canceled) {
+	if err := log.SendMissingTransactions(ctx, had, io.Discard); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled context: got %v, want context.Canceled", err)
 	}
 

@@ -23,16 +23,16 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// IncomingTail is the receiving side of the stream that Send writes.
-type IncomingTail struct {
+// TransactionReceiver reads the stream of missing transactions that Send writes.
+type TransactionReceiver struct {
 	Tail   Tail
 	events *bufio.Reader
 }
 
 // Receive reads the status messages that precede the events. If the sender reported ErrDiverged,
 // ErrPurged or ErrUnreadable, the returned error wraps the same error.
-func Receive(r io.Reader) (*IncomingTail, error) {
-	in := &IncomingTail{events: bufio.NewReaderSize(r, 64<<10)}
+func Receive(r io.Reader) (*TransactionReceiver, error) {
+	in := &TransactionReceiver{events: bufio.NewReaderSize(r, 64<<10)}
 	for {
 		line, err := in.events.ReadBytes('\n')
 		if err != nil {
@@ -52,15 +52,15 @@ func Receive(r io.Reader) (*IncomingTail, error) {
 	}
 }
 
-// Source acts as a replication source that sends the missing transactions to the local database
+// ReplicationSource acts as a replication source that sends the missing transactions to the local database
 // server. It listens only on the loopback address, requires a password, and sends the transactions
 // only once.
-type Source struct {
+type ReplicationSource struct {
 	User, Password string
 	// TLS, if it is set before Serve is called, makes TLS mandatory for the database server.
 	TLS *tls.Config
 
-	incoming *IncomingTail
+	incoming *TransactionReceiver
 	flavor   string
 	listener net.Listener
 	log      *slog.Logger
@@ -90,9 +90,9 @@ const firstListenPort, lastListenPort = 63132, 63164
 // User is the user name with which a server logs in to a Source.
 const User = "baton-backfill"
 
-// NewSource creates a Source with a random password and starts listening on the loopback address.
-func NewSource(in *IncomingTail, flavor string, log *slog.Logger) (*Source, error) {
-	s := &Source{User: User, incoming: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
+// NewReplicationSource creates a Source with a random password and starts listening on the loopback address.
+func NewReplicationSource(in *TransactionReceiver, flavor string, log *slog.Logger) (*ReplicationSource, error) {
+	s := &ReplicationSource{User: User, incoming: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	s.Password = hex.EncodeToString(b[:])
@@ -106,12 +106,12 @@ func NewSource(in *IncomingTail, flavor string, log *slog.Logger) (*Source, erro
 }
 
 // Addr returns the address on which the Source listens.
-func (s *Source) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
+func (s *ReplicationSource) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
 
 // Serve sends the missing transactions to the first replica that requests them. It then keeps
 // running until ctx ends, because a replica that loses its source reconnects repeatedly. It returns
 // an error if it could not send all transactions.
-func (s *Source) Serve(ctx context.Context) error {
+func (s *ReplicationSource) Serve(ctx context.Context) error {
 	broken := make(chan error, 1)
 	var all sync.WaitGroup
 	defer all.Wait() // runs last, after the listener and the connections are closed
@@ -145,7 +145,7 @@ func (s *Source) Serve(ctx context.Context) error {
 
 // serveConn handles one replica connection. It returns an error only if sending the transactions
 // fails.
-func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
+func (s *ReplicationSource) serveConn(ctx context.Context, nc net.Conn) error {
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
@@ -187,7 +187,7 @@ func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 }
 
 // handleQuery responds to the queries that a replica sends before it starts to replicate.
-func (s *Source) handleQuery(c *replicaConn, query string) error {
+func (s *ReplicationSource) handleQuery(c *replicaConn, query string) error {
 	q := strings.ToUpper(strings.TrimSpace(query))
 	checksums := "NONE"
 	if s.incoming.Tail.Checksums {
@@ -216,12 +216,13 @@ func (s *Source) handleQuery(c *replicaConn, query string) error {
 		}
 	}
 
-	// A replica interprets an unknown variable as a sign of an older source.
+	// Report any other variable as unknown. The replica accepts that error and assumes that the
+	// source is an older version.
 	return c.sendError(1193, "HY000", "Unknown system variable")
 }
 
 // streamEvents sends the events of the missing transactions to the replica.
-func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
+func (s *ReplicationSource) streamEvents(ctx context.Context, c *replicaConn) error {
 	s.mu.Lock()
 	again := s.dumpStarted
 	s.dumpStarted = true
@@ -245,15 +246,15 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 			return fmt.Errorf("read the next backfill event: invalid length %d", h.Length)
 		}
 		if h.Kind == binlog.GTID || h.Kind == binlog.MariaDBGTID {
-			s.recordSent(current, given)
+			s.recordSentTransaction(current, given)
 			if current, err = s.peekGTID(h); err != nil {
 				return err
 			}
-			if s.isWindowFull(given) {
+			if s.isSendWindowFull(given) {
 				if err := c.writer.Flush(); err != nil {
 					return fmt.Errorf("send the next backfill event: %w", err)
 				}
-				if err := s.waitForWindow(ctx, given); err != nil {
+				if err := s.waitForSendWindow(ctx, given); err != nil {
 					return err
 				}
 			}
@@ -285,7 +286,7 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 }
 
 // peekGTID returns the GTID of the next event without consuming the event.
-func (s *Source) peekGTID(h binlog.Header) (gtid.Set, error) {
+func (s *ReplicationSource) peekGTID(h binlog.Header) (gtid.Set, error) {
 	event, err := s.incoming.events.Peek(int(min(h.Length, binlog.HeaderLength+25)))
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the next backfill event: %w", err)
@@ -307,7 +308,7 @@ func (s *Source) peekGTID(h binlog.Header) (gtid.Set, error) {
 	return gtid.ParseTransaction(id)
 }
 
-func (s *Source) recordSent(id gtid.Set, until int64) {
+func (s *ReplicationSource) recordSentTransaction(id gtid.Set, until int64) {
 	if id.IsZero() {
 		return
 	}
@@ -318,21 +319,21 @@ func (s *Source) recordSent(id gtid.Set, until int64) {
 }
 
 // SentGTIDs returns the transactions that have been sent completely.
-func (s *Source) SentGTIDs() gtid.Set {
+func (s *ReplicationSource) SentGTIDs() gtid.Set {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sentGTIDs
 }
 
-// isWindowFull reports whether more than MaxUnappliedBytes have been sent but not applied.
-func (s *Source) isWindowFull(given int64) bool {
+// isSendWindowFull reports whether more than MaxUnappliedBytes have been sent but not applied.
+func (s *ReplicationSource) isSendWindowFull(given int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.unappliedTransactions) > 0 && given-s.appliedBytes > MaxUnappliedBytes
 }
 
-func (s *Source) waitForWindow(ctx context.Context, given int64) error {
-	for s.isWindowFull(given) {
+func (s *ReplicationSource) waitForSendWindow(ctx context.Context, given int64) error {
+	for s.isSendWindowFull(given) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -342,9 +343,9 @@ func (s *Source) waitForWindow(ctx context.Context, given int64) error {
 	return nil
 }
 
-// SetApplied records the transactions that the server has applied so far, so that the Source can
+// SetAppliedGTIDs records the transactions that the server has applied so far, so that the Source can
 // send more.
-func (s *Source) SetApplied(set gtid.Set) {
+func (s *ReplicationSource) SetAppliedGTIDs(set gtid.Set) {
 	s.mu.Lock()
 	n := 0
 	for n < len(s.unappliedTransactions) && set.Contains(s.unappliedTransactions[n].id) {
