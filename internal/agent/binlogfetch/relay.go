@@ -24,7 +24,7 @@ func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Requ
 	if err != nil {
 		return fmt.Errorf("find the relay log: %w", err)
 	}
-	files, err := txreport.ListSiblingLogs(current)
+	files, err := txreport.ListLogsWithSameBaseName(current)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (k *Sender) binaryLog() (backfill.OfflineBinlog, error) {
 	if err != nil {
 		return backfill.OfflineBinlog{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
 	}
-	files, err := txreport.ListSiblingLogs(last)
+	files, err := txreport.ListLogsWithSameBaseName(last)
 	if err != nil {
 		return backfill.OfflineBinlog{}, err
 	}

@@ -62,7 +62,7 @@ func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 	blocker := a.Summary.UndoInfo.Blocker
 	return cluster.ErrantSummary{
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
-		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.IsHarmless(),
+		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangesNoData(),
 		ForeignAcks: a.hasUnmanagedAcks,
 	}
 }

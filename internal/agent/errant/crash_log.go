@@ -230,14 +230,14 @@ func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir s
 	if err != nil {
 		return nil, nil, fmt.Errorf("find its binary logs: %w", err)
 	}
-	logs, err := txreport.ListSiblingLogs(at.Log)
+	logs, err := txreport.ListLogsWithSameBaseName(at.Log)
 	if err != nil {
 		return nil, nil, err
 	}
 	job := txreport.Job{DecoderProgram: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
 	from := len(logs) - 1
 	for _, held := range s.peerPositions {
-		files, known, err := job.FilesAfter(ctx, held)
+		files, known, err := job.LogFilesAfterGTIDs(ctx, held)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -314,7 +314,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 			held = held.Union(other)
 		}
 	}
-	logged, err := job.TransactionsAfter(ctx, held)
+	logged, err := job.TransactionsAfterGTIDs(ctx, held)
 	if err != nil {
 		return err
 	}

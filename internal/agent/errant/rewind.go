@@ -291,7 +291,7 @@ type rowCounts struct {
 
 func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string]string, error)) (t rowCounts, err error) {
 	for i, row := range rows {
-		state, err := row.QueryState(query)
+		state, err := row.QueryCurrentState(query)
 		if err != nil {
 			return rowCounts{}, err
 		}

@@ -107,7 +107,7 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 	defer cancel()
 	err = a.Database.WithSnapshot(ctx, func(query db.QueryFunc) error {
 		for _, r := range q.Rows {
-			state, err := r.QueryState(query)
+			state, err := r.QueryCurrentState(query)
 			if err != nil {
 				// The query may have failed because the table is missing or different on this
 				// server. If the server still responds to other queries, report the row's state as

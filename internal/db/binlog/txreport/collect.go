@@ -71,23 +71,23 @@ type collector struct {
 	tableCache          map[string]*namedTable
 	spatialTable        string       // the first table whose changed rows contain a spatial value
 	currentTransaction  *transaction // the requested transaction that is being read, or nil
-	pendingGTIDs        []string     // MySQL only, where GTID sets are exact: GTIDs not yet in foundGTIDs
+	pendingGTIDs        []string     // MySQL only: collected GTIDs that are not merged into foundGTIDs yet
 	foundGTIDs          gtid.Set
-	sawLaterTransaction bool     // an unreported transaction follows the first reported one
+	sawLaterTransaction bool     // the log has another transaction after the first one in the report
 	gtidStateBefore     gtid.Set // MariaDB only: the GTID state before the first requested transaction
 }
 
 // readFile processes one binary log file.
 func (c *collector) readFile(ctx context.Context, path string) error {
 	p := &parser{isTransactionWanted: func() bool { return c.currentTransaction != nil }}
-	p.visitItem = func(item any) error { return c.handleItem(ctx, path, item) }
+	p.visitItem = func(item any) error { return c.handleParsedItem(ctx, path, item) }
 	decoderError, err := c.job.decodeLogFile(ctx, path, p)
 	if err != nil {
 		return err
 	}
 	if decoderError != "" {
 		c.summary.addFindings("the binary log could not be read completely: " + decoderError)
-		c.summary.setUndoBlocker("binary log %s cannot be read completely", filepath.Base(path))
+		c.summary.setCannotUndoReason("binary log %s cannot be read completely", filepath.Base(path))
 	}
 	if t := c.currentTransaction; t != nil && !t.isComplete() {
 		c.summary.addFindings(fmt.Sprintf("the log %s ends in the middle of a transaction: %s", filepath.Base(path), t.id))
@@ -104,17 +104,17 @@ func (c *collector) finishSummary() {
 	switch {
 	case !c.summary.Missing.IsZero():
 		c.summary.addFindings(fmt.Sprintf("transactions %s are no longer in this server's binary logs", c.summary.Missing))
-		c.summary.setUndoBlocker("transactions %s are no longer in the binary logs", c.summary.Missing)
+		c.summary.setCannotUndoReason("transactions %s are no longer in the binary logs", c.summary.Missing)
 	case c.summary.Transactions == 0:
 		c.summary.addFindings("none of the transactions is in this server's binary logs")
-		c.summary.setUndoBlocker("none of the transactions is in the binary logs")
+		c.summary.setCannotUndoReason("none of the transactions is in the binary logs")
 	}
 	if c.job.Flavor != flavor.MariaDB {
-		c.summary.setUndoBlocker("MySQL cannot undo row events")
+		c.summary.setCannotUndoReason("MySQL cannot undo row events")
 	}
 }
 
-func (c *collector) handleItem(ctx context.Context, path string, item any) error {
+func (c *collector) handleParsedItem(ctx context.Context, path string, item any) error {
 	switch item := item.(type) {
 	case previousGTIDsItem:
 		if before, err := gtid.Parse(item.gtids); err == nil && c.summary.Transactions == 0 {
@@ -137,15 +137,16 @@ func (c *collector) handleItem(ctx context.Context, path string, item any) error
 	case warningItem:
 		t.hasIncompleteValues = true
 		c.summary.addFindings("binary log decoder warning: " + shortenText(item.text))
-		c.summary.setUndoBlocker("%s: %s", t.id, shortenText(item.text))
+		c.summary.setCannotUndoReason("%s: %s", t.id, shortenText(item.text))
 	}
 	return nil
 }
 
 func (c *collector) handleBegin(path string, b gtidItem) error {
 	if t := c.currentTransaction; t != nil && !t.isComplete() {
-		// A server that crashes in the middle of a transaction starts a new log file. So here the
-		// decoder must have printed the end of the transaction in an unknown form.
+		// A new transaction begins before the previous one has ended. A crash cannot cause that,
+		// because the server would start a new log file. So the binlog decoder must have printed
+		// the end of the transaction in an unknown form.
 		c.summary.addFindings(fmt.Sprintf("the end of transaction %s was not found", t.id))
 	}
 
@@ -155,7 +156,7 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 	set, err := gtid.ParseTransaction(b.id)
 	if err != nil {
 		c.summary.addFindings("skipped a transaction with an unreadable GTID: " + shortenText(b.id))
-		c.summary.setUndoBlocker("a transaction has an unreadable GTID: %s", shortenText(b.id))
+		c.summary.setCannotUndoReason("a transaction has an unreadable GTID: %s", shortenText(b.id))
 		return nil
 	}
 
@@ -165,7 +166,7 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 		}
 		if c.summary.Transactions > 0 && !c.sawLaterTransaction {
 			c.sawLaterTransaction = true
-			c.summary.setUndoBlocker("transaction %s is not errant and came after the first errant transaction", b.id)
+			c.summary.setCannotUndoReason("transaction %s is not errant and came after the first errant transaction", b.id)
 		}
 		return nil
 	}
@@ -223,17 +224,17 @@ func (c *collector) handleRow(ctx context.Context, r rowChange) error {
 		c.summary.countRow(r.database+"."+r.table, r.op)
 	}
 	if r.op == Update && len(r.before) != len(r.after) {
-		c.summary.setUndoBlocker("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
+		c.summary.setCannotUndoReason("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
 	}
 	if len(tbl.Columns) > 0 && len(tbl.Columns) < maxColumnNumber(r) {
 		c.summary.addFindings(fmt.Sprintf("the columns of %s.%s have changed since the transaction was logged, so they are named @1, @2 …",
 			r.database, r.table))
 	}
 	if r.op != Insert && !tbl.isFullImage(r.before) {
-		c.summary.setUndoBlocker("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
+		c.summary.setCannotUndoReason("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
 	}
-	if reason := tbl.undoBlocker(r); reason != "" {
-		c.summary.setUndoBlocker("%s changed %s.%s, and %s", t.id, r.database, r.table, reason)
+	if reason := tbl.whyCannotUndo(r); reason != "" {
+		c.summary.setCannotUndoReason("%s changed %s.%s, and %s", t.id, r.database, r.table, reason)
 	}
 	if c.spatialTable == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
 		func(c ColumnValue) bool { return c.Value.hasType("GEOMETRY") }) {
@@ -242,9 +243,9 @@ func (c *collector) handleRow(ctx context.Context, r rowChange) error {
 	return c.sink.addRow(t, tbl, r)
 }
 
-// checkSpatialUndo tests whether this version of mariadb-binlog can undo rows with spatial values.
+// checkSpatialRowsUndoable tests whether this version of mariadb-binlog can undo rows with spatial values.
 // Version 10.11 can, but 11.8 fails at the first such value.
-func (c *collector) checkSpatialUndo(ctx context.Context) error {
+func (c *collector) checkSpatialRowsUndoable(ctx context.Context) error {
 	if c.spatialTable == "" || c.summary.UndoInfo.Blocker != "" {
 		return nil
 	}
@@ -253,7 +254,7 @@ func (c *collector) checkSpatialUndo(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		c.summary.setUndoBlocker("%s has values of a spatial type, which this version of mariadb-binlog cannot undo: %v", c.spatialTable, err)
+		c.summary.setCannotUndoReason("%s has values of a spatial type, which this version of mariadb-binlog cannot undo: %v", c.spatialTable, err)
 	}
 	return nil
 }
@@ -270,14 +271,14 @@ func maxColumnNumber(r rowChange) int {
 }
 
 func (c *collector) handleStatement(ctx context.Context, s loggedStatement) error {
-	harmless, err := c.isHarmless(ctx, s)
+	harmless, err := c.isHarmlessStatement(ctx, s)
 	if err != nil {
 		return err
 	}
 	if harmless {
 		c.currentTransaction.harmlessStatements++
 	} else {
-		c.summary.setUndoBlocker("%s is logged as a statement and not as rows: %s", c.currentTransaction.id, redact.Statement(s.sql))
+		c.summary.setCannotUndoReason("%s is logged as a statement and not as rows: %s", c.currentTransaction.id, redact.Statement(s.sql))
 	}
 	c.currentTransaction.statementCount++
 	c.currentTransaction.userChanges++
@@ -294,7 +295,7 @@ func (c *collector) finishTransaction() error {
 	c.currentTransaction = nil
 	if !t.isComplete() {
 		c.summary.Incomplete++
-		c.summary.setUndoBlocker("transaction %s is incomplete in the binary log", t.id)
+		c.summary.setCannotUndoReason("transaction %s is incomplete in the binary log", t.id)
 	}
 	if t.userChanges == 0 && t.isComplete() {
 		c.summary.BatonOnly++

@@ -2,9 +2,9 @@ package txreport
 
 import "testing"
 
-// TestIsFullImage_IgnoresGeneratedColumns checks that a missing regular column is always detected,
+// TestIsFullRowImage_IgnoresGeneratedColumns checks that a missing regular column is always detected,
 // whether or not the server logs generated columns.
-func TestIsFullImage_IgnoresGeneratedColumns(t *testing.T) {
+func TestIsFullRowImage_IgnoresGeneratedColumns(t *testing.T) {
 	tbl := &namedTable{Table: Table{Columns: []Column{{Name: "id"}, {Name: "virtual", Generated: true}, {Name: "v"},
 		{Name: "stored", Generated: true}}}}
 	for _, tt := range []struct {

@@ -55,7 +55,7 @@ func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader)
 	cmd := exec.CommandContext(ctx, j.DecoderProgram, args...)
 	cmd.Env = append(os.Environ(), "TZ=UTC", "LC_ALL=C")
 	cmd.WaitDelay = time.Second
-	stderrBuf := &prefixBuffer{limit: 4 << 10}
+	stderrBuf := &truncatingBuffer{limit: 4 << 10}
 	cmd.Stderr = stderrBuf
 	start := j.StartCommand
 	if start == nil {
@@ -77,21 +77,23 @@ func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader)
 	return stderrBuf.String(), cmp.Or(readErr, waitErr)
 }
 
-// prefixBuffer keeps only the first bytes written to it. In a program's error output, they name the
+// truncatingBuffer keeps only the first bytes written to it. In a program's error output, they name the
 // cause of the failure.
-type prefixBuffer struct {
+type truncatingBuffer struct {
 	bytes.Buffer
 	limit int
 }
 
-func (t *prefixBuffer) Write(b []byte) (int, error) {
+func (t *truncatingBuffer) Write(b []byte) (int, error) {
 	if room := t.limit - t.Len(); room > 0 {
 		t.Buffer.Write(b[:min(room, len(b))])
 	}
 	return len(b), nil
 }
 
-func (t *prefixBuffer) String() string { return strings.Join(strings.Fields(t.Buffer.String()), " ") }
+func (t *truncatingBuffer) String() string {
+	return strings.Join(strings.Fields(t.Buffer.String()), " ")
+}
 
 // relevantFiles returns the files that can contain any of the requested transactions. It uses the
 // list of previous GTIDs at the start of each file.

@@ -53,8 +53,8 @@ var tableDDLPattern, tableNamePattern = func() (*regexp.Regexp, *regexp.Regexp) 
 		regexp.MustCompile(`(?:(` + name + `)\s*\.\s*)?(` + name + `)`)
 }()
 
-// isHarmless reports whether a statement changes no data, so that there is nothing to undo.
-func (c *collector) isHarmless(ctx context.Context, s loggedStatement) (bool, error) {
+// isHarmlessStatement reports whether a statement changes no data, so that there is nothing to undo.
+func (c *collector) isHarmlessStatement(ctx context.Context, s loggedStatement) (bool, error) {
 	sql := strings.TrimSpace(s.sql)
 	for _, prefix := range maintenancePrefixes {
 		if len(sql) > len(prefix) && strings.EqualFold(sql[:len(prefix)], prefix) {

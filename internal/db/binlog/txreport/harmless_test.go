@@ -47,7 +47,7 @@ func TestIsHarmless_ClassifiesStatementsOnSystemTables(t *testing.T) {
 		{"mysql", "SET PASSWORD FOR 'alice'@'%'='*'", false},
 		{"mysql", "DROP USER alice", false},
 	} {
-		if got, err := c.isHarmless(t.Context(), loggedStatement{sql: tt.sql, database: tt.database}); err != nil ||
+		if got, err := c.isHarmlessStatement(t.Context(), loggedStatement{sql: tt.sql, database: tt.database}); err != nil ||
 			got != tt.harmless {
 			t.Errorf("database %q: isHarmless(%q) returned %t, %v", tt.database, tt.sql, got, err)
 		}

@@ -16,9 +16,9 @@ import (
 // This file handles the logs of a server that is not running. The server cannot be queried for
 // them, and crash recovery at its next start may remove transactions from their end.
 
-// ListSiblingLogs lists the files in the directory of log that have the same base name and any
+// ListLogsWithSameBaseName lists the files in the directory of log that have the same base name and any
 // number, oldest first. It does not query the server, so it works while the server is down.
-func ListSiblingLogs(log string) ([]string, error) {
+func ListLogsWithSameBaseName(log string) ([]string, error) {
 	base, _, ok := splitLogName(log)
 	if !ok {
 		return nil, fmt.Errorf("list the binary logs in the directory of %s: the file name has no numeric suffix", log)
@@ -50,7 +50,7 @@ func ListPreservedLogs(dir string) ([]string, error) {
 	for _, e := range entries {
 		if log := filepath.Join(dir, SavedBinlogDir, e.Name()); !strings.HasPrefix(e.Name(), ".") {
 			if _, _, ok := splitLogName(log); ok {
-				return ListSiblingLogs(log)
+				return ListLogsWithSameBaseName(log)
 			}
 		}
 	}
@@ -64,9 +64,9 @@ func splitLogName(path string) (base string, n uint64, ok bool) {
 	return strings.TrimSuffix(path, ext), n, err == nil && len(ext) >= 7
 }
 
-// FilesAfter returns the job's log files that can contain a transaction that is not in knownGTIDs.
+// LogFilesAfterGTIDs returns the job's log files that can contain a transaction that is not in knownGTIDs.
 // The boolean result is false if some of those transactions may be older than the oldest file.
-func (j Job) FilesAfter(ctx context.Context, knownGTIDs gtid.Set) (files []string, known bool, err error) {
+func (j Job) LogFilesAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (files []string, known bool, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, hasList, err := j.gtidsBeforeFile(ctx, j.Files[i])
 		if err != nil {
@@ -79,7 +79,7 @@ func (j Job) FilesAfter(ctx context.Context, knownGTIDs gtid.Set) (files []strin
 	return j.Files, false, nil
 }
 
-// LoggedTransactions describes the complete transactions that Job.TransactionsAfter found in the
+// LoggedTransactions describes the complete transactions that Job.TransactionsAfterGTIDs found in the
 // binary logs.
 type LoggedTransactions struct {
 	Complete gtid.Set // the transactions that are complete in the logs
@@ -89,9 +89,9 @@ type LoggedTransactions struct {
 	DecoderErrors []string
 }
 
-// TransactionsAfter returns the complete transactions in the job's logs that are not in knownGTIDs.
+// TransactionsAfterGTIDs returns the complete transactions in the job's logs that are not in knownGTIDs.
 // An incomplete transaction was not committed on any server.
-func (j Job) TransactionsAfter(ctx context.Context, knownGTIDs gtid.Set) (l LoggedTransactions, err error) {
+func (j Job) TransactionsAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (l LoggedTransactions, err error) {
 	j.skipRows = true
 	var current *transaction
 	end := func() {

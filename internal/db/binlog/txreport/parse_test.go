@@ -220,7 +220,7 @@ func FuzzParse(f *testing.F) {
 			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", InPrimaryKey: true}}}}
 		p.visitItem = func(item any) error {
 			if r, ok := item.(rowChange); ok {
-				sql, _ := tbl.changeSQL(r)
+				sql, _ := tbl.rowChangeSQL(r)
 				out.WriteString(sql)
 				for _, c := range append(r.before, r.after...) {
 					out.WriteString(jsonValue(c.Value, tbl.columnAt(c.Column)) + displayValue(c.Value, nil) + c.Value.equalsCondition("x", nil))

@@ -62,7 +62,7 @@ func (w *reportWriter) openTransaction() {
 
 func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChange) {
 	f := w.replayFile
-	sql, roundedColumns := tbl.changeSQL(r)
+	sql, roundedColumns := tbl.rowChangeSQL(r)
 	switch {
 	case r.database == batonSchema:
 		f.printf("-- skipped Baton's own row in %s.%s, which must not be replayed\n", sanitizeForComment(r.database), sanitizeForComment(r.table))

@@ -118,11 +118,11 @@ func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, w
 		i = len(b.rows)
 		b.indexByKey[id] = i
 		b.rows = append(b.rows, ChangedRow{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
-			Name: tbl.name, BeforeCondition: tbl.imageCondition(was)})
+			Name: tbl.name, BeforeCondition: tbl.rowImageCondition(was)})
 	}
 
 	row := &b.rows[i]
-	row.AfterCondition = tbl.imageCondition(became)
+	row.AfterCondition = tbl.rowImageCondition(became)
 	if len(row.GTIDs) < 10 && !slices.Contains(row.GTIDs, t.id) {
 		row.GTIDs = append(row.GTIDs, t.id)
 	}
@@ -147,9 +147,9 @@ func (t *namedTable) primaryKeyCondition(image []ColumnValue) (string, bool) {
 	return t.whereClause(keys), parts > 0 && len(keys) == parts
 }
 
-// imageCondition returns an SQL condition that is true if a row matches the image byte for byte. It
+// rowImageCondition returns an SQL condition that is true if a row matches the image byte for byte. It
 // returns "" for a nil image.
-func (t *namedTable) imageCondition(image []ColumnValue) string {
+func (t *namedTable) rowImageCondition(image []ColumnValue) string {
 	if image == nil {
 		return ""
 	}
@@ -183,14 +183,14 @@ func (v Value) equalsCondition(name string, c *Column) string {
 
 	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.paddedText(c)))) + "'"
 	if v.hasControlChars {
-		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(escapeLikeDecoder(v.text)))) + "'"
+		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(escapeAsMariaDBBinlog(v.text)))) + "'"
 		return "(" + exact + " OR " + raw + ")"
 	}
 	return exact
 }
 
-// escapeLikeDecoder escapes the control characters in a text in the same way as mariadb-binlog.
-func escapeLikeDecoder(s string) string {
+// escapeAsMariaDBBinlog escapes the control characters in a text in the same way as mariadb-binlog.
+func escapeAsMariaDBBinlog(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if s[i] < 0x20 {
@@ -202,8 +202,8 @@ func escapeLikeDecoder(s string) string {
 	return b.String()
 }
 
-// QueryState queries the server and returns the current state of the row.
-func (r ChangedRow) QueryState(query func(query string) ([]map[string]string, error)) (RowState, error) {
+// QueryCurrentState queries the server and returns the current state of the row.
+func (r ChangedRow) QueryCurrentState(query func(query string) ([]map[string]string, error)) (RowState, error) {
 	is := func(condition string) string {
 		if condition == "" {
 			return "FALSE"

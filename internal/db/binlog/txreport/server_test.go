@@ -361,7 +361,7 @@ func testRowStates(t *testing.T, p serverPair) {
 		t.Helper()
 		for _, r := range rows {
 			want := want
-			state, err := r.QueryState(s.queryRowState)
+			state, err := r.QueryCurrentState(s.queryRowState)
 			if r.BeforeCondition == r.AfterCondition { // inserted and deleted again
 				want = RowMatchesBoth
 			}
@@ -374,7 +374,7 @@ func testRowStates(t *testing.T, p serverPair) {
 	all(lost, RowMatchesAfter)
 	all(primary, RowMatchesBefore)
 	lost.mustRun(t, "UPDATE app.every SET v = 'Changed' WHERE id = 1") // a case-insensitive collation would treat this as unchanged
-	if state, err := rows[0].QueryState(lost.queryRowState); err != nil || state != RowModified {
+	if state, err := rows[0].QueryCurrentState(lost.queryRowState); err != nil || state != RowModified {
 		t.Errorf("row with a changed letter case: got %s, %v", state, err)
 	}
 	if _, _, err := lost.jobSince(t, before).ChangedRows(t.Context(), 3); err == nil {
@@ -465,7 +465,7 @@ func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 		t.Errorf("checksums after the undo are %s, want %s", got, was)
 	}
 	for _, r := range rows {
-		if state, err := r.QueryState(lost.queryRowState); err != nil || state != RowMatchesBefore && state != RowMatchesBoth {
+		if state, err := r.QueryCurrentState(lost.queryRowState); err != nil || state != RowMatchesBefore && state != RowMatchesBoth {
 			t.Errorf("%s where %s is %s, %v", r.Table, r.Key, state, err)
 		}
 	}
@@ -557,10 +557,10 @@ func testDamagedLog(t *testing.T, p serverPair) {
 		if !json.Valid([]byte(readReportFile(t, to, TransactionsFile))) || !strings.Contains(readReportFile(t, to, ReportFile), "GTIDs") {
 			t.Errorf("log damaged at %d: the report files are incomplete", at)
 		}
-		if _, err := j.TransactionsAfter(t.Context(), before); err != nil {
+		if _, err := j.TransactionsAfterGTIDs(t.Context(), before); err != nil {
 			t.Errorf("damaged at %d: %v", at, err)
 		}
-		if _, _, err := j.FilesAfter(t.Context(), before); err != nil {
+		if _, _, err := j.LogFilesAfterGTIDs(t.Context(), before); err != nil {
 			t.Errorf("damaged at %d: %v", at, err)
 		}
 	}
@@ -660,7 +660,7 @@ func TestReport_TreatsMariaDBDDLRecoveryAsHarmless(t *testing.T) {
 	}
 
 	sum, dir := runReport(t, s.jobSince(t, before))
-	if !sum.IsHarmless() || sum.UndoInfo.Blocker != "" {
+	if !sum.ChangesNoData() || sum.UndoInfo.Blocker != "" {
 		t.Errorf("%+v\n%s", sum, readReportFile(t, dir, ReportFile))
 	}
 }

@@ -150,9 +150,9 @@ var stringEscaper = strings.NewReplacer(`'`, `\'`, `\`, `\\`, "\n", `\n`, "\r", 
 
 func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// changeSQL returns a statement that applies a row change only if the row still has its old values.
+// rowChangeSQL returns a statement that applies a row change only if the row still has its old values.
 // roundedColumns lists the columns whose values are not exact.
-func (t *namedTable) changeSQL(r rowChange) (sql string, roundedColumns []string) {
+func (t *namedTable) rowChangeSQL(r rowChange) (sql string, roundedColumns []string) {
 	name := quoteName(t.database) + "." + quoteName(t.name)
 	value := func(c ColumnValue) (string, bool) {
 		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))

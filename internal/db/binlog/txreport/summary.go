@@ -27,7 +27,7 @@ type Summary struct {
 	Epoch         cluster.Epoch    `json:"epoch"`
 	Flavor        string           `json:"flavor"`
 	At            string           `json:"at"`     // time of detection, in RFC 3339 format
-	Errant        gtid.Set         `json:"errant"` // the errant transactions to report on
+	Errant        gtid.Set         `json:"errant"` // the errant transactions that the report covers
 
 	Transactions int         `json:"transactions"`       // transactions found, including those in Baton's schema
 	BatonOnly    int         `json:"own"`                // transactions that changed only Baton's schema
@@ -87,8 +87,8 @@ func (s Summary) AckStatus() AckStatus {
 	return PossiblyAcknowledged
 }
 
-// IsHarmless reports whether none of the transactions changed any data.
-func (s Summary) IsHarmless() bool {
+// ChangesNoData reports whether none of the transactions changed any data.
+func (s Summary) ChangesNoData() bool {
 	return s.Transactions > 0 && s.Harmless == s.Transactions && s.Missing.IsZero()
 }
 
@@ -135,8 +135,8 @@ func (s *Summary) addFindings(all ...string) {
 	}
 }
 
-// setUndoBlocker records why the transactions cannot be undone. Only the first reason is kept.
-func (s *Summary) setUndoBlocker(format string, args ...any) {
+// setCannotUndoReason records why the transactions cannot be undone. Only the first reason is kept.
+func (s *Summary) setCannotUndoReason(format string, args ...any) {
 	if s.UndoInfo.Blocker == "" {
 		s.UndoInfo.Blocker = fmt.Sprintf(format, args...)
 	}

@@ -77,10 +77,10 @@ func (t *namedTable) isFullImage(image []ColumnValue) bool {
 	return true
 }
 
-// undoBlocker explains why reversing a row change would not restore the earlier state, or why that
+// whyCannotUndo explains why reversing a row change would not restore the earlier state, or why that
 // could not be verified. It returns "" if the change can be undone, and also if the table no longer
 // exists.
-func (t *namedTable) undoBlocker(r rowChange) string {
+func (t *namedTable) whyCannotUndo(r rowChange) string {
 	switch {
 	case len(t.Columns) == 0:
 		return ""

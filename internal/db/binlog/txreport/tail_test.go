@@ -92,7 +92,7 @@ func TestCopyLogTail_PrefersNewestFiles(t *testing.T) {
 		}
 	}
 
-	logs, err := ListSiblingLogs(filepath.Join(dir, "bin.000002"))
+	logs, err := ListLogsWithSameBaseName(filepath.Join(dir, "bin.000002"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestCopyLogTail_PrefersNewestFiles(t *testing.T) {
 		!strings.Contains(strings.Join(notes, ";"), "bin.000009 and older logs were not copied") {
 		t.Errorf("CopyLogTail returned %v, %v, %v", kept, notes, err)
 	}
-	if _, err := ListSiblingLogs(filepath.Join(dir, "bin")); err == nil {
+	if _, err := ListLogsWithSameBaseName(filepath.Join(dir, "bin")); err == nil {
 		t.Error("want an error for a log name without a numeric suffix")
 	}
 }
@@ -130,14 +130,14 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 	}()
 
 	var err error
-	if j.Files, err = ListSiblingLogs(log); err != nil {
+	if j.Files, err = ListLogsWithSameBaseName(log); err != nil {
 		t.Fatal(err)
 	}
-	beyond, known, err := j.FilesAfter(t.Context(), held)
+	beyond, known, err := j.LogFilesAfterGTIDs(t.Context(), held)
 	if err != nil || !known || len(beyond) != 1 || beyond[0] != log {
 		t.Errorf("FilesAfter for the last transactions returned %v, %t, %v", beyond, known, err)
 	}
-	if older, known, err := j.FilesAfter(t.Context(), before); err != nil || !known || len(older) != 2 {
+	if older, known, err := j.LogFilesAfterGTIDs(t.Context(), before); err != nil || !known || len(older) != 2 {
 		t.Errorf("FilesAfter for all transactions returned %v, %t, %v", older, known, err)
 	}
 	info, err := os.Stat(log)
@@ -150,7 +150,7 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 			t.Fatalf("%d bytes: %v, %v, %v", limit, kept, notes, err)
 		}
 		j.Files = kept
-		logged, err := j.TransactionsAfter(t.Context(), held)
+		logged, err := j.TransactionsAfterGTIDs(t.Context(), held)
 		if err != nil || logged.Complete.Count() != want || !all.Contains(logged.Complete) || held.Contains(logged.Complete) {
 			t.Errorf("limit of %d bytes: found %s after %s, %v", limit, logged.Complete, held, err)
 		}
@@ -164,7 +164,7 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 		t.Fatal(err)
 	}
 	j.Files = []string{cut}
-	if logged, err := j.TransactionsAfter(t.Context(), held); err != nil || logged.Count != 1 {
+	if logged, err := j.TransactionsAfterGTIDs(t.Context(), held); err != nil || logged.Count != 1 {
 		t.Errorf("log truncated in its last transaction: got %d transactions, %v, %v; want 1", logged.Count, logged.DecoderErrors, err)
 	}
 }

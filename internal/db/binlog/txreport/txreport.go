@@ -31,10 +31,10 @@ type Job struct {
 	ErrantGTIDs    gtid.Set // the transactions to report
 
 	Cluster string
-	Node    cluster.NodeName // the node that owns the logs
-	Primary cluster.NodeName // the primary, which lacks the transactions
+	Node    cluster.NodeName // the node whose binary logs are read
+	Primary cluster.NodeName // the primary, which lacks the errant transactions
 	Epoch   cluster.Epoch    // the epoch in which the transactions were detected
-	At      time.Time        // the time of detection
+	At      time.Time        // when the errant transactions were detected
 
 	// AckStatusOf returns whether a client may have seen a transaction as committed. If nil, every
 	// transaction counts as possibly acknowledged.
@@ -62,7 +62,7 @@ type Job struct {
 // transaction.
 type AckStatus string
 
-// The possible acknowledgement statuses.
+// The possible values of AckStatus: whether a client may have seen a transaction as committed.
 const (
 	NotAcknowledged      AckStatus = "no"
 	PossiblyAcknowledged AckStatus = "possibly"
@@ -117,7 +117,7 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 	c.summary.addFindings(notes...)
 	if j.DroppedByRecovery {
 		c.summary.addFindings("this server's crash recovery removed these transactions from its binary log: no server has them, and they exist only in the log copy that was made before the restart")
-		c.summary.setUndoBlocker("the server's crash recovery has already rolled back these transactions")
+		c.summary.setCannotUndoReason("the server's crash recovery has already rolled back these transactions")
 	}
 	for _, f := range files {
 		if err := c.readFile(ctx, f); err != nil {
@@ -126,7 +126,7 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 	}
 
 	c.finishSummary()
-	if err := errors.Join(c.checkSpatialUndo(ctx), c.checkRowsUndoable(ctx)); err != nil {
+	if err := errors.Join(c.checkSpatialRowsUndoable(ctx), c.checkRowsUndoable(ctx)); err != nil {
 		return Summary{}, err
 	}
 	if err := PreserveLogs(files, filepath.Join(dir, SavedBinlogDir)); err != nil {

@@ -132,7 +132,7 @@ func unescape(b []byte, flavorName string) (s string, controls bool) {
 			}
 		}
 
-		if c, ok := simpleEscape(b[i+1]); ok && flavorName == flavor.MySQL {
+		if c, ok := decodeEscapeChar(b[i+1]); ok && flavorName == flavor.MySQL {
 			out = append(out, c)
 			i++
 			continue
@@ -143,7 +143,7 @@ func unescape(b []byte, flavorName string) (s string, controls bool) {
 	return string(out), controls && flavorName == flavor.MariaDB
 }
 
-func simpleEscape(c byte) (byte, bool) {
+func decodeEscapeChar(c byte) (byte, bool) {
 	const letters, unescaped = `\'"nrtbf0`, "\\'\"\n\r\t\b\f\x00"
 	i := strings.IndexByte(letters, c)
 	if i < 0 {
