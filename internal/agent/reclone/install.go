@@ -26,7 +26,7 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 	}
 	c.SetUnfinishedReason(c.describeUnfinishedClone(at))
 	if err := at.Dir.InstallCopy(at.ID, at.ReplacedDataPath()); err != nil {
-		if at.HasUnfinishedData() {
+		if at.HasUnusableCopy() {
 			return err // the reclone journal keeps the node on hold until another attempt
 		}
 		c.SetUnfinishedReason("")

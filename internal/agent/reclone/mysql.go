@@ -30,17 +30,17 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 		return err
 	}
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
-		n, _ := datadir.CopyBytes(place.CopyPath()) // ignore an error: the size is only for the progress report
+		n, _ := datadir.BytesToCopy(place.StagedCopyPath()) // ignore an error: the size is only for the progress report
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
-	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) error {
-		return server.CloneFrom(ctx, c.Source(s.Node), place.CopyPath(), c.RateLimit())
+	err = runWithStallTimeout(ctx, place.RecloneProgressBytes, func(ctx context.Context) error {
+		return server.CloneFrom(ctx, c.Source(s.Node), place.StagedCopyPath(), c.RateLimit())
 	})
 	stop()
 	if err = errors.Join(err, end()); err != nil {
 		return err
 	}
-	return place.PreserveFileInCopy("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
+	return place.CopyFileToStaging("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
 }
 
 // openCloneServer returns the server that fetches the copy: this host's own server or, if that

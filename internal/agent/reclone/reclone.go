@@ -43,8 +43,8 @@ type Cloner struct {
 	SetUnfinishedReason func(string) // reports why the server's data is incomplete; "" if it is complete
 }
 
-func (c *Cloner) journal() datadir.Journal {
-	return datadir.Journal(filepath.Join(c.StateDir, "reclone.json"))
+func (c *Cloner) journal() datadir.RecloneJournal {
+	return datadir.RecloneJournal(filepath.Join(c.StateDir, "reclone.json"))
 }
 
 // Agent-to-agent request paths for a reclone.
@@ -90,11 +90,11 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if at.IsUnmounted() {
 		return "", errors.New(describeUnmountedDataDir(at))
 	}
-	if at.ID != "" && at.Dir.IsMoveIncomplete() {
+	if at.ID != "" && at.Dir.IsDataSwapIncomplete() {
 		if err := c.StopServer(ctx); err != nil {
 			return "", err
 		}
-		if err := at.Dir.FinishMove(at.ReplacedDataPath()); err != nil {
+		if err := at.Dir.FinishDataSwap(at.ReplacedDataPath()); err != nil {
 			return "", err
 		}
 	}
@@ -128,14 +128,14 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
-		err = at.Dir.FinishMove(at.ReplacedDataPath())
+		err = at.Dir.FinishDataSwap(at.ReplacedDataPath())
 	}
 	switch {
 	case err != nil:
 		return err.Error()
 	case at.IsUnmounted():
 		return describeUnmountedDataDir(at)
-	case at.HasUnfinishedData():
+	case at.HasUnusableCopy():
 		return c.describeUnfinishedClone(at)
 	case at.ID != "":
 		if err := errors.Join(at.Dir.RemoveStaging(), c.journal().Clear()); err != nil {
@@ -166,7 +166,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 		return at, err
 	}
 	at = datadir.RecloneState{ID: s.RequestID, Dir: place, Donor: string(s.Node), OldDataPath: place.OldDataPath(time.Now())}
-	if before.HasUnfinishedData() {
+	if before.HasUnusableCopy() {
 		at.OldDataPath, at.UnfinishedCopyPath = before.OldDataPath, at.OldDataPath // the current data is an unfinished copy, not the original
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
@@ -176,7 +176,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 		if err == nil {
 			return
 		}
-		if err = errors.Join(err, place.RemoveStaging()); !before.HasUnfinishedData() {
+		if err = errors.Join(err, place.RemoveStaging()); !before.HasUnusableCopy() {
 			err = errors.Join(err, c.journal().Clear())
 		}
 	}()

@@ -86,7 +86,7 @@ func (r *recloneFixture) makeCopy(t *testing.T) datadir.RecloneState {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, filepath.Join(r.place.CopyPath(), "ibdata1"), "new")
+	writeFile(t, filepath.Join(r.place.StagedCopyPath(), "ibdata1"), "new")
 	if err := r.place.FinalizeCopy(inspection, "r1"); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestReclone_KeepsDataIfStopFails(t *testing.T) {
 	if err := r.installCopy(t.Context(), r.makeCopy(t)); err == nil || r.data(t) != "old" || len(r.actions) != 0 || r.held != "" {
 		t.Errorf("%v, the data is %s, actions %v, held %q", err, r.data(t), r.actions, r.held)
 	}
-	if _, err := os.Stat(r.place.CopyPath()); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(r.place.StagedCopyPath()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy was left behind: %v", err)
 	}
 }
@@ -184,7 +184,7 @@ func TestRecloneResume_RemovesPartialCopy(t *testing.T) {
 	if why := r.Resume(); why != "" || r.data(t) != "old" {
 		t.Errorf("held %q, the data is %s", why, r.data(t))
 	}
-	if _, err := os.Stat(r.place.CopyPath()); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(r.place.StagedCopyPath()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy was left behind: %v", err)
 	}
 	if s, err := r.journal().Load(); err != nil || s.ID != "" {

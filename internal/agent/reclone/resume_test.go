@@ -48,7 +48,7 @@ func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
 
 	mount()
 	// The state after a crash that follows the first rename of Put.
-	if err := unix.Rename(r.place.CopyPath(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
+	if err := unix.Rename(r.place.StagedCopyPath(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.Resume(); !strings.Contains(why, "not finished") || r.data(t) != "new" {

@@ -25,8 +25,8 @@ type donorData struct {
 
 // measureDonorData returns the sizes of a donor's data.
 func measureDonorData(place datadir.Dir) (d donorData, err error) {
-	if d.Bytes, err = datadir.CopyBytes(string(place)); err == nil {
-		d.Redo, err = datadir.RedoBytes(string(place))
+	if d.Bytes, err = datadir.BytesToCopy(string(place)); err == nil {
+		d.Redo, err = datadir.RedoLogBytes(string(place))
 	}
 	return d, err
 }
@@ -95,15 +95,15 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.D
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
 		c.ReportProgress(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
-	err = errors.Join(tool.Receive(ctx, counted, place.CopyPath()), stream.Close())
+	err = errors.Join(tool.Receive(ctx, counted, place.StagedCopyPath()), stream.Close())
 	stop()
 	if err != nil {
 		return "", fmt.Errorf("copy the data of %s: %w", s.Node, err)
 	}
 	c.ReportProgress("preparing the copy of " + string(s.Node))
 	var position string
-	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) (err error) {
-		position, err = tool.Prepare(ctx, place.CopyPath())
+	err = runWithStallTimeout(ctx, place.RecloneProgressBytes, func(ctx context.Context) (err error) {
+		position, err = tool.Prepare(ctx, place.StagedCopyPath())
 		return err
 	})
 	if err != nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// ProgressBytes returns a byte count that grows while a reclone fetches or prepares its copy of the
+// RecloneProgressBytes returns a byte count that grows while a reclone fetches or prepares its copy of the
 // data. It is the size of the copy plus the I/O of the processes that run in the staging or data
 // directory. Values that cannot be read count as zero.
-func (p Dir) ProgressBytes() uint64 {
-	size, _ := TotalBytes(p.CopyPath())
+func (p Dir) RecloneProgressBytes() uint64 {
+	size, _ := TotalBytes(p.StagedCopyPath())
 	n := uint64(size)
 	staging := p.stagingPath() + string(filepath.Separator)
 	processes, _ := procfs.AllProcs()

@@ -27,14 +27,14 @@ type CloneHelper struct {
 	exited chan struct{}
 }
 
-func (p Dir) helperDataDir() string { return filepath.Join(p.stagingPath(), "seed") }
+func (p Dir) cloneServerDataDir() string { return filepath.Join(p.stagingPath(), "seed") }
 
 // CloneHelperSocket returns the Unix socket of the temporary clone server, on which root can log in
 // without a password.
 func (p Dir) CloneHelperSocket() string { return filepath.Join(p.stagingPath(), "seed.sock") }
 
-func (p Dir) helperPIDFile() string { return filepath.Join(p.stagingPath(), "seed.pid") }
-func (p Dir) helperLogFile() string { return filepath.Join(p.stagingPath(), "seed.log") }
+func (p Dir) cloneServerPIDFile() string { return filepath.Join(p.stagingPath(), "seed.pid") }
+func (p Dir) cloneServerLogFile() string { return filepath.Join(p.stagingPath(), "seed.log") }
 
 // helperBufferPoolSize is the buffer pool size of the temporary clone server. It is small because
 // that server only transfers data.
@@ -49,17 +49,17 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, sta
 		return nil, errors.New("the server binary is not configured: set server.program")
 	}
 	common := []string{
-		"--datadir=" + p.helperDataDir(), "--log-error=" + p.helperLogFile(), "--skip-log-bin",
+		"--datadir=" + p.cloneServerDataDir(), "--log-error=" + p.cloneServerLogFile(), "--skip-log-bin",
 		"--super-read-only=OFF", "--read-only=OFF",
 		"--event-scheduler=OFF", "--general-log=OFF", "--slow-query-log=OFF",
 		"--loose-mysqlx=OFF", "--loose-skip-replica-start",
 		fmt.Sprintf("--innodb-buffer-pool-size=%d", int64(helperBufferPoolSize)),
 	}
 
-	initCmd := p.helperCommand(ctx, l, program, append([]string{"--initialize-insecure"}, common...))
-	err := os.Mkdir(p.helperDataDir(), 0o700)
+	initCmd := p.cloneServerCommand(ctx, l, program, append([]string{"--initialize-insecure"}, common...))
+	err := os.Mkdir(p.cloneServerDataDir(), 0o700)
 	if err == nil {
-		err = os.Chown(p.helperDataDir(), l.OwnerUID, l.OwnerGID)
+		err = os.Chown(p.cloneServerDataDir(), l.OwnerUID, l.OwnerGID)
 	}
 	if err == nil {
 		if err = start(initCmd); err == nil {
@@ -68,10 +68,10 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, sta
 	}
 	if err != nil {
 		return nil, fmt.Errorf("initialize the temporary MySQL server for the clone with %s: %w%s",
-			strings.Join(initCmd.Args, " "), err, p.helperLogErrors())
+			strings.Join(initCmd.Args, " "), err, p.cloneServerLogErrors())
 	}
-	s := &CloneHelper{dir: p, exited: make(chan struct{}), cmd: p.helperCommand(ctx, l, program, append([]string{
-		"--socket=" + p.CloneHelperSocket(), "--pid-file=" + p.helperPIDFile(), "--skip-networking", "--plugin-load-add=mysql_clone.so",
+	s := &CloneHelper{dir: p, exited: make(chan struct{}), cmd: p.cloneServerCommand(ctx, l, program, append([]string{
+		"--socket=" + p.CloneHelperSocket(), "--pid-file=" + p.cloneServerPIDFile(), "--skip-networking", "--plugin-load-add=mysql_clone.so",
 	}, common...))}
 	if err := start(s.cmd); err != nil {
 		return nil, fmt.Errorf("start the temporary clone server: %w", err)
@@ -83,9 +83,9 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, sta
 	return s, nil
 }
 
-// helperCommand returns a command that runs the temporary clone server as the system user of the
+// cloneServerCommand returns a command that runs the temporary clone server as the system user of the
 // real server.
-func (p Dir) helperCommand(ctx context.Context, l Info, program, args []string) *exec.Cmd {
+func (p Dir) cloneServerCommand(ctx context.Context, l Info, program, args []string) *exec.Cmd {
 	args = append(program[1:len(program):len(program)], args...)
 	if l.OwnerUID == 0 {
 		args = append(args, "--user=root")
@@ -114,7 +114,7 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 		select {
 		case <-tick.C:
 		case <-s.exited:
-			return fmt.Errorf("the temporary clone server has exited%s", s.dir.helperLogErrors())
+			return fmt.Errorf("the temporary clone server has exited%s", s.dir.cloneServerLogErrors())
 		case <-ctx.Done():
 			return fmt.Errorf("connect to the temporary clone server: %w", err)
 		}
@@ -125,15 +125,15 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 func (s *CloneHelper) Stop() error {
 	_ = s.cmd.Process.Kill() // the process may have exited already
 	<-s.exited
-	if err := os.RemoveAll(s.dir.helperDataDir()); err != nil {
+	if err := os.RemoveAll(s.dir.cloneServerDataDir()); err != nil {
 		return fmt.Errorf("remove the data of the temporary clone server: %w", err)
 	}
 	return nil
 }
 
-// killOrphanedHelper kills a temporary clone server that an earlier agent process left running.
-func (p Dir) killOrphanedHelper() error {
-	b, err := os.ReadFile(p.helperPIDFile())
+// killOrphanedCloneServer kills a temporary clone server that an earlier agent process left running.
+func (p Dir) killOrphanedCloneServer() error {
+	b, err := os.ReadFile(p.cloneServerPIDFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (p Dir) killOrphanedHelper() error {
 	}
 	defer func() { _ = process.Release() }()
 	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil || !bytes.Contains(command, []byte("--datadir="+p.helperDataDir()+"\x00")) {
+	if err != nil || !bytes.Contains(command, []byte("--datadir="+p.cloneServerDataDir()+"\x00")) {
 		return nil // another process has reused the PID
 	}
 	if err := process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -175,10 +175,10 @@ func hasExited(pid int) bool {
 // helperExitTimeout is how long to wait for the temporary clone server to exit after it is killed.
 const helperExitTimeout = 10 * time.Second
 
-// helperLogErrors returns the error lines in the log of the temporary clone server, formatted as a
+// cloneServerLogErrors returns the error lines in the log of the temporary clone server, formatted as a
 // suffix for an error message.
-func (p Dir) helperLogErrors() string {
-	b, err := os.ReadFile(p.helperLogFile())
+func (p Dir) cloneServerLogErrors() string {
+	b, err := os.ReadFile(p.cloneServerLogFile())
 	if err != nil || len(bytes.TrimSpace(b)) == 0 {
 		return ""
 	}

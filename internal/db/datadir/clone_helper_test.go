@@ -96,7 +96,7 @@ func TestRemoveStaging_KillsOrphanedCloneHelper(t *testing.T) {
 	if err := p.BeginCopy(l, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(p.helperPIDFile(), fmt.Appendf(nil, "%d\n", os.Getpid()), 0o600); err != nil {
+	if err := os.WriteFile(p.cloneServerPIDFile(), fmt.Appendf(nil, "%d\n", os.Getpid()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.RemoveStaging(); err != nil {

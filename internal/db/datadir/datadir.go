@@ -46,7 +46,8 @@ type Info struct {
 // directory.
 func (p Dir) stagingPath() string { return p.auxiliaryPath("reclone") }
 
-// auxiliaryPath returns a path that is on the same file system as the data but is not part of it.
+// auxiliaryPath returns a path for a reclone's own files. The path is on the same file system as
+// the data directory, but is not part of the server's data.
 func (p Dir) auxiliaryPath(name string) string {
 	if p.IsMountPoint() {
 		return filepath.Join(p.workDirPath(), "."+name)
@@ -54,9 +55,9 @@ func (p Dir) auxiliaryPath(name string) string {
 	return string(p) + "." + name
 }
 
-// CopyPath returns the directory that receives the copy of the donor's data. It does not create the
+// StagedCopyPath returns the directory that receives the copy of the donor's data. It does not create the
 // directory.
-func (p Dir) CopyPath() string { return filepath.Join(p.stagingPath(), "data") }
+func (p Dir) StagedCopyPath() string { return filepath.Join(p.stagingPath(), "data") }
 
 // Inspect returns information about the data directory, or an error that explains why it cannot be
 // replaced.
@@ -103,7 +104,7 @@ func (p Dir) BeginCopy(l Info, createCopyDir bool) error {
 		err = p.mkdir(p.stagingPath(), l)
 	}
 	if err == nil && createCopyDir {
-		err = p.mkdir(p.CopyPath(), l)
+		err = p.mkdir(p.StagedCopyPath(), l)
 	}
 	if err != nil {
 		return fmt.Errorf("create the staging directory for the copy of %s: %w", p, err)
@@ -144,7 +145,7 @@ func (p Dir) copySELinuxLabel(dir string) error {
 // RemoveStaging removes the staging directory, including any copy of the donor's data that was not
 // installed.
 func (p Dir) RemoveStaging() error {
-	if err := p.killOrphanedHelper(); err != nil {
+	if err := p.killOrphanedCloneServer(); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(p.stagingPath()); err != nil {
@@ -160,17 +161,17 @@ const copyMarkerFile = "baton-copy"
 // FinalizeCopy writes the reclone request ID into the copy of the data, makes the server's user its
 // owner, and syncs it to disk.
 func (p Dir) FinalizeCopy(l Info, id string) error {
-	if err := os.WriteFile(filepath.Join(p.CopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(p.StagedCopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
 		return fmt.Errorf("write the copy's marker file: %w", err)
 	}
-	// mariadb-backup copies these directories of a donor's mount point as if they were empty
-	// databases.
+	// If the donor's data directory is a mount point, mariadb-backup copies its work directory and
+	// lost+found as if they were empty databases. Remove them from the copy.
 	for _, name := range []string{workDirName, lostFoundName} {
-		if err := os.RemoveAll(filepath.Join(p.CopyPath(), name)); err != nil {
+		if err := os.RemoveAll(filepath.Join(p.StagedCopyPath(), name)); err != nil {
 			return fmt.Errorf("remove %s from the copy: %w", name, err)
 		}
 	}
-	err := filepath.WalkDir(p.CopyPath(), func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(p.StagedCopyPath(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
 			err = os.Lchown(path, l.OwnerUID, l.OwnerGID)
 		}
@@ -185,10 +186,10 @@ func (p Dir) FinalizeCopy(l Info, id string) error {
 	return atomicfile.Sync(p.stagingPath())
 }
 
-// ContainsCopy reports whether the data copied for the given reclone request is in the data
+// ContainsClonedData reports whether the data copied for the given reclone request is in the data
 // directory or is being moved into it.
-func (p Dir) ContainsCopy(id string) bool {
-	b, err := os.ReadFile(filepath.Join(p.incomingPath(), copyMarkerFile))
+func (p Dir) ContainsClonedData(id string) bool {
+	b, err := os.ReadFile(filepath.Join(p.incomingDataDir(), copyMarkerFile))
 	if err != nil {
 		b, err = os.ReadFile(filepath.Join(string(p), copyMarkerFile))
 	}
@@ -220,20 +221,20 @@ func (p Dir) InstallCopy(id, old string) error {
 		return err
 	}
 	if p.IsMountPoint() {
-		if !p.ContainsCopy(id) {
-			if err := p.beginMove(p.CopyPath(), p.incomingPath()); err != nil {
+		if !p.ContainsClonedData(id) {
+			if err := p.beginDataReplacement(p.StagedCopyPath(), p.incomingDataDir()); err != nil {
 				return err
 			}
 		}
-		return errors.Join(p.FinishMove(old), p.RemoveStaging())
+		return errors.Join(p.FinishDataSwap(old), p.RemoveStaging())
 	}
-	if !p.ContainsCopy(id) {
-		if err := unix.Renameat2(unix.AT_FDCWD, p.CopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+	if !p.ContainsClonedData(id) {
+		if err := unix.Renameat2(unix.AT_FDCWD, p.StagedCopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 			return fmt.Errorf("exchange %s with its copy (the file system must support RENAME_EXCHANGE): %w", p, err)
 		}
 	}
 	// The new data is now installed. Only the rename of the old data remains.
-	if err := os.Rename(p.CopyPath(), old); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(p.StagedCopyPath(), old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("rename the old data directory: %w", err)
 	}
 	return errors.Join(p.RemoveStaging(), atomicfile.Sync(filepath.Dir(string(p))))
@@ -245,15 +246,16 @@ func (p Dir) RestoreOldData(old string) error {
 		return err
 	}
 	if p.IsMountPoint() {
-		if err := p.beginMove(old, p.restoringPath()); err != nil {
+		if err := p.beginDataReplacement(old, p.pendingRestoreDir()); err != nil {
 			return err
 		}
-		return errors.Join(p.FinishMove(old), p.RemoveStaging())
+		return errors.Join(p.FinishDataSwap(old), p.RemoveStaging())
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 		return fmt.Errorf("restore the old data from %s: %w", old, err)
 	}
-	// The exchange must be durable before the copy is removed and the journal is cleared.
+	// The swap of the two directories must be on disk before the copy of the donor's data is
+	// removed and the reclone journal is cleared.
 	if err := atomicfile.Sync(filepath.Dir(string(p))); err != nil {
 		return fmt.Errorf("restore the old data from %s: %w", old, err)
 	}
@@ -287,15 +289,15 @@ func (p Dir) checkNotInUse() error {
 	return nil
 }
 
-// PreserveFileInCopy copies the named file from the current data directory into the copy. It does
+// CopyFileToStaging copies the named file from the current data directory into the copy. It does
 // nothing if the file does not exist.
-func (p Dir) PreserveFileInCopy(name string) error {
+func (p Dir) CopyFileToStaging(name string) error {
 	b, err := os.ReadFile(filepath.Join(string(p), name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		err = os.WriteFile(filepath.Join(p.CopyPath(), name), b, 0o640)
+		err = os.WriteFile(filepath.Join(p.StagedCopyPath(), name), b, 0o640)
 	}
 	if err != nil {
 		return fmt.Errorf("carry %s over to the new data directory: %w", name, err)

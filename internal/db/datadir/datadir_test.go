@@ -61,7 +61,7 @@ func createSealedCopy(t *testing.T, p Dir, id string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeTestFile(t, filepath.Join(p.CopyPath(), "ibdata1"), "new")
+	writeTestFile(t, filepath.Join(p.StagedCopyPath(), "ibdata1"), "new")
 	if err := p.FinalizeCopy(info, id); err != nil {
 		t.Fatal(err)
 	}
@@ -71,15 +71,15 @@ func TestInstallCopy_ReplacesAndRestoresData(t *testing.T) {
 	p := newOldDataDir(t)
 	old := p.OldDataPath(testTime)
 	createSealedCopy(t, p, "r1")
-	if got := describeLayout(t, p); got != "mysql old, mysql.reclone" || p.ContainsCopy("r1") {
+	if got := describeLayout(t, p); got != "mysql old, mysql.reclone" || p.ContainsClonedData("r1") {
 		t.Fatalf("creating the copy changed the data: %s", got)
 	}
 	for range 2 { // the second call simulates a retry after a crash
 		if err := p.InstallCopy("r1", old); err != nil {
 			t.Fatal(err)
 		}
-		if got := describeLayout(t, p); got != "mysql new, mysql.before-reclone-20261121-120000.000 old" || !p.ContainsCopy("r1") ||
-			p.ContainsCopy("r2") || p.ContainsCopy("") {
+		if got := describeLayout(t, p); got != "mysql new, mysql.before-reclone-20261121-120000.000 old" || !p.ContainsClonedData("r1") ||
+			p.ContainsClonedData("r2") || p.ContainsClonedData("") {
 			t.Fatalf("wrong layout after InstallCopy: %s", got)
 		}
 	}
@@ -87,7 +87,7 @@ func TestInstallCopy_ReplacesAndRestoresData(t *testing.T) {
 	if err := p.RestoreOldData(old); err != nil {
 		t.Fatal(err)
 	}
-	if got := describeLayout(t, p); got != "mysql old" || p.ContainsCopy("r1") {
+	if got := describeLayout(t, p); got != "mysql old" || p.ContainsClonedData("r1") {
 		t.Errorf("wrong layout after RestoreOldData: %s", got)
 	}
 }
@@ -108,7 +108,7 @@ func TestBeginCopy_CopiesSELinuxLabel(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := make([]byte, 100)
-	if n, err := unix.Lgetxattr(p.CopyPath(), name, got); err != nil || string(got[:n]) != label {
+	if n, err := unix.Lgetxattr(p.StagedCopyPath(), name, got); err != nil || string(got[:n]) != label {
 		t.Errorf("the copy has label %q, %v", got[:max(n, 0)], err)
 	}
 }
@@ -116,7 +116,7 @@ func TestBeginCopy_CopiesSELinuxLabel(t *testing.T) {
 func TestInstallCopy_ResumesAfterCrashBeforeRename(t *testing.T) {
 	p := newOldDataDir(t)
 	createSealedCopy(t, p, "r1")
-	if err := unix.Renameat2(unix.AT_FDCWD, p.CopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+	if err := unix.Renameat2(unix.AT_FDCWD, p.StagedCopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 		t.Fatal(err)
 	}
 	s := RecloneState{ID: "r1", Dir: p}
@@ -181,7 +181,7 @@ func TestInspect_ExplainsUnusableDirectory(t *testing.T) {
 }
 
 func TestRecloneJournal_LoadReturnsLastSavedState(t *testing.T) {
-	j := Journal(filepath.Join(t.TempDir(), "reclone.json"))
+	j := RecloneJournal(filepath.Join(t.TempDir(), "reclone.json"))
 	if s, err := j.Load(); err != nil || s != (RecloneState{}) || s.IsCopyInstalled() {
 		t.Fatalf("%+v, %v", s, err)
 	}

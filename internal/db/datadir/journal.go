@@ -12,7 +12,7 @@ import (
 )
 
 // RecloneState is the persistent state of a data replacement in progress, which must survive any
-// crash. The copy's marker file shows whether the copy is already installed (see Dir.ContainsCopy).
+// crash. The copy's marker file shows whether the copy is already installed (see Dir.ContainsClonedData).
 type RecloneState struct {
 	ID    string `json:"id"` // the request ID; empty if no replacement is in progress
 	Dir   Dir    `json:"dir"`
@@ -28,15 +28,16 @@ type RecloneState struct {
 
 // IsCopyInstalled reports whether the copy of the donor's data is in the data directory. The
 // server's GTID state may not be initialized yet.
-func (s RecloneState) IsCopyInstalled() bool { return s.ID != "" && s.Dir.ContainsCopy(s.ID) }
+func (s RecloneState) IsCopyInstalled() bool { return s.ID != "" && s.Dir.ContainsClonedData(s.ID) }
 
-// HasUnfinishedData reports whether the data directory contains a copy that must not be used yet:
-// either this copy, or the earlier one that it replaces.
-func (s RecloneState) HasUnfinishedData() bool {
+// HasUnusableCopy reports whether the data directory contains copied data that must not be used
+// yet, from either this reclone or an earlier unfinished one.
+func (s RecloneState) HasUnusableCopy() bool {
 	return s.IsCopyInstalled() || s.UnfinishedCopyPath != ""
 }
 
-// ReplacedDataPath returns the path to which the data that the copy replaces is moved.
+// ReplacedDataPath returns where the current contents of the data directory are moved when a
+// reclone installs its copy.
 func (s RecloneState) ReplacedDataPath() string { return cmp.Or(s.UnfinishedCopyPath, s.OldDataPath) }
 
 // IsUnmounted reports whether the data directory was a mount point when the reclone began, but is
@@ -45,11 +46,11 @@ func (s RecloneState) IsUnmounted() bool {
 	return filepath.Dir(s.OldDataPath) == s.Dir.workDirPath() && !s.Dir.IsMountPoint()
 }
 
-// Journal is the path of the file that stores a RecloneState.
-type Journal string
+// RecloneJournal is the path of the file that stores a RecloneState.
+type RecloneJournal string
 
 // Load returns the saved state, or the zero RecloneState if no replacement is in progress.
-func (j Journal) Load() (RecloneState, error) {
+func (j RecloneJournal) Load() (RecloneState, error) {
 	var s RecloneState
 	err := atomicfile.ReadJSON(string(j), &s)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +63,7 @@ func (j Journal) Load() (RecloneState, error) {
 }
 
 // Save writes s atomically, so that a crash cannot leave a partial file.
-func (j Journal) Save(s RecloneState) error {
+func (j RecloneJournal) Save(s RecloneState) error {
 	if err := atomicfile.WriteJSON(string(j), s); err != nil {
 		return fmt.Errorf("write the reclone journal: %w", err)
 	}
@@ -70,7 +71,7 @@ func (j Journal) Save(s RecloneState) error {
 }
 
 // Clear removes the reclone journal. Call it when the new data is complete.
-func (j Journal) Clear() error {
+func (j RecloneJournal) Clear() error {
 	if err := os.Remove(string(j)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the reclone journal: %w", err)
 	}

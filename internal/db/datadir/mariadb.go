@@ -17,7 +17,7 @@ import (
 type BackupTool struct {
 	BackupProgram string // path of mariadb-backup
 	UnpackProgram string // path of mbstream
-	Server        string // path of the matching mariadbd; empty if it is not installed
+	Server        string // path of mariadbd, the server binary; empty if it is not installed
 	// StartCommand starts a program. If nil, exec.Cmd.Start is used.
 	StartCommand func(*exec.Cmd) error
 }
@@ -121,7 +121,7 @@ func (t BackupTool) Prepare(ctx context.Context, dir string) (gtid string, err e
 	// The copy's own option file contains its table encryption settings.
 	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
 		"--prepare", "--target-dir="+dir)
-	cmd.Dir = dir // ProgressBytes finds the process by its working directory
+	cmd.Dir = dir // RecloneProgressBytes finds the process by its working directory
 	if err := t.run(cmd, "prepare the copy with mariadb-backup"); err != nil {
 		return "", err
 	}

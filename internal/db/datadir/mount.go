@@ -36,14 +36,14 @@ func isReservedName(name string) bool { return name == workDirName || name == lo
 
 func (p Dir) workDirPath() string { return filepath.Join(string(p), workDirName) }
 
-// incomingPath returns the directory with the copied files that have not been moved into the data
+// incomingDataDir returns the directory with the copied files that have not been moved into the data
 // directory yet.
-func (p Dir) incomingPath() string { return filepath.Join(p.workDirPath(), ".incoming") }
+func (p Dir) incomingDataDir() string { return filepath.Join(p.workDirPath(), ".incoming") }
 
-// restoringPath returns the directory with the old files that have not been moved back into the
-// data directory yet. rejectedPath receives the copied data that they replace.
-func (p Dir) restoringPath() string { return filepath.Join(p.workDirPath(), ".restoring") }
-func (p Dir) rejectedPath() string  { return filepath.Join(p.workDirPath(), ".rejected") }
+// pendingRestoreDir returns the directory with the old files that have not been moved back into the
+// data directory yet. rejectedDataDir receives the copied data that they replace.
+func (p Dir) pendingRestoreDir() string { return filepath.Join(p.workDirPath(), ".restoring") }
+func (p Dir) rejectedDataDir() string   { return filepath.Join(p.workDirPath(), ".rejected") }
 
 // IsMountPoint reports whether the data directory is a mount point, or a Btrfs subvolume.
 func (p Dir) IsMountPoint() bool {
@@ -82,24 +82,26 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// IsMoveIncomplete reports whether a data exchange inside a mount point has started but is not
+// IsDataSwapIncomplete reports whether a data exchange inside a mount point has started but is not
 // complete.
-func (p Dir) IsMoveIncomplete() bool { return exists(p.incomingPath()) || exists(p.restoringPath()) }
+func (p Dir) IsDataSwapIncomplete() bool {
+	return exists(p.incomingDataDir()) || exists(p.pendingRestoreDir())
+}
 
-// FinishMove completes an interrupted data exchange inside a mount point, if there is one. The data
-// that a copy replaces is moved to old.
-func (p Dir) FinishMove(old string) error {
-	if !p.IsMoveIncomplete() {
+// FinishDataSwap completes an interrupted replacement of the data inside a mount point, if there is
+// one. It moves the replaced data to the path old.
+func (p Dir) FinishDataSwap(old string) error {
+	if !p.IsDataSwapIncomplete() {
 		return nil
 	}
 	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
-	from, to := p.incomingPath(), old
-	if exists(p.restoringPath()) {
-		from, to = p.restoringPath(), p.rejectedPath()
+	from, to := p.incomingDataDir(), old
+	if exists(p.pendingRestoreDir()) {
+		from, to = p.pendingRestoreDir(), p.rejectedDataDir()
 	}
-	for _, step := range p.moveSteps(from, to) {
+	for _, step := range p.remainingMoveSteps(from, to) {
 		if err := step(); err != nil {
 			return fmt.Errorf("move the data of %s to %s and replace it with %s: %w", p, to, from, err)
 		}
@@ -107,13 +109,14 @@ func (p Dir) FinishMove(old string) error {
 	return nil
 }
 
-// beginMove renames dir to the path pending. After that rename, the replacement of the server's
-// data with that directory is only ever completed, not undone.
-func (p Dir) beginMove(dir, pending string) error {
-	if p.IsMoveIncomplete() {
+// beginDataReplacement renames dir to the path pending. That rename is the commit point:
+// afterwards, the replacement of the server's data with that directory is always completed and
+// never undone.
+func (p Dir) beginDataReplacement(dir, pending string) error {
+	if p.IsDataSwapIncomplete() {
 		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.workDirPath())
 	}
-	err := os.RemoveAll(p.rejectedPath())
+	err := os.RemoveAll(p.rejectedDataDir())
 	if err == nil {
 		err = os.Rename(dir, pending)
 	}
@@ -123,10 +126,10 @@ func (p Dir) beginMove(dir, pending string) error {
 	return nil
 }
 
-// moveSteps returns the remaining steps that move the current data into the directory named by to,
+// remainingMoveSteps returns the remaining steps that move the current data into the directory named by to,
 // and the entries of from into the data directory. Each step is idempotent. The target directory
 // appears only when it contains all the old data, and from is removed last.
-func (p Dir) moveSteps(from, to string) (steps []func() error) {
+func (p Dir) remainingMoveSteps(from, to string) (steps []func() error) {
 	dir, partial := string(p), to+".partial"
 	sync := func(dirs ...string) func() error {
 		return func() (err error) {
@@ -233,12 +236,13 @@ func (p Dir) createWorkDir(l Info) error {
 	return atomicfile.Write(filepath.Join(p.workDirPath(), workReadmeName), []byte(text), 0o644)
 }
 
-// cleanWorkDir removes a rejected copy, and then the work directory if it is empty.
+// cleanWorkDir removes copied data that was rolled back, and then removes the reclone's work
+// directory if it is empty.
 func (p Dir) cleanWorkDir() error {
-	if p.IsMoveIncomplete() {
+	if p.IsDataSwapIncomplete() {
 		return nil // keep the .rejected directory: it records the progress of the move
 	}
-	if err := os.RemoveAll(p.rejectedPath()); err != nil {
+	if err := os.RemoveAll(p.rejectedDataDir()); err != nil {
 		return fmt.Errorf("remove the copy: %w", err)
 	}
 	if entries, _ := os.ReadDir(p.workDirPath()); len(entries) == 1 && entries[0].Name() == workReadmeName {

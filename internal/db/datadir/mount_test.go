@@ -43,7 +43,7 @@ func mountedWithCopy(t *testing.T) Dir {
 	}
 	writeTestFile(t, filepath.Join(string(p), lostFoundName, "#1"), "fsck")
 	createSealedCopy(t, p, "r1")
-	writeTestFile(t, filepath.Join(p.CopyPath(), "app/t.ibd"), "new")
+	writeTestFile(t, filepath.Join(p.StagedCopyPath(), "app/t.ibd"), "new")
 	return p
 }
 
@@ -100,13 +100,13 @@ func TestMountPoint_DataMoveRecoversFromCrashAtEveryStep(t *testing.T) {
 			t.Run(fmt.Sprintf("back=%t/%d", back, done), func(t *testing.T) {
 				p := mountedWithCopy(t)
 				old := p.OldDataPath(testTime)
-				source, from, to, want := p.CopyPath(), p.incomingPath(), old, newFiles
+				source, from, to, want := p.StagedCopyPath(), p.incomingDataDir(), old, newFiles
 				if back {
 					noError(t, p.InstallCopy("r1", old))
-					source, from, to, want = old, p.restoringPath(), p.rejectedPath(), oldFiles
+					source, from, to, want = old, p.pendingRestoreDir(), p.rejectedDataDir(), oldFiles
 				}
-				noError(t, p.beginMove(source, from))
-				steps := p.moveSteps(from, to)
+				noError(t, p.beginDataReplacement(source, from))
+				steps := p.remainingMoveSteps(from, to)
 				more = done < len(steps)
 				for _, step := range steps[:done] {
 					noError(t, step())
@@ -115,14 +115,14 @@ func TestMountPoint_DataMoveRecoversFromCrashAtEveryStep(t *testing.T) {
 				if got := listFiles(t, string(p)); !p.isServerStartBlocked() && got != oldFiles && got != newFiles {
 					t.Errorf("a server could start on %q", got)
 				}
-				if !back && !p.ContainsCopy("r1") {
+				if !back && !p.ContainsClonedData("r1") {
 					t.Error("the copy is not reported as installed, so the node would not be held")
 				}
 				if name := filepath.Join(string(p), "app"); p.isServerStartBlocked() && !exists(name) {
 					writeTestFile(t, name, "from a failed start")
 				}
 				noError(t, p.RemoveStaging())
-				noError(t, p.FinishMove(old))
+				noError(t, p.FinishDataSwap(old))
 				requireFiles(t, string(p), want)
 				if !back {
 					requireFiles(t, old, "app/t.ibd=old bin.000001=old ibdata1=old")

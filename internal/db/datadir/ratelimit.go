@@ -50,7 +50,8 @@ func (w *rateLimitedWriter) waitForChunk(remaining int) int {
 	w.bucket.SetLimit(rate.Limit(limit))
 	w.bucket.SetBurst(maxChunk)
 	size := min(remaining, maxChunk)
-	// WaitN is not used, because it fails before the context's deadline and with an error of its own.
+	// The rate limiter's WaitN is not used, because it fails early, with its own error, if the wait
+	// would exceed the context's deadline.
 	clock.Sleep(w.ctx, w.bucket.ReserveN(time.Now(), size).Delay())
 	return size
 }

@@ -23,9 +23,9 @@ func TotalBytes(dir string) (int64, error) {
 	return sumFileSizes(dir, func(string) bool { return true })
 }
 
-// CopyBytes returns the size of the files that a reclone copies from a data directory: no logs
+// BytesToCopy returns the size of the files that a reclone copies from a data directory: no logs
 // of any kind, no temporary tablespaces and no doublewrite files.
-func CopyBytes(dir string) (int64, error) {
+func BytesToCopy(dir string) (int64, error) {
 	return sumFileSizes(dir, func(path string) bool {
 		top, _, nested := strings.Cut(path, "/")
 		if !nested {
@@ -35,9 +35,9 @@ func CopyBytes(dir string) (int64, error) {
 	})
 }
 
-// RedoBytes returns the size of the redo log. A reclone does not copy the redo log, but the server
+// RedoLogBytes returns the size of the redo log. A reclone does not copy the redo log, but the server
 // creates a new one when it starts from the copied data.
-func RedoBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
+func RedoLogBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
 
 // sumFileSizes returns the total size of the files for which include returns true. It passes paths
 // relative to dir.

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCopyBytes_CountsOnlyCopiedFilesBehindSymlink(t *testing.T) {
+func TestBytesToCopy_FollowsSymlinkAndCountsOnlyCopiedFiles(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	copied := []string{"ibdata1", "undo001", "mysql.ibd", "aria_log.00000001", "app/t.ibd", "app/t.frm"}
 	for _, name := range append(copied, "ib_logfile0", "#innodb_redo/#ib_redo7", "ibtmp1", "#innodb_temp/temp_1.ibt",
@@ -16,22 +16,22 @@ func TestCopyBytes_CountsOnlyCopiedFilesBehindSymlink(t *testing.T) {
 	if err := os.Symlink(dir, link); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := CopyBytes(link); err != nil || got != int64(len(copied)) {
+	if got, err := BytesToCopy(link); err != nil || got != int64(len(copied)) {
 		t.Errorf("CopyBytes is %d, %v; want %d", got, err, len(copied))
 	}
-	if got, err := RedoBytes(link); err != nil || got != 2 {
+	if got, err := RedoLogBytes(link); err != nil || got != 2 {
 		t.Errorf("RedoBytes is %d, %v; want 2", got, err)
 	}
 }
 
-func TestCopyBytes_OmitsBinaryAndRelayLogs(t *testing.T) {
+func TestBytesToCopy_OmitsBinaryAndRelayLogs(t *testing.T) {
 	dir := t.TempDir()
 	for name, size := range map[string]int{"ibdata1": 1, "undo_001": 10, "mysql-bin.000007": 100, "db1-relay-bin.1000002": 1000} {
 		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := CopyBytes(dir); err != nil || got != 11 {
+	if got, err := BytesToCopy(dir); err != nil || got != 11 {
 		t.Errorf("CopyBytes is %d, %v; want 11", got, err)
 	}
 	if got, err := TotalBytes(dir); err != nil || got != 1111 {
