@@ -25,10 +25,10 @@ import (
 
 // WaitApplied implements db.ReplicaOps.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
-	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitUntilApplied(ctx, want, progress) })
 }
 
-func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
+func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	var before gtid.Set
 	for started := false; ; {
 		applied, err := s.executedGTIDs(ctx)

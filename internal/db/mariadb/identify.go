@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
+func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SELECT @@version, @@global.server_id, @@global.log_bin, @@global.log_slave_updates,
 		@@global.binlog_format, @@global.gtid_strict_mode, @@global.event_scheduler, @@datadir, @@port, @@extra_port, @@pid_file,
 		@@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit`)

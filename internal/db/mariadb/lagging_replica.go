@@ -31,7 +31,7 @@ func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.So
 	const firstClientError = 2000 // codes below 2000 are server errors, which a retry would get again
 	refused := r.IOErrno != 0 && r.IOErrno < firstClientError
 	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.IsApplierRunning() || refused {
-		return false, s.waitApplied(ctx, held.Received, nil)
+		return false, s.waitUntilApplied(ctx, held.Received, nil)
 	}
 	if err := s.setReceiverOptions(ctx, source); err != nil {
 		return false, err
@@ -129,15 +129,15 @@ func canInterruptApplier(ctx context.Context, l *sqlbase.Connection) (bool, erro
 	return len(other) == 0, nil
 }
 
-// maxApplierPause limits how long refetchBacklog pauses the applier so that the receiver can catch
+// maxApplierPause limits how long refetchRelayLog pauses the applier so that the receiver can catch
 // up.
 const maxApplierPause = 2 * time.Second
 
-// refetchBacklog starts replication and pauses the applier until the discarded backlog has been
+// refetchRelayLog starts replication and pauses the applier until the discarded backlog has been
 // received again. Commits on the source wait for this, and a running applier makes the receiver
 // several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
-func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
-	if lock, err := s.server.DialAgent(ctx); err == nil { // without the lock, the refetch is only slower
+func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
+	if lock, err := s.server.DialAgent(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
 		defer lock.Close()
 		if lock.Exec(ctx, "START TRANSACTION") == nil {
 			_, _ = lock.QueryValue(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
@@ -161,8 +161,8 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 
 // positionHasReached reports whether a position is at or beyond the newest transactions of a set.
 func positionHasReached(position string, set gtid.Set) bool {
-	at := newestByDomain(position)
-	for domain, want := range newestByDomain(set.String()) {
+	at := newestGTIDByDomain(position)
+	for domain, want := range newestGTIDByDomain(set.String()) {
 		if at[domain].seq < want.seq {
 			return false
 		}

@@ -41,7 +41,7 @@ func newDialect() sqlbase.Dialect {
 		DisableOnReplicaClause: "DISABLE ON SLAVE",
 		ListReplicasSQL:        "SHOW SLAVE HOSTS",
 		ReadOnlyOption:         "read-only",
-		Identify:               identify,
+		Identify:               readServerIdentity,
 	}
 }
 
@@ -72,6 +72,6 @@ func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	}
 	n := &session{Session: shared, server: s}
 	n.replica = sqlbase.ReplicaSteps[replicaStatus]{Session: shared, ReadStatus: queryReplicaStatus,
-		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitApplied}
+		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitUntilApplied}
 	return n, nil
 }

@@ -18,10 +18,10 @@ type domainGTID struct{ domain, server, seq uint64 }
 
 func (p domainGTID) String() string { return fmt.Sprintf("%d-%d-%d", p.domain, p.server, p.seq) }
 
-// newestByDomain parses GTID positions or sets and returns the newest transaction of each domain,
+// newestGTIDByDomain parses GTID positions or sets and returns the newest transaction of each domain,
 // like gtid_slave_pos. With gtid_strict_mode, sequence numbers increase within a domain regardless
 // of which server writes.
-func newestByDomain(texts ...string) map[uint64]domainGTID {
+func newestGTIDByDomain(texts ...string) map[uint64]domainGTID {
 	byDomain := map[uint64]domainGTID{}
 	for _, text := range texts {
 		for element := range strings.SplitSeq(text, ",") {
@@ -29,7 +29,8 @@ func newestByDomain(texts ...string) map[uint64]domainGTID {
 			if len(fields) != 3 {
 				continue
 			}
-			// Baton's own range notation for the result of a subtraction: 0-1-101..105.
+			// Baton writes the result of a GTID subtraction as a range, such as 0-1-101..105. Use
+			// the end of the range.
 			if i := strings.LastIndex(fields[2], ".."); i >= 0 {
 				fields[2] = fields[2][i+2:]
 			}
@@ -45,9 +46,9 @@ func newestByDomain(texts ...string) map[uint64]domainGTID {
 // removeFromPosition removes the GTIDs that are in set from a position. A server that started to
 // replicate while it had its own transactions lists them in gtid_slave_pos.
 func removeFromPosition(position string, set gtid.Set) string {
-	byDomain := newestByDomain(position)
+	byDomain := newestGTIDByDomain(position)
 	maps.DeleteFunc(byDomain, func(_ uint64, p domainGTID) bool {
-		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // the range form excludes the earlier transactions of the domain
+		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // as a range, the GTID stands for this one transaction only
 		return err == nil && set.Contains(one)
 	})
 	return formatPosition(byDomain)
@@ -64,7 +65,7 @@ func formatPosition(byDomain map[uint64]domainGTID) string {
 
 // positionToWaitFor returns the value that gtid_slave_pos must reach for all transactions in set to
 // be applied by replication.
-func positionToWaitFor(set gtid.Set) string { return formatPosition(newestByDomain(set.String())) }
+func positionToWaitFor(set gtid.Set) string { return formatPosition(newestGTIDByDomain(set.String())) }
 
 // eventGTIDPattern extracts the GTID from the description of a Gtid event.
 var eventGTIDPattern = regexp.MustCompile(`GTID (\d+-\d+-\d+)`)
@@ -78,17 +79,17 @@ type binlogStartCache struct {
 	binlogState gtid.Set
 }
 
-// refresh reads the oldest binary log again if state has a new domain or does not extend the
-// previous state.
+// refresh reads the start of the oldest binary log again if the given gtid_binlog_state has a new
+// domain or does not contain the previous state.
 func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, state string) error {
-	domains := newestByDomain(state)
+	domains := newestGTIDByDomain(state)
 	mustReload := len(domains) != len(o.domains) || !o.loaded
 	for domain, p := range domains {
 		before, known := o.domains[domain]
 		mustReload = mustReload || !known || p.seq < before.seq
 	}
-	// After RESET MASTER, a replica's domain continues, but the state no longer lists the servers
-	// that wrote earlier.
+	// Also compare the whole states to detect RESET MASTER. After it, a replica's sequence numbers
+	// continue, but gtid_binlog_state no longer lists the servers that wrote earlier.
 	logged, err := gtid.Parse(state)
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
@@ -98,9 +99,9 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 		return nil
 	}
 
-	// Without the events, the start of the log is unknown. A position then covers more
-	// transactions, which is less precise but safe. If the server did not respond, the next change
-	// of the state causes a retry.
+	// If the events cannot be read, the start of the binary log is unknown. A GTID position then
+	// stands for more transactions, which is less precise but safe. If the server did not respond,
+	// the next change of gtid_binlog_state causes a retry.
 	events, responded := readOldestBinlogEvents(ctx, server)
 	if ctx.Err() != nil {
 		return fmt.Errorf("read the oldest binary log: %w", ctx.Err())
@@ -111,7 +112,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 		if e["Event_type"] != "Gtid" || m == nil {
 			continue
 		}
-		for domain, p := range newestByDomain(m[1]) {
+		for domain, p := range newestGTIDByDomain(m[1]) {
 			if _, known := first[domain]; !known {
 				first[domain] = p
 			}
@@ -129,7 +130,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 // waits for an acknowledgement. The query therefore uses a separate connection and a short timeout.
 // If it blocked the observation, the agent could never release those commits.
 func readOldestBinlogEvents(ctx context.Context, server *sqlbase.Server) (events []map[string]string, responded bool) {
-	const maxEvents = 200 // the start of a domain that first appears later stays unknown
+	const maxEvents = 200 // the first GTID of a domain stays unknown if it comes after this many events
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	l, err := server.DialAgent(ctx)

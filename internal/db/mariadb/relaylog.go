@@ -69,8 +69,8 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 		return received, true, nil
 	}
 
-	// The server has lost its received position or does not report it. If the applier is already
-	// running, the previous scan shows which transactions it will apply.
+	// The server has lost Gtid_IO_Pos or does not update it, so use a scan of the relay log. If the
+	// applier is already running, the previous scan shows which transactions it will apply.
 	scan, err := s.lastRelayScan(ctx, l)
 	if (r.bothThreadsStopped() || !r.usingGTID) && err == nil {
 		scan, err = s.scanRelayLog(ctx, l, r, limit)
@@ -82,7 +82,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	for _, f := range scan.transactions {
 		ids = append(ids, f.id)
 	}
-	received, err = executed.ExtendToReceivedPosition(formatPosition(newestByDomain(ids...)))
+	received, err = executed.ExtendToReceivedPosition(formatPosition(newestGTIDByDomain(ids...)))
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the relay log: %w", err)
 	}
@@ -142,8 +142,8 @@ func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int
 		if sqlbase.ErrorCode(err) != sqlbase.ErNoSuchSlaveLog {
 			return 0, fmt.Errorf("read relay log %s at offset %d: %w", c.nextEventPos.file, c.nextEventPos.pos, err)
 		}
-		// The file does not exist, or a crash truncated an event. Only the events before that point
-		// in this response count.
+		// The relay log file does not exist, or a crash truncated an event. Use only the events
+		// that the server returned before that point.
 		truncated = true
 	}
 
@@ -170,7 +170,8 @@ func (c *relayScan) skipDeletedFiles(ctx context.Context, l *sqlbase.Connection)
 	if err != nil || r.relayFile == c.applierPos.file {
 		return err
 	}
-	// Read this after the status, so that it covers everything before the applier's position.
+	// Read gtid_slave_pos after the replication status, so that it includes every transaction
+	// before the applier's relay log position.
 	if c.appliedMeanwhile, err = l.QueryValue(ctx, "SELECT @@global.gtid_slave_pos"); err != nil {
 		return err
 	}
@@ -229,9 +230,9 @@ func (c *relayScan) addEvent(e map[string]string) {
 // position pos. The server's own position in relay-log.info can be older than the data after a
 // crash.
 func (c relayScan) firstUnappliedPosition(pos string) (logPosition, bool) {
-	applied := newestByDomain(pos)
+	applied := newestGTIDByDomain(pos)
 	for _, f := range c.transactions {
-		for domain, p := range newestByDomain(f.id) {
+		for domain, p := range newestGTIDByDomain(f.id) {
 			if p.seq > applied[domain].seq {
 				return f.start, true
 			}

@@ -98,15 +98,16 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			err = s.Exec(ctx, changeMasterSQL(source))
 		}
 		if sqlbase.ErrorCode(err) == sqlbase.ErSourceInfoLost {
-			// A power loss destroyed the relay log, which servers do not sync. The readable part
-			// has been applied, and the source will send the rest again.
+			// A power loss destroyed the relay log, which the server does not sync to disk, so
+			// reset replication. The readable part has been applied, and the source will send the
+			// rest again.
 			err = s.Exec(ctx, "RESET SLAVE ALL", changeMasterSQL(source))
 		}
 		if err != nil {
 			return err
 		}
 		if !discarded.IsZero() {
-			return s.refetchBacklog(ctx, discarded)
+			return s.refetchRelayLog(ctx, discarded)
 		}
 		return s.Exec(ctx, "START SLAVE")
 	})
@@ -127,7 +128,7 @@ func (s *session) advanceSlavePos(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	is, want := newestByDomain(got[0]["pos"]), newestByDomain(got[0]["pos"], got[0]["logged"])
+	is, want := newestGTIDByDomain(got[0]["pos"]), newestGTIDByDomain(got[0]["pos"], got[0]["logged"])
 	if formatPosition(is) == formatPosition(want) {
 		return nil
 	}

@@ -59,7 +59,7 @@ func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress fu
 		if err := s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 0"); err != nil {
 			return err
 		}
-		err := s.waitApplied(ctx, want, progress)
+		err := s.waitUntilApplied(ctx, want, progress)
 		return errors.Join(err, s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 1"))
 	})
 }
@@ -125,6 +125,6 @@ func (s *session) ResetBinlog(ctx context.Context, state string, undone gtid.Set
 		}
 		return s.Exec(ctx, "RESET MASTER",
 			"SET GLOBAL gtid_binlog_state = "+sqlbase.Quote(state),
-			"SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(formatPosition(newestByDomain(state, removeFromPosition(applied, undone)))))
+			"SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(formatPosition(newestGTIDByDomain(state, removeFromPosition(applied, undone)))))
 	})
 }

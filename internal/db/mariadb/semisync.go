@@ -115,8 +115,8 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 	return r, s.Exec(ctx, "STOP SLAVE")
 }
 
-// waitForSourceData waits until the receive token differs from the given one, which shows that the
-// source has accepted the connection.
+// waitForSourceData waits until the replica receives anything from its source, which shows that the
+// source has accepted the connection. It detects that by a change of the given receive token.
 func (s *session) waitForSourceData(ctx context.Context, tick string) error {
 	for {
 		r, err := queryReplicaStatus(ctx, s.Conn)

@@ -37,15 +37,15 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 			return sqlbase.RefusalError("the server is already writable and may have reused sequence numbers")
 		}
 		domain := sqlbase.ParseNumber(got[0]["domain"])
-		to := sequenceSkipTransaction{domainGTID{domain, 0, newestByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
+		to := gtidSkipTransaction{domainGTID{domain, 0, newestGTIDByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
-			markerRefusal, err = s.skipWithoutWaitingForAck(ctx, to)
+			markerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to)
 			return err
 		}
 		if err := to.commit(ctx, s.Conn, func(reason string) { markerRefusal = reason }); err != nil {
 			return err
 		}
-		if reached, err := s.binlogHasReached(ctx, to.target); err != nil || reached {
+		if reached, err := s.binlogHasReachedSequence(ctx, to.target); err != nil || reached {
 			return err
 		}
 		return sqlbase.RefusalError(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
@@ -53,8 +53,8 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	return markerRefusal, err
 }
 
-// sequenceSkipTransaction describes a transaction that skips GTID sequence numbers.
-type sequenceSkipTransaction struct {
+// gtidSkipTransaction describes a transaction that skips GTID sequence numbers.
+type gtidSkipTransaction struct {
 	target domainGTID
 	epoch  cluster.Epoch // the epoch to write in the epoch marker
 	node   cluster.NodeName
@@ -62,7 +62,7 @@ type sequenceSkipTransaction struct {
 
 // commit commits the transaction. If the server refuses the epoch marker, it calls onMarkerRefused
 // and commits a transaction without the marker.
-func (to sequenceSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
+func (to gtidSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
 	// Do not wait for the row lock. Only an earlier write of the same epoch marker can hold it,
 	// while that write waits for its semi-sync acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
@@ -89,17 +89,17 @@ func isEpochMarkerRefusal(err error) bool {
 	return false
 }
 
-// binlogHasReached reports whether the binary log has reached the given sequence number.
-func (s *session) binlogHasReached(ctx context.Context, next domainGTID) (bool, error) {
+// binlogHasReachedSequence reports whether the binary log has reached the given sequence number.
+func (s *session) binlogHasReachedSequence(ctx context.Context, next domainGTID) (bool, error) {
 	is, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_binlog_pos")
-	return newestByDomain(is)[next.domain].seq >= next.seq, err
+	return newestGTIDByDomain(is)[next.domain].seq >= next.seq, err
 }
 
-// skipWithoutWaitingForAck commits the transaction on a separate connection, for servers with
+// skipGTIDsWithoutAckWait commits the transaction on a separate connection, for servers with
 // semi-sync enabled. The step cannot wait for the acknowledgement, so it returns as soon as the
 // transaction is in the binary log, which assigns the number. The connection's session keeps
 // waiting in the server, like a client's would.
-func (s *session) skipWithoutWaitingForAck(ctx context.Context, to sequenceSkipTransaction) (markerRefusal string, err error) {
+func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransaction) (markerRefusal string, err error) {
 	l, err := s.server.DialAgent(ctx)
 	if err != nil {
 		return "", err
@@ -127,7 +127,7 @@ func (s *session) skipWithoutWaitingForAck(ctx context.Context, to sequenceSkipT
 			return "", context.Cause(ctx)
 		}
 
-		reached, err := s.binlogHasReached(ctx, to.target)
+		reached, err := s.binlogHasReachedSequence(ctx, to.target)
 		switch {
 		case err != nil:
 			return "", err

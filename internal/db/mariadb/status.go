@@ -43,8 +43,8 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 	r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.ParseNumber(row["Exec_Master_Log_Pos"])
 	r.heartbeatPeriod = row["Slave_heartbeat_period"]
 
-	// Any data from the source changes the receive token: a heartbeat changes the heartbeat count,
-	// and a partial transaction changes the log file or offset.
+	// The receive token is a string that changes whenever data arrives from the source: a heartbeat
+	// changes the heartbeat count, and a partial transaction changes the log file or offset.
 	r.receiveToken = strings.Join([]string{row["Slave_received_heartbeats"], row["Master_Log_File"],
 		row["Read_Master_Log_Pos"], r.receivedGTIDs}, " ")
 	return r
