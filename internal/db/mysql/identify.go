@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// identify reads the properties that do not change while the server process runs. It uses SHOW
+// readServerIdentity reads the properties that do not change while the server process runs. It uses SHOW
 // VARIABLES, which tolerates missing variables, because MySQL has deprecated binlog_format and may
 // remove it.
-func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
+func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
 		'admin_address', 'admin_port', 'pid_file', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'performance_schema',

@@ -24,7 +24,7 @@ type Server struct {
 	superReadOnlyMu sync.RWMutex
 
 	mu    sync.Mutex // guards the fields below
-	cache observeCache
+	cache parsedGTIDCache
 }
 
 var _ db.Server = (*Server)(nil)
@@ -42,13 +42,14 @@ func newDialect() sqlbase.Dialect {
 		LockWaitStates: []string{"Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock",
 			"Waiting for table metadata lock"},
 		ApplierThreadsSQL: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker', 'thread/innodb/ddl_thread')",
-		// Only information_schema shows that a session was killed.
+		// Join information_schema.processlist, because only that table shows that a session was
+		// killed.
 		SessionThreadsSQL: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
 			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
 		DisableOnReplicaClause: "DISABLE ON SLAVE", // MySQL 8.2 renamed ON SLAVE to ON REPLICA but accepts both
 		ListReplicasSQL:        "SHOW REPLICAS",
 		ReadOnlyOption:         "super-read-only",
-		Identify:               identify,
+		Identify:               readServerIdentity,
 		ReadPersistedOptions:   readPersistedOptions,
 	}
 }
@@ -79,6 +80,6 @@ func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	}
 	n := &session{Session: shared, server: s}
 	n.replica = sqlbase.ReplicaSteps[replicaStatus]{Session: shared, ReadStatus: queryReplicaStatus,
-		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitApplied}
+		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitUntilApplied}
 	return n, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// observeCache stores the last parsed GTID sets, because most observations return the same text.
-type observeCache struct {
+// parsedGTIDCache stores the last parsed GTID sets, because most observations return the same text.
+type parsedGTIDCache struct {
 	executedText, ownedText string
 	parsedSet               gtid.Set
 

@@ -41,7 +41,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return err
 	}
 	if !sqlbase.IsOn(was) {
-		s.server.markReadOnlyUnreliable(time.Hour)
+		s.server.distrustReadOnlyFor(time.Hour)
 	}
 	// Setting super_read_only also sets read_only.
 	setErr := s.RunWithLockDiagnosis(ctx, lockWait, func() error {
@@ -52,10 +52,10 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return s.Exec(ctx, statement)
 	})
 	if sqlbase.IsConnectionBroken(setErr) {
-		s.server.limitReadOnlyUnreliable(lockWait + 2*time.Second)
+		s.server.trustReadOnlyAgainWithin(lockWait + 2*time.Second)
 		return setErr
 	}
-	s.server.limitReadOnlyUnreliable(0)
+	s.server.trustReadOnlyAgainWithin(0)
 	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
 		return err
 	}
@@ -63,21 +63,21 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	if err != nil {
 		return err
 	}
-	if !sqlbase.IsOn(value) { // an interrupted statement may have taken effect
+	if !sqlbase.IsOn(value) { // check the variable: an interrupted SET may still have taken effect
 		return cmp.Or[error](setErr, sqlbase.RefusalError("super_read_only was set to ON, but its value is "+value))
 	}
 	return nil
 }
 
-// markReadOnlyUnreliable makes observations report the server as writable for the duration d.
-func (s *Server) markReadOnlyUnreliable(d time.Duration) {
+// distrustReadOnlyFor makes observations report the server as writable for the duration d.
+func (s *Server) distrustReadOnlyFor(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache.readOnlyUnreliableUntil = time.Now().Add(d)
 }
 
-// limitReadOnlyUnreliable makes observations trust super_read_only again after at most d.
-func (s *Server) limitReadOnlyUnreliable(d time.Duration) {
+// trustReadOnlyAgainWithin makes observations trust super_read_only again after at most d.
+func (s *Server) trustReadOnlyAgainWithin(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if end := time.Now().Add(d); end.Before(s.cache.readOnlyUnreliableUntil) {

@@ -92,10 +92,10 @@ func (s *Server) killApplierWorkers(ctx context.Context, killNow <-chan struct{}
 // stop, so the applier can be started at any time. With relay_log_recovery, a server restart
 // discards the relay log.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error {
-	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitUntilApplied(ctx, want, progress) })
 }
 
-func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
+func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	var before gtid.Set
 	for started := false; ; {
 		held, r, err := s.readPosition(ctx)
@@ -194,7 +194,7 @@ func (s *session) applyBacklog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.waitApplied(ctx, held.Received, nil)
+	return s.waitUntilApplied(ctx, held.Received, nil)
 }
 
 // repointReceiver connects the receiver to another source while the applier keeps running on the

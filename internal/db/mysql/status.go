@@ -60,7 +60,7 @@ var ownerThreadSuffix = regexp.MustCompile(`#\d+`)
 // the replicas, and a restart would complete it. It is not in gtid_executed yet, but it is in
 // gtid_owned. On a replica, gtid_owned is ignored, because the applier owns transactions before it
 // has applied them.
-func (m *observeCache) executedSet(executed, owned string, replica bool) (gtid.Set, error) {
+func (m *parsedGTIDCache) executedSet(executed, owned string, replica bool) (gtid.Set, error) {
 	if replica {
 		owned = ""
 	}
@@ -87,7 +87,7 @@ func (s *session) executedGTIDs(ctx context.Context, replica bool) (gtid.Set, er
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
 	}
-	return new(observeCache).executedSet(got[0]["executed"], got[0]["owned"], replica)
+	return new(parsedGTIDCache).executedSet(got[0]["executed"], got[0]["owned"], replica)
 }
 
 // readPosition returns the server's applied and received transactions, up to the last complete
