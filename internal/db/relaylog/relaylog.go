@@ -27,7 +27,7 @@ import (
 const (
 	maxBodyBytes = 256 << 10 // bytes to read per event; a longer row event contains only one row
 	maxTables    = 3         // maximum number of table names to report
-	// rowSampleInterval is the number of row events of a table that share one rows-per-byte sample.
+	// rowSampleInterval is how many row events of a table share one sample of the average row size.
 	rowSampleInterval = 16
 )
 
@@ -264,8 +264,8 @@ func (s *Scanner) addRows(layout rowLayout, body []byte) {
 		return
 	}
 	s.recordTableName(t.name)
-	// The last row event of a statement is short, so the rows-per-byte sample is used only for
-	// events of similar size.
+	// The last row event of a statement is short, so use the sampled row size only for events whose
+	// length is similar to the sampled event's.
 	sample := &t.sample
 	if sample.useCount%rowSampleInterval == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
 		rows, ok := t.countRows(&c, layout)

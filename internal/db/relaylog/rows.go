@@ -80,20 +80,20 @@ func readColumnSize(kind byte, meta *eventCursor) (col columnSize, known bool) {
 		return columnSize{fixedBytes: size + (int(meta.readUint(1))+1)/2}, true
 	}
 	switch kind {
-	case 4, 5: // FLOAT, DOUBLE
+	case 4, 5: // column types FLOAT and DOUBLE
 		return columnSize{fixedBytes: int(meta.readUint(1))}, true
 	case 15, 141, 253: // VARCHAR, compressed VARCHAR and VAR_STRING
 		return stringColumnSize(meta.readUint(2)), true
-	case 16: // BIT
+	case 16: // column type BIT
 		extraBits, bytes := meta.readUint(1), meta.readUint(1)
 		return columnSize{fixedBytes: int(bytes + min(extraBits, 1))}, true
 	case 140, 242, 245, 252, 255: // compressed BLOB, VECTOR, JSON, BLOB, GEOMETRY
 		width := int(meta.readUint(1))
 		return columnSize{prefixBytes: width}, width >= 1 && width <= 4
-	case 246: // DECIMAL
+	case 246: // column type DECIMAL
 		precision, scale := int(meta.readUint(1)), int(meta.readUint(1))
 		return columnSize{fixedBytes: decimalSize(precision-scale) + decimalSize(scale)}, precision >= scale
-	case 254: // CHAR, ENUM, SET; two inverted bits of the real type extend the length
+	case 254: // column types CHAR, ENUM and SET; the type byte also holds two inverted length bits
 		realType, length := meta.readUint(1), meta.readUint(1)
 		if realType == 247 || realType == 248 {
 			return columnSize{fixedBytes: int(length)}, true
