@@ -77,7 +77,7 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 	if !clock.Sleep(ctx, applierInterruptDelay) {
 		return nil
 	}
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ const maxApplierPause = 2 * time.Second
 // received again. Commits on the source wait for this, and a running applier makes the receiver
 // several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
 func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
-	if lock, err := s.server.DialAgent(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
+	if lock, err := s.server.DialWithAgentAccount(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
 		defer lock.Close()
 		if lock.Exec(ctx, "START TRANSACTION") == nil {
 			_, _ = lock.QueryValue(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+

@@ -13,7 +13,7 @@ var _ db.NetTimeoutSetter = (*Server)(nil)
 
 // SetNetTimeout implements db.NetTimeoutSetter.
 func (s *Server) SetNetTimeout(ctx context.Context, timeout time.Duration) error {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}

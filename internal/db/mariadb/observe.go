@@ -51,7 +51,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: r.receiveToken}
-	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
+	if o.History, err = sqlbase.ParseGTIDHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
 	if !complete {

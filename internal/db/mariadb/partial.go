@@ -29,7 +29,7 @@ func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool 
 // after a later START SLAVE. A failure only costs time, because the next step stops the applier in
 // any case.
 func (s *session) beginRollback(ctx context.Context) error {
-	l, err := s.server.DialAgent(ctx)
+	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return nil
 	}

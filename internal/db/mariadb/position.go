@@ -133,7 +133,7 @@ func readOldestBinlogEvents(ctx context.Context, server *sqlbase.Server) (events
 	const maxEvents = 200 // the first GTID of a domain stays unknown if it comes after this many events
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	l, err := server.DialAgent(ctx)
+	l, err := server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return nil, false
 	}

@@ -37,7 +37,7 @@ func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 	}
 	check(err)
 	defer server.Close()
-	conn, err := server.DialAgent(t.Context())
+	conn, err := server.DialWithAgentAccount(t.Context())
 	check(err)
 	defer conn.Close()
 	status := func() replicaStatus {

@@ -75,7 +75,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			}
 		}
 		applied, err := s.replica.RequireAllApplied(ctx, "CHANGE MASTER")
-		if err != nil && !sqlbase.SourceCanResend(err, source) {
+		if err != nil && !sqlbase.CanSourceResendUnapplied(err, source) {
 			return err
 		}
 		var discarded gtid.Set

@@ -17,7 +17,7 @@ const unsyncedRotateSize = 32 << 20
 // 10.11 with init_rpl_role = SLAVE). It then cannot replicate and needs a reclone. Such a server
 // therefore uses a higher size threshold.
 func (s *session) RotateLargeBinlog(ctx context.Context) error {
-	return s.RotateBinlogAbove(ctx, func() (int, error) {
+	return s.RotateBinlogIfLargerThan(ctx, func() (int, error) {
 		synced, err := s.Conn.QueryValue(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")
 		if synced == "1" {
 			return sqlbase.BinlogRotateSize, err

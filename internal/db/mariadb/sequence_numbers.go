@@ -100,7 +100,7 @@ func (s *session) binlogHasReachedSequence(ctx context.Context, next domainGTID)
 // transaction is in the binary log, which assigns the number. The connection's session keeps
 // waiting in the server, like a client's would.
 func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransaction) (markerRefusal string, err error) {
-	l, err := s.server.DialAgent(ctx)
+	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -34,7 +34,7 @@ func requireClonePlugin(ctx context.Context, l *sqlbase.Connection) error {
 // CloneFrom implements db.Cloner. It uses a separate connection, because the statement runs until
 // the copy is complete. If ctx ends, it kills the statement.
 func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, rate int64) error {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return fmt.Errorf("connect to the server: %w", sqlbase.ClassifyError(err))
 	}

@@ -54,7 +54,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.receiverPosition}
-	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
+	if o.History, err = sqlbase.ParseGTIDHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
 	o.Server = cluster.ServerFact{

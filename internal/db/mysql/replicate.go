@@ -156,7 +156,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.replica.ReplicateFrom(ctx, source, func(r replicaStatus) (err error) {
 		if source.Lagging {
 			err = s.replica.StopReceiverAndVerify(ctx)
-		} else if _, err = s.replica.RequireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SourceCanResend(err, source) {
+		} else if _, err = s.replica.RequireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.CanSourceResendUnapplied(err, source) {
 			err = nil
 		}
 		if err != nil {

@@ -68,7 +68,7 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountF
 	if err != nil {
 		return nil, fmt.Errorf("check the privileges of the agent account: %w", err)
 	}
-	l, err := s.DialWriter(ctx)
+	l, err := s.DialWithWriteProbeAccount(ctx)
 	if err != nil {
 		return found, fmt.Errorf("check the privileges of the write probe account: %w", err)
 	}

@@ -16,7 +16,7 @@ var fileRemovingStatement = regexp.MustCompile(`(?is)^\s*(/\*.*?\*/\s*)*(DROP|TR
 // the server refuses a query, for example because of a missing privilege, that part of the result
 // stays empty.
 func (s *Server) Activity(ctx context.Context) (db.ServerActivity, error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return db.ServerActivity{}, err
 	}
@@ -60,8 +60,8 @@ func parseActivity(sessions, transactions, status []map[string]string) db.Server
 	for _, row := range status {
 		v[strings.ToLower(strings.TrimPrefix(row["Variable_name"], "Innodb_"))] = ParseNumber(row["Value"])
 	}
-	// MariaDB reports the first variable of each pair, and MySQL the second. Both stall writers
-	// when the redo log is more than two thirds full.
+	// Each sum adds a MariaDB status variable and its MySQL equivalent; a server reports only one
+	// of them. Both flavors stall writers when the redo log is more than two thirds full.
 	used, capacity := v["checkpoint_age"]+v["redo_log_logical_size"], v["checkpoint_max_age"]+v["redo_log_capacity_resized"]
 	a.RedoFull = capacity > 0 && 3*used >= 2*capacity
 	a.PagesFlushed, a.FreePageWaits = v["buffer_pool_pages_flushed"]+v["pages_written"], v["buffer_pool_wait_free"]

@@ -12,7 +12,7 @@ import (
 // ApplierWork implements db.Server. It uses a separate connection, so that it never delays an
 // observation.
 func (s *Server) ApplierWork(ctx context.Context) (work db.UncommittedApplierWork, err error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return work, err
 	}

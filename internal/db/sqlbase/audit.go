@@ -84,13 +84,13 @@ const BinlogRotateSize = 4 << 20
 
 // RotateLargeBinlog implements db.PrimaryOps.
 func (s *Session) RotateLargeBinlog(ctx context.Context) error {
-	return s.RotateBinlogAbove(ctx, func() (int, error) { return BinlogRotateSize, nil })
+	return s.RotateBinlogIfLargerThan(ctx, func() (int, error) { return BinlogRotateSize, nil })
 }
 
-// RotateBinlogAbove starts a new binary log file if the current one has reached the size that
+// RotateBinlogIfLargerThan starts a new binary log file if the current one has reached the size that
 // threshold returns. Clients are waiting during the rotation, so it calls threshold only if the
 // file has reached BinlogRotateSize.
-func (s *Session) RotateBinlogAbove(ctx context.Context, threshold func() (int, error)) error {
+func (s *Session) RotateBinlogIfLargerThan(ctx context.Context, threshold func() (int, error)) error {
 	return s.RunStep(ctx, "rotate the binary log", func() error {
 		logs, err := s.Conn.Query(ctx, "SHOW BINARY LOGS")
 		if err != nil || len(logs) == 0 {

@@ -33,15 +33,15 @@ func (c processEntry) isKillable() bool {
 // the lock, which are few for a global lock. If all is true, it returns every client session in
 // that case.
 func (s *Server) ListBlockers(ctx context.Context, all bool) (db.BlockingSessions, error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return db.BlockingSessions{}, err
 	}
 	defer l.Close()
-	return s.listBlockers(ctx, l, all)
+	return s.listBlockingSessions(ctx, l, all)
 }
 
-func (s *Server) listBlockers(ctx context.Context, l *Connection, all bool) (db.BlockingSessions, error) {
+func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bool) (db.BlockingSessions, error) {
 	sessions, err := s.queryProcessList(ctx, l)
 	if err != nil {
 		return db.BlockingSessions{}, fmt.Errorf("list the sessions: %w", ClassifyError(err))
@@ -126,7 +126,7 @@ func globalLockHolderFilter(ctx context.Context, l *Connection) (func(processEnt
 
 // KillSession implements db.Server.
 func (s *Server) KillSession(ctx context.Context, thread uint64) error {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}

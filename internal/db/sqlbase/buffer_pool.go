@@ -18,7 +18,7 @@ const bufferPoolPollInterval = 100 * time.Millisecond
 // BufferPoolDumpFile returns the path of the file to which the server dumps its list of buffer pool pages,
 // and from which it loads that list.
 func (s *Server) BufferPoolDumpFile(ctx context.Context) (string, error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -47,7 +47,7 @@ func queryBufferPoolFile(ctx context.Context, l *Connection) (string, error) {
 // DumpBufferPool makes the server dump the list of the most recently used buffer pool pages, limited to
 // the given percentage. It waits until the dump is complete and returns the file path.
 func (s *Server) DumpBufferPool(ctx context.Context, percent int) (file string, err error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -90,7 +90,7 @@ func (s *Server) DumpBufferPool(ctx context.Context, percent int) (file string, 
 
 // Tablespaces returns the names of the server's tablespaces by ID. The IDs differ between servers.
 func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 // LoadBufferPool makes the server load the pages that its PoolFile lists, and waits until it has
 // finished. If ctx ends first, it aborts the load.
 func (s *Server) LoadBufferPool(ctx context.Context) (err error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (s *Server) LoadBufferPool(ctx context.Context) (err error) {
 func (s *Server) abortBufferPoolLoad(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}

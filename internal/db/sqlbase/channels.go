@@ -14,9 +14,10 @@ type NamedChannel struct {
 	Receiver, Applier string // states of the replication threads, such as Yes or No
 }
 
-// splitChannels separates the channels whose source is outside the cluster from those whose source
-// is a cluster node. The latter conflict with Baton's own channel and are returned as text.
-func (s *Server) splitChannels(named []NamedChannel) (outside []cluster.Channel, fromNodes []string) {
+// splitChannelsBySource separates the replication channels whose source is outside the cluster from
+// those whose source is a cluster node. Channels from a cluster node conflict with Baton's own
+// channel and are returned as text.
+func (s *Server) splitChannelsBySource(named []NamedChannel) (outside []cluster.Channel, fromNodes []string) {
 	for _, n := range named {
 		c := cluster.Channel{Name: n.Name, Source: fmt.Sprintf("%s:%d", n.Host, n.Port),
 			Running: n.Receiver != "No" || n.Applier != "No"}
@@ -32,7 +33,7 @@ func (s *Server) splitChannels(named []NamedChannel) (outside []cluster.Channel,
 // checkNamedChannels returns an error if a named channel replicates from a cluster node. Baton does
 // not configure replication in that case.
 func (s *Server) checkNamedChannels(named []NamedChannel) error {
-	if _, fromNodes := s.splitChannels(named); len(fromNodes) > 0 {
+	if _, fromNodes := s.splitChannelsBySource(named); len(fromNodes) > 0 {
 		return RefusalError(fromNodes[0] + " replicates from a cluster node, but Baton uses only the default channel: remove the named channel")
 	}
 	return nil

@@ -32,15 +32,15 @@ func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.C
 // dialFunc opens a connection. ctx limits the connection attempt.
 type dialFunc func(ctx context.Context) (*Connection, error)
 
-// DialAgent opens a new connection with the agent's account, for example for a long-running
+// DialWithAgentAccount opens a new connection with the agent's account, for example for a long-running
 // statement.
-func (s *Server) DialAgent(ctx context.Context) (*Connection, error) {
+func (s *Server) DialWithAgentAccount(ctx context.Context) (*Connection, error) {
 	return s.newDialer(s.Agent, false, nil)(ctx)
 }
 
-// DialWriter opens a new connection with the account that runs the write probe and writes epoch
+// DialWithWriteProbeAccount opens a new connection with the account that runs the write probe and writes epoch
 // markers.
-func (s *Server) DialWriter(ctx context.Context) (*Connection, error) {
+func (s *Server) DialWithWriteProbeAccount(ctx context.Context) (*Connection, error) {
 	return s.newDialer(s.Writer, false, nil)(ctx)
 }
 
@@ -73,7 +73,7 @@ func (s *Server) newDialer(account db.Account, multiStatements bool, settings ma
 	maps.Copy(all, s.dialect.SessionVariables)
 	maps.Copy(all, settings)
 	return func(ctx context.Context) (l *Connection, err error) {
-		defer func() { err = wrapAccountRefused(account.User, err) }()
+		defer func() { err = wrapAccountRefusedError(account.User, err) }()
 		account := s.withCurrentPassword(account)
 		l, err = connect(ctx, account, multiStatements, all, "unix", s.Socket, nil)
 		if err != nil && s.ExtraPort != 0 && VerdictOf(err) == db.VerdictTooManyConnections {
@@ -214,9 +214,9 @@ func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 		if err != nil {
 			return err
 		}
-		err = wrapAccountRefused(l.user, f(l))
+		err = wrapAccountRefusedError(l.user, f(l))
 		if VerdictOf(err) == db.VerdictDenied {
-			h.dropConn() // the server reloads an account's privileges at login
+			h.dropConn() // reconnect next time, because newly granted privileges apply only at login
 			return err
 		}
 		if !IsConnectionBroken(err) {
@@ -301,22 +301,22 @@ func ScanRows(r *sql.Rows) ([]map[string]string, error) {
 func (l *Connection) Query(ctx context.Context, q string, args ...any) ([]map[string]string, error) {
 	r, err := l.Conn.QueryContext(ctx, q, args...)
 	if err != nil {
-		return nil, redactBatonError(err)
+		return nil, redactInternalSQLError(err)
 	}
 	defer r.Close()
 	rows, err := ScanRows(r)
-	return rows, redactBatonError(err)
+	return rows, redactInternalSQLError(err)
 }
 
 // Exec runs one statement.
 func (l *Connection) Exec(ctx context.Context, q string, args ...any) error {
 	_, err := l.Conn.ExecContext(ctx, q, args...)
-	return redactBatonError(err)
+	return redactInternalSQLError(err)
 }
 
 // QueryValue runs a query and returns its single value as text.
 func (l *Connection) QueryValue(ctx context.Context, q string, args ...any) (string, error) {
 	var v sql.NullString
 	err := l.Conn.QueryRowContext(ctx, q, args...).Scan(&v)
-	return v.String, redactBatonError(err)
+	return v.String, redactInternalSQLError(err)
 }

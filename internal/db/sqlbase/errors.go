@@ -134,9 +134,9 @@ func isAuthNegotiationError(err error) bool {
 		func(known error) bool { return errors.Is(err, known) })
 }
 
-// wrapAccountRefused wraps err in a db.AccountRefusedError if it means that the server rejected the
+// wrapAccountRefusedError wraps err in a db.AccountRefusedError if it means that the server rejected the
 // user. Other errors are returned unchanged.
-func wrapAccountRefused(user string, err error) error {
+func wrapAccountRefusedError(user string, err error) error {
 	var known *db.AccountRefusedError
 	if VerdictOf(err) != db.VerdictDenied || errors.As(err, &known) {
 		return err

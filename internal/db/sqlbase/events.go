@@ -43,8 +43,8 @@ func listEvents(ctx context.Context, l *Connection) ([]scheduledEvent, error) {
 	return all, nil
 }
 
-// readRecordedEvents returns the enabled state of each event, as recorded by the primary.
-func readRecordedEvents(ctx context.Context, l *Connection) (map[string]bool, error) {
+// readSavedEventStates returns the enabled state of each event, as recorded by the primary.
+func readSavedEventStates(ctx context.Context, l *Connection) (map[string]bool, error) {
 	got, err := l.Query(ctx, "SELECT schema_name, event_name, enabled FROM baton.events")
 	if err != nil && VerdictOf(err) != db.VerdictNoSchema {
 		return nil, fmt.Errorf("read which scheduled events were enabled: %w", err)
@@ -64,14 +64,14 @@ func (s *Server) SaveScheduledEventStates(ctx context.Context) (changed bool, er
 		if err != nil {
 			return err
 		}
-		wasEnabled, err := readRecordedEvents(ctx, l)
-		changes = eventRecordUpdates(events, wasEnabled)
+		wasEnabled, err := readSavedEventStates(ctx, l)
+		changes = eventStateUpdateStatements(events, wasEnabled)
 		return err
 	})
 	if err != nil || len(changes) == 0 {
 		return false, err
 	}
-	l, err := s.DialWriter(ctx)
+	l, err := s.DialWithWriteProbeAccount(ctx)
 	if err != nil {
 		return false, fmt.Errorf("record scheduled events: %w", err)
 	}
@@ -84,9 +84,10 @@ func (s *Server) SaveScheduledEventStates(ctx context.Context) (changed bool, er
 	return true, nil
 }
 
-// eventRecordUpdates returns the statements that update the table baton.events. An event that still
-// has the replica-side status keeps its recorded state.
-func eventRecordUpdates(events []scheduledEvent, wasEnabled map[string]bool) []string {
+// eventStateUpdateStatements returns the statements that update the table baton.events, which
+// stores whether each scheduled event is enabled. If an event is still SLAVESIDE_DISABLED, its row
+// keeps the saved enabled flag.
+func eventStateUpdateStatements(events []scheduledEvent, wasEnabled map[string]bool) []string {
 	var changes []string
 	exists := map[string]bool{}
 	for _, e := range events {
@@ -107,7 +108,8 @@ func eventRecordUpdates(events []scheduledEvent, wasEnabled map[string]bool) []s
 	return changes
 }
 
-// isReplicaSideDisabled reports whether the event still has the status that replication gave it.
+// isReplicaSideDisabled reports whether the scheduled event still has the status SLAVESIDE_DISABLED
+// or REPLICA_SIDE_DISABLED, which replication gave it.
 func (e scheduledEvent) isReplicaSideDisabled() bool {
 	return strings.HasSuffix(e.status, "SIDE_DISABLED")
 }
@@ -127,7 +129,7 @@ func (s *Session) EnableEvents(ctx context.Context) (enabled, unknown []string, 
 		if err != nil {
 			return err
 		}
-		wasEnabled, err := readRecordedEvents(ctx, s.Conn)
+		wasEnabled, err := readSavedEventStates(ctx, s.Conn)
 		if err != nil {
 			return err
 		}

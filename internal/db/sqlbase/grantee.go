@@ -43,7 +43,8 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 		a.ClientHosts = []string{"%"}
 	}
 
-	// The loopback address is for the extra port, which has no unix socket.
+	// The agent also needs an account for 127.0.0.1, because the server's extra port is not
+	// reachable through a Unix socket.
 	for _, host := range []string{"localhost", "127.0.0.1"} {
 		if host == "localhost" || a.Agent.Password != "" {
 			add(a.Agent, host, p.agentPrivileges()...)
@@ -158,7 +159,7 @@ func (g Grantee) MissingPrivileges(has map[string][]string) []db.AccountFinding 
 	return missingPrivileges(g.String(), has, g.Required)
 }
 
-// IsWriter reports whether the write probe logs in as this account.
-func (g Grantee) IsWriter() bool {
+// IsWriteProbeAccount reports whether the write probe logs in as this account.
+func (g Grantee) IsWriteProbeAccount() bool {
 	return slices.ContainsFunc(g.Required, func(n RequiredPrivilege) bool { return n.Privilege == "CREATE" && n.On == batonSchemaScope })
 }

@@ -10,7 +10,7 @@ import (
 
 // GroupCommit implements db.GroupCommitter.
 func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommit, error) {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return db.GroupCommit{}, err
 	}
@@ -25,7 +25,7 @@ func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommit, error) {
 
 // SetGroupCommit implements db.GroupCommitter.
 func (s *Server) SetGroupCommit(ctx context.Context, g db.GroupCommit) error {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err
 	}

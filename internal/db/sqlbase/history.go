@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ParseHistory builds a db.GTIDHistory from the values of the server's variables.
-func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
+// ParseGTIDHistory builds a db.GTIDHistory from the values of the server's variables.
+func ParseGTIDHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
 	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, BinlogIndexPath: index}
 	var errLogged, errBase error
 	h.Logged, errLogged = gtid.Parse(logged)

@@ -17,7 +17,7 @@ func (s *Server) Identify(ctx context.Context) (db.Identity, error) {
 	var id db.Identity
 	var persisted []string
 	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
-		if id, err = s.identify(ctx, l); err == nil && s.dialect.ReadPersistedOptions != nil {
+		if id, err = s.readIdentity(ctx, l); err == nil && s.dialect.ReadPersistedOptions != nil {
 			persisted, err = s.dialect.ReadPersistedOptions(ctx, l)
 		}
 		return err
@@ -29,7 +29,7 @@ func (s *Server) Identify(ctx context.Context) (db.Identity, error) {
 	return id, nil
 }
 
-func (s *Server) identify(ctx context.Context, l *Connection) (db.Identity, error) {
+func (s *Server) readIdentity(ctx context.Context, l *Connection) (db.Identity, error) {
 	if err := s.dialect.checkFlavor(ctx, l); err != nil {
 		return db.Identity{}, err
 	}
@@ -40,7 +40,7 @@ func (s *Server) identify(ctx context.Context, l *Connection) (db.Identity, erro
 	if l.PID > 1 { // PID 1 means that systemd listens on the socket for the server
 		id.PID = l.PID
 	}
-	id.Incarnation = processIncarnation(id.PID)
+	id.Incarnation = processIncarnationID(id.PID)
 	return id, nil
 }
 
@@ -78,7 +78,7 @@ func (s *Server) CachedIdentity(ctx context.Context, l *Connection) (db.Identity
 	if s.identity.Incarnation != "" && s.identityConn == l {
 		return s.identity, nil
 	}
-	id, err := s.identify(ctx, l)
+	id, err := s.readIdentity(ctx, l)
 	if err != nil {
 		return db.Identity{}, err
 	}
@@ -86,8 +86,8 @@ func (s *Server) CachedIdentity(ctx context.Context, l *Connection) (db.Identity
 	return id, nil
 }
 
-// processIncarnation returns a string that changes on every restart of the process or the host.
-func processIncarnation(pid int) string {
+// processIncarnationID returns a string that changes on every restart of the process or the host.
+func processIncarnationID(pid int) string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
@@ -122,7 +122,8 @@ func NonDurableSettings(syncBinlog, flushLog string) (settings []string) {
 	if syncBinlog != "1" {
 		settings = append(settings, "sync_binlog="+syncBinlog)
 	}
-	// On MariaDB, 3 is like 1 with an additional flush between prepare and commit.
+	// On MariaDB, innodb_flush_log_at_trx_commit=3 is as durable as 1. It adds a flush between
+	// prepare and commit.
 	if flushLog != "1" && flushLog != "3" {
 		settings = append(settings, "innodb_flush_log_at_trx_commit="+flushLog)
 	}

@@ -27,8 +27,8 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 			case "Threads_connected":
 				load.Connections = int(n)
 			default:
-				// A refused connection is not an aborted connect, so the sum counts no connection
-				// twice.
+				// The server does not count a refused connection as an aborted one, so the sum
+				// counts no connection twice.
 				load.FailedConnections += n
 			}
 		}

@@ -61,14 +61,14 @@ func (s *Session) ExecWithKillTimeout(ctx context.Context, limit time.Duration, 
 		// If KILL QUERY fails, the server's own timeout ends the statement.
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if l, err := s.server.DialAgent(call); err == nil {
+		if l, err := s.server.DialWithAgentAccount(call); err == nil {
 			defer l.Close()
 			_ = l.Exec(call, fmt.Sprintf("KILL QUERY %d", ParseNumber(id)))
 		}
 	})
 	err = s.Exec(ctx, statement)
 	ended()
-	killer.Wait() // a late KILL must not hit the next statement
+	killer.Wait() // wait, so that a late KILL QUERY cannot interrupt the next statement
 	return err
 }
 
@@ -84,12 +84,12 @@ const maxListedItems = 3
 // The holder is usually the session that has been idle longest, so the longest times are listed
 // first.
 func (s *Server) describeLockHolders(ctx context.Context) string {
-	l, err := s.DialAgent(ctx)
+	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return ""
 	}
 	defer l.Close()
-	o, err := s.listBlockers(ctx, l, true)
+	o, err := s.listBlockingSessions(ctx, l, true)
 	if err != nil || o.WaitingFor == "" {
 		return ""
 	}

@@ -20,11 +20,11 @@ func (s *Server) CountLogins(ctx context.Context) ([]convergence.Login, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the clients of the server at %s: %w", s.Socket, err)
 	}
-	return groupLogins(all), nil
+	return countLoginsByUserAndHost(all), nil
 }
 
-// groupLogins counts the authenticated clients by user and host.
-func groupLogins(all []processEntry) []convergence.Login {
+// countLoginsByUserAndHost counts the authenticated clients by user and host.
+func countLoginsByUserAndHost(all []processEntry) []convergence.Login {
 	counts := map[convergence.Login]int{}
 	for _, c := range all {
 		if !c.isInternal && c.command != "Connect" {

@@ -14,7 +14,7 @@ func TestGroupLogins_CountsByUserAndHost(t *testing.T) {
 	}
 	own, connecting := client("baton", "localhost"), client("unauthenticated user", "10.0.0.1:5000")
 	own.isInternal, connecting.command = true, "Connect"
-	got := groupLogins([]processEntry{client("shop", "10.0.0.1:4711"), client("shop", "10.0.0.1:4712"), client("shop", "2001:db8::1:4711"),
+	got := countLoginsByUserAndHost([]processEntry{client("shop", "10.0.0.1:4711"), client("shop", "10.0.0.1:4712"), client("shop", "2001:db8::1:4711"),
 		client("admin", "localhost"), client("report", "web1.example:99"), own, connecting})
 	want := []convergence.Login{{User: "admin", Host: "localhost", Connections: 1}, {User: "report", Host: "web1.example", Connections: 1},
 		{User: "shop", Host: "10.0.0.1", Connections: 2}, {User: "shop", Host: "2001:db8::1", Connections: 1}}

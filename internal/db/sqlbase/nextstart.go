@@ -43,7 +43,7 @@ func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
 	if err != nil {
 		return o, fmt.Errorf("read the server's command line: %w", err)
 	}
-	_, args := splitLoaderArgs(strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00"))
+	_, args := splitDynamicLoaderArgs(strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00"))
 	selectors, given := splitOptionFileArgs(args[1:])
 	chosen := map[string]string{}
 	for _, s := range selectors {

@@ -54,7 +54,7 @@ func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.O
 	f.BinLog, f.LogUpdates = id.BinLog, id.LogUpdates
 
 	var conflicting []string
-	f.Channels, conflicting = s.splitChannels(sample.Replica.NamedChannels)
+	f.Channels, conflicting = s.splitChannelsBySource(sample.Replica.NamedChannels)
 	f.Replica = sample.Replica.toReplicaFact(s.NodeOf, conflicting, sample.ReplicaSemiSync)
 	if sample.Replica.Configured {
 		f.Replica.Received = sample.Received

@@ -60,13 +60,13 @@ func TestQuote_EscapesLiteralsAndIdentifiers(t *testing.T) {
 	}
 }
 
-func TestEventRecordUpdates_MatchPrimaryState(t *testing.T) {
+func TestSavedScheduledEventStates_MatchPrimary(t *testing.T) {
 	all := []scheduledEvent{
 		{"app", "new", "u@h", "ENABLED"}, {"app", "same", "u@h", "DISABLED"}, {"app", "off", "u@h", "DISABLED"},
 		{"app", "carried", "u@h", "SLAVESIDE_DISABLED"},
 	}
 	was := map[string]bool{"app.same": false, "app.off": true, "app.carried": true, "app.gone": true}
-	got := eventRecordUpdates(all, was)
+	got := eventStateUpdateStatements(all, was)
 	want := []string{
 		"REPLACE INTO baton.events VALUES ('app', 'new', true)",
 		"REPLACE INTO baton.events VALUES ('app', 'off', false)",

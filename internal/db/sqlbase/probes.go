@@ -39,8 +39,8 @@ func (s *Server) ReadProbe(ctx context.Context) db.ProbeResult {
 // only queue behind it.
 type writeProbe struct {
 	conn *SharedConn
-	// fallbackConn makes the write if the server rejects the account of conn, so that a problem
-	// with one account does not hide whether writes work. If nil, there is no fallback.
+	// fallbackConn runs the probe write if the server rejects the account that conn uses, so that a
+	// problem with one account does not hide whether writes work. If nil, there is no fallback.
 	fallbackConn  *SharedConn
 	fallbackWrite func(context.Context, *Connection) error
 
@@ -75,9 +75,9 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 		// is not mistaken for a lock that another client holds. If two connections map to the same
 		// row, the next row is tried.
 		row := l.ID % maxProbeRows
-		err := writeProbeRow(ctx, l, row)
+		err := commitProbeRow(ctx, l, row)
 		if VerdictOf(err) == db.VerdictLockWait {
-			err = writeProbeRow(ctx, l, (row+1)%maxProbeRows)
+			err = commitProbeRow(ctx, l, (row+1)%maxProbeRows)
 		}
 		return err
 	})
@@ -86,7 +86,7 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 // CustomQueryProbe implements db.Prober.
 func (s *Server) CustomQueryProbe(ctx context.Context, statement string) db.ProbeResult {
 	return s.runWriteProbe(ctx, &s.businessProbe, func(ctx context.Context, l *Connection) error {
-		return redactUserError(l.Exec(ctx, statement))
+		return redactUserSQLError(l.Exec(ctx, statement))
 	})
 }
 
@@ -103,7 +103,7 @@ func (s *Server) runWriteProbe(ctx context.Context, w *writeProbe, write func(co
 	}
 
 	for {
-		p, fresh := w.startOrJoinWrite(write)
+		p, fresh := w.getOrStartWrite(write)
 		if p == nil {
 			return newProbeResult(began, errConnClosed)
 		}
@@ -116,13 +116,13 @@ func (s *Server) runWriteProbe(ctx context.Context, w *writeProbe, write func(co
 		if fresh || err == nil && !before {
 			return p.probeResult(began, err)
 		}
-		// The result and duration of an older write do not show the server's current health, so
-		// write again.
+		// The write that just finished was started by an earlier probe. Its result and duration do
+		// not show the server's current health, so write again.
 	}
 }
 
-// startOrJoinWrite returns the write in progress, or starts a new one if there is none.
-func (w *writeProbe) startOrJoinWrite(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
+// getOrStartWrite returns the write in progress, or starts a new one if there is none.
+func (w *writeProbe) getOrStartWrite(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -161,16 +161,16 @@ func (w *writeProbe) runWrite(ctx context.Context, p *pendingWrite, write func(c
 // maxProbeRows is the maximum number of rows in the probe table.
 const maxProbeRows = 250
 
-// writeProbeRow commits a probe row. It waits for locks only as long as the flavor requires,
+// commitProbeRow commits a probe row. It waits for locks only as long as the flavor requires,
 // because a lock held by a backup is a valid probe result.
-func writeProbeRow(ctx context.Context, l *Connection, row uint64) error {
+func commitProbeRow(ctx context.Context, l *Connection, row uint64) error {
 	return l.Exec(ctx, "INSERT INTO baton.probe (id, writes) VALUES (?, 1) ON DUPLICATE KEY UPDATE writes = writes + 1",
 		row)
 }
 
-// writeProbeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
+// commitProbeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
 // account, which may bypass read_only.
-func writeProbeRowIfWritable(ctx context.Context, l *Connection) error {
+func commitProbeRowIfWritable(ctx context.Context, l *Connection) error {
 	return execIfWritable(ctx, l, "INSERT INTO baton.probe (id, writes) SELECT ?, 1"+ifWritableClause+
 		" ON DUPLICATE KEY UPDATE writes = writes + 1", l.ID%maxProbeRows)
 }

@@ -21,17 +21,17 @@ func (e redactedError) Error() string {
 
 func (e redactedError) Unwrap() error { return e.original }
 
-// redactBatonError redacts the error of one of Baton's statements, which may contain a password or
+// redactInternalSQLError redacts the error of one of Baton's statements, which may contain a password or
 // the rows that a rewind restores.
-func redactBatonError(err error) error {
+func redactInternalSQLError(err error) error {
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && redact.IsDataError(int(e.Number), string(e.SQLState[:])) {
 		return redactedError{e}
 	}
 	return err
 }
 
-// redactUserError redacts the error of a user's statement, which may read any row.
-func redactUserError(err error) error {
+// redactUserSQLError redacts the error of a user's statement, which may read any row.
+func redactUserSQLError(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
 	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); !ok || refused {
 		return err

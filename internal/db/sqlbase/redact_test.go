@@ -16,9 +16,9 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 		err     *mysql.MySQLError
 		verdict db.Verdict
 	}{
-		{redactBatonError, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
-		{redactBatonError, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
-		{redactUserError, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
+		{redactInternalSQLError, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
+		{redactInternalSQLError, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
+		{redactUserSQLError, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
 	} {
 		err := tt.redact(tt.err)
 		if strings.Contains(err.Error(), "private") || ErrorCode(err) != tt.err.Number || VerdictOf(err) != tt.verdict {

@@ -92,7 +92,7 @@ func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool)
 	f.Error = r.IOError
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
-	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // both flavors say "purged", but with different error numbers
+	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // match the text, because MySQL and MariaDB use different error numbers
 	if hint, refused := flavor.RemedyForAccountError(uint16(r.IOErrno)); refused {
 		f.Error += " (" + hint + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked
@@ -111,9 +111,9 @@ func (r Replica) verifyReceiverStopped() error {
 	return nil
 }
 
-// SourceCanResend reports whether err means only that the replica has unapplied transactions that
+// CanSourceResendUnapplied reports whether err means only that the replica has unapplied transactions that
 // the given source will send again.
-func SourceCanResend(err error, source db.Source) bool {
+func CanSourceResendUnapplied(err error, source db.Source) bool {
 	var unapplied *db.UnappliedTransactionsError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
 }

@@ -44,7 +44,8 @@ func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.Replica
 }
 
 // Detach runs the step that removes the replication source. It calls reset if replication is
-// configured and all received transactions are applied. A refusal names the given statement.
+// configured and all received transactions are applied. If some are unapplied, it returns an error
+// that names the given statement.
 func (s ReplicaSteps[R]) Detach(ctx context.Context, statement string, reset func() error) error {
 	return s.Session.RunStep(ctx, "remove the replication source", func() error {
 		r, err := s.RequireAllApplied(ctx, statement)
@@ -139,10 +140,10 @@ func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
 	return s.StopReceiverThread(ctx, r)
 }
 
-// RequireAllApplied stops the receiver and refuses the step if a received transaction is not
-// applied. A refusal leaves a running receiver unchanged, unless new transactions arrived while it
-// was being stopped. The returned status was read before the executed set, so if it shows a stopped
-// receiver, nothing has arrived since.
+// RequireAllApplied stops the replication receiver, and returns an error if a received transaction
+// is not applied. In that case a running receiver keeps running, unless the transactions arrived
+// while it was being stopped. The returned status was read before the executed GTID set, so if it
+// shows a stopped receiver, nothing has arrived since.
 func (s ReplicaSteps[R]) RequireAllApplied(ctx context.Context, step string) (R, error) {
 	r, err := s.checkNoBacklog(ctx, step)
 	if err != nil || r.commonStatus().IsReceiverStopped() {

@@ -26,7 +26,7 @@ func readRestartOptions(ctx context.Context, pid int, persisted []string, readOn
 		return db.RestartOptions{Detail: fmt.Sprintf("read the server's command line: %v", err)}
 	}
 	args := strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00")
-	launcher, args := splitLoaderArgs(args)
+	launcher, args := splitDynamicLoaderArgs(args)
 	files, given := splitOptionFileArgs(args[1:])
 
 	// Use the binary of the running process, even if an upgrade has replaced the file.
@@ -42,9 +42,9 @@ func readRestartOptions(ctx context.Context, pid int, persisted []string, readOn
 	return r
 }
 
-// splitLoaderArgs separates the arguments of an explicitly started dynamic loader (see ld.so(8))
+// splitDynamicLoaderArgs separates the arguments of an explicitly started dynamic loader (see ld.so(8))
 // from the server's arguments. A server with its own C library is started this way.
-func splitLoaderArgs(args []string) (launcher, server []string) {
+func splitDynamicLoaderArgs(args []string) (launcher, server []string) {
 	if !strings.HasPrefix(filepath.Base(args[0]), "ld-linux") {
 		return nil, args
 	}

@@ -35,14 +35,14 @@ var createTableStatements = [...]string{
 // EnsureSchema implements db.Server. It uses a separate connection with the writer's account, which
 // cannot bypass read_only.
 func (s *Server) EnsureSchema(ctx context.Context) error {
-	l, err := s.DialWriter(ctx)
+	l, err := s.DialWithWriteProbeAccount(ctx)
 	if err != nil {
 		return fmt.Errorf("create Baton's schema: %w", ClassifyError(err))
 	}
 	defer l.Close()
 
-	// Check first, because CREATE … IF NOT EXISTS is logged as a transaction even if it creates
-	// nothing.
+	// Check whether the tables exist first, because CREATE … IF NOT EXISTS is logged as a
+	// transaction even if it creates nothing.
 	n, err := l.QueryValue(ctx, "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ? AND table_name IN ('epochs', 'probe', 'events')", db.Schema)
 	if err != nil {
 		return fmt.Errorf("check whether Baton's schema exists: %w", ClassifyError(err))

@@ -77,7 +77,7 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))
 	s.ReadProbeConn = newSharedConn(s.newDialer(c.Agent, false, nil))
 	s.builtinProbe.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
-	s.builtinProbe.fallbackConn, s.builtinProbe.fallbackWrite = newSharedConn(s.newDialer(c.Agent, false, d.ProbeVariables)), writeProbeRowIfWritable
+	s.builtinProbe.fallbackConn, s.builtinProbe.fallbackWrite = newSharedConn(s.newDialer(c.Agent, false, d.ProbeVariables)), commitProbeRowIfWritable
 	s.businessProbe.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
 	return s, nil
 }
@@ -91,13 +91,13 @@ func (s *Server) Close() error {
 
 // WriteEpochMarker implements db.Server.
 func (s *Server) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
-	err := s.writeEpochMarkerWith(ctx, s.DialWriter, func(l *Connection) error {
-		return wrapAccountRefused(l.user, l.Exec(ctx, InsertEpochMarkerSQL, uint64(epoch), string(node)))
+	err := s.dialAndWriteEpochMarker(ctx, s.DialWithWriteProbeAccount, func(l *Connection) error {
+		return wrapAccountRefusedError(l.user, l.Exec(ctx, InsertEpochMarkerSQL, uint64(epoch), string(node)))
 	})
 	if VerdictOf(err) == db.VerdictDenied {
 		// Fall back to the agent's account, so that the new primary does not have to wait for the
 		// operator to fix the writer account.
-		fallbackErr := s.writeEpochMarkerWith(ctx, s.DialAgent, func(l *Connection) error {
+		fallbackErr := s.dialAndWriteEpochMarker(ctx, s.DialWithAgentAccount, func(l *Connection) error {
 			return execIfWritable(ctx, l, insertEpochMarkerIfWritableSQL, uint64(epoch), string(node))
 		})
 		if VerdictOf(fallbackErr) != db.VerdictDenied {
@@ -110,7 +110,7 @@ func (s *Server) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node
 	return nil
 }
 
-func (s *Server) writeEpochMarkerWith(ctx context.Context, open dialFunc, write func(*Connection) error) error {
+func (s *Server) dialAndWriteEpochMarker(ctx context.Context, open dialFunc, write func(*Connection) error) error {
 	l, err := open(ctx)
 	if err != nil {
 		return err

@@ -88,16 +88,16 @@ func (s *Session) RunStep(ctx context.Context, what string, f func() error) erro
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil, IsConnectionBroken(ignoreDriverRefusal(err)):
+	case ctx.Err() != nil, IsConnectionBroken(ignoreClientSideRefusal(err)):
 		s.brokenErr = err
 		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, err)
 	}
 	return fmt.Errorf("%s: %w", what, ClassifyError(err))
 }
 
-// ignoreDriverRefusal returns nil if err is a refusal by the driver itself, which leaves the
+// ignoreClientSideRefusal returns nil if err is a refusal by the driver itself, which leaves the
 // connection usable. Otherwise it returns err.
-func ignoreDriverRefusal(err error) error {
+func ignoreClientSideRefusal(err error) error {
 	var unapplied *db.UnappliedTransactionsError
 	var applier *db.ApplierError
 	var refused RefusalError

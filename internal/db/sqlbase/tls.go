@@ -90,7 +90,7 @@ func (s *Server) CheckSourceLogin(ctx context.Context, source db.Source) error {
 	l, err := connect(ctx, source.Account, false, SessionVariables(), "tcp",
 		net.JoinHostPort(source.Host, strconv.Itoa(source.Port)), client)
 	if err != nil {
-		return wrapAccountRefused(source.Account.User, err)
+		return wrapAccountRefusedError(source.Account.User, err)
 	}
 	defer l.Close()
 	account, has, err := queryGrants(ctx, l)

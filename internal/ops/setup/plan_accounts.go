@@ -155,7 +155,7 @@ func (a *accountPlan) verifyUnmanagedAccount(c account, g sqlbase.Grantee) {
 		}
 	}
 	for _, unbound := range a.privileges.ReadOnlyBypass {
-		if g.IsWriter() && slices.Contains(c.privileges["*.*"], unbound) {
+		if g.IsWriteProbeAccount() && slices.Contains(c.privileges["*.*"], unbound) {
 			problem(config.Error, "it has "+unbound+", with which the write probe would bypass read_only",
 				fmt.Sprintf("run REVOKE %s ON *.* FROM %s", unbound, c))
 		}
@@ -166,9 +166,9 @@ func (a *accountPlan) verifyUnmanagedAccount(c account, g sqlbase.Grantee) {
 // password file.
 func (a *accountPlan) configKeysOf(g sqlbase.Grantee) (key, file string) {
 	switch {
-	case g.IsWriter() && (g.User != a.serverConfig.Probe.User || a.serverConfig.Writer.PasswordFile != a.serverConfig.Probe.PasswordFile):
+	case g.IsWriteProbeAccount() && (g.User != a.serverConfig.Probe.User || a.serverConfig.Writer.PasswordFile != a.serverConfig.Probe.PasswordFile):
 		key, file = "server.writer.", a.serverConfig.Writer.PasswordFile
-	case g.User == a.serverConfig.Replication.User && !g.IsWriter():
+	case g.User == a.serverConfig.Replication.User && !g.IsWriteProbeAccount():
 		key, file = "server.replication.", a.serverConfig.Replication.PasswordFile
 	case g.User == a.serverConfig.Probe.User:
 		key, file = "server.probe.", a.serverConfig.Probe.PasswordFile
