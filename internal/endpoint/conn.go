@@ -54,7 +54,7 @@ func PreferContextError(ctx context.Context, err error) error {
 func TryEachServer[S any](ctx context.Context, servers []S, do func(context.Context, S) error, isFinal func(error) bool) error {
 	var errs []error
 	for i, server := range servers {
-		part, cancel := SplitDeadline(ctx, len(servers)-i)
+		part, cancel := WithShareOfDeadline(ctx, len(servers)-i)
 		err := do(part, server)
 		cancel()
 		if err == nil || isFinal(err) {
@@ -67,9 +67,9 @@ func TryEachServer[S any](ctx context.Context, servers []S, do func(context.Cont
 	return JoinErrors(errs)
 }
 
-// SplitDeadline returns a context for the first of n servers that are tried in order. It gets 1/n
+// WithShareOfDeadline returns a context for the first of n servers that are tried in order. It gets 1/n
 // of the remaining time, so a server that hangs leaves time for the others.
-func SplitDeadline(ctx context.Context, n int) (context.Context, context.CancelFunc) {
+func WithShareOfDeadline(ctx context.Context, n int) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok || n < 2 {
 		return context.WithCancel(ctx)

@@ -7,7 +7,7 @@
 //   - A local endpoint (package vip) exists on the primary's host. Pointing it to this host
 //     acquires it, and pointing it elsewhere releases it. It cannot move to a host that does not
 //     cooperate. It is dangerous on a partitioned host, so it expires with the lease even if no
-//     code runs. Anything that advertises it, for example to a router (HostLocal), is updated when
+//     code runs. Anything that advertises it, for example to a router (HostLocalEndpoint), is updated when
 //     the lease ends.
 //   - A per-host endpoint, such as the configuration file of a proxy, can point to any node. The
 //     agent on each such host points it to the primary that the cluster record names, whether or
@@ -71,20 +71,20 @@ type Endpoint interface {
 
 // A Maintainer is an Endpoint that needs periodic work while it points to the correct target, such
 // as restoring the normal DNS TTL some time after a failover or switchover.
-type Maintainer interface {
+type PeriodicMaintainer interface {
 	// Maintain is called after every Observe call that returns target. It must not change the
 	// target, and it follows the same rules as Set.
 	Maintain(ctx context.Context, target Target) error
 }
 
-// A HostLocal is an Endpoint that exists on every host and can point only to that host, such as a
+// A HostLocalEndpoint is an Endpoint that exists on every host and can point only to that host, such as a
 // route announced to a router. While this host has no desired target, clients are routed to another
 // host or to none.
-type HostLocal interface {
-	// StandBy stops routing clients to this host and keeps the endpoint ready to be set. It is
+type HostLocalEndpoint interface {
+	// EnsureStandbyState stops routing clients to this host and keeps the endpoint ready to be set. It is
 	// idempotent and is called repeatedly while the host is on standby. It returns an error if
 	// clients could not be routed here when needed, or if they are wrongly routed here now.
-	StandBy(ctx context.Context) error
+	EnsureStandbyState(ctx context.Context) error
 }
 
 // A StatusReporter is an Endpoint that can report more about its target, such as a load balancer
@@ -97,7 +97,7 @@ type StatusReporter interface {
 
 // A Runner is an Endpoint with background work, such as sessions with routers. Its owner calls Run
 // once, concurrently with the other methods, and waits for it. Run returns when ctx ends.
-type Runner interface {
+type BackgroundRunner interface {
 	Run(ctx context.Context)
 }
 

@@ -21,7 +21,7 @@ func (f stubEndpoint) Observe(context.Context) (endpoint.Target, error) {
 }
 func (f stubEndpoint) Set(context.Context, endpoint.Target) error { return nil }
 
-func TestVerify_ReportsTargetAndCause(t *testing.T) {
+func TestVerifyEndpoint_ReportsTargetAndCauseOfFailure(t *testing.T) {
 	for name, tt := range map[string]struct {
 		endpoint stubEndpoint
 		want     string

@@ -8,9 +8,10 @@ import (
 	"sync"
 )
 
-// ForEachInstance calls do concurrently for each instance of one endpoint, such as several load
-// balancers of the same kind. A failure on one instance does not affect the others. at holds the
-// address of each instance, and kind names their type in error messages.
+// ForEachInstance calls the function do concurrently for each instance of one endpoint, such as
+// several load balancers of the same kind. A failure on one instance does not affect the others.
+// The argument at lists the addresses of the instances, and kind names their type in error
+// messages.
 func ForEachInstance(kind string, at []string, do func(i int, at string) error) error {
 	errs := make([]error, len(at))
 	var all sync.WaitGroup
@@ -71,7 +72,7 @@ func (s *multiError) Unwrap() []error { return s.errs }
 func CommonTarget(at []string, targets []Target) (Target, error) {
 	for i, t := range targets {
 		if !t.HasSameNode(targets[0]) {
-			return Target{}, WrongTargetf("%s points to %s, but %s points to %s", at[0], targets[0], at[i], t)
+			return Target{}, WrongTargetErrorf("%s points to %s, but %s points to %s", at[0], targets[0], at[i], t)
 		}
 	}
 	return targets[0], nil
@@ -86,7 +87,7 @@ func (e *WrongTargetError) Error() string { return e.Message }
 // Unwrap returns ErrUnmanagedTarget.
 func (e *WrongTargetError) Unwrap() error { return ErrUnmanagedTarget }
 
-// WrongTargetf returns a *WrongTargetError with a formatted message.
-func WrongTargetf(format string, args ...any) error {
+// WrongTargetErrorf returns a *WrongTargetError with a formatted message.
+func WrongTargetErrorf(format string, args ...any) error {
 	return &WrongTargetError{fmt.Sprintf(format, args...)}
 }

@@ -17,8 +17,8 @@ type Timing struct {
 	CallTimeout time.Duration
 	// PollInterval is how often an endpoint is polled in the steady state.
 	PollInterval time.Duration
-	// RetryDelay is the delay after the first attempt and after any change. It doubles up to
-	// PollInterval.
+	// RetryDelay is the initial delay between two attempts to set or poll the endpoint. The delay
+	// doubles up to PollInterval, and is reset when the endpoint's state changes.
 	RetryDelay time.Duration
 }
 
@@ -35,7 +35,7 @@ type Reconciler struct {
 	Report func(State)
 	// OnCallDone, if not nil, receives the duration of each Set and Observe call, on Run's
 	// goroutine. Calls that were cancelled because the target changed are not reported.
-	OnCallDone func(call Call, took time.Duration, err error)
+	OnCallDone func(call CallKind, took time.Duration, err error)
 
 	mu            sync.Mutex
 	desiredTarget Target
@@ -43,17 +43,17 @@ type Reconciler struct {
 	wakeup        chan struct{}
 }
 
-// A Call names an operation on an endpoint: set or observe.
-type Call string
+// A Call is the kind of an operation on an endpoint: Set or Observe.
+type CallKind string
 
 // The endpoint calls whose duration is measured.
 const (
-	CallSet     Call = "set"
-	CallObserve Call = "observe"
+	CallSet     CallKind = "set"
+	CallObserve CallKind = "observe"
 )
 
 // timedCall calls the endpoint and reports the duration to OnCallDone.
-func (r *Reconciler) timedCall(ctx context.Context, call Call, what string, do func(context.Context) error) error {
+func (r *Reconciler) timedCall(ctx context.Context, call CallKind, what string, do func(context.Context) error) error {
 	began := time.Now()
 	err := r.callWithTimeout(ctx, what, do)
 	if r.OnCallDone != nil && ctx.Err() == nil {
@@ -63,7 +63,7 @@ func (r *Reconciler) timedCall(ctx context.Context, call Call, what string, do f
 }
 
 // SetTarget sets the desired target and cancels the work for the previous one. With the zero
-// Target, the endpoint keeps its last setting, and a HostLocal endpoint goes on standby.
+// Target, the endpoint keeps its last setting, and a HostLocalEndpoint endpoint goes on standby.
 func (r *Reconciler) SetTarget(target Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,10 +103,10 @@ func (r *Reconciler) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		work, cancel, want, wakeup := r.currentTarget(ctx)
 		r.Report(State{Name: r.Name, Kind: r.Kind, Want: want})
-		if local, ok := r.Endpoint.(HostLocal); want.Node != "" {
+		if local, ok := r.Endpoint.(HostLocalEndpoint); want.Node != "" {
 			r.reconcileTarget(work, want)
 		} else if ok {
-			r.standBy(work, local)
+			r.keepReadyButInactive(work, local)
 		}
 		cancel()
 		select {
@@ -133,7 +133,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		}
 
 		setErr := state.Problem
-		r.observe(ctx, &state)
+		r.readEndpointTarget(ctx, &state)
 		if state.Problem == nil || errors.Is(state.Problem, ErrUnmanagedTarget) || errors.Is(state.Problem, ErrUnobservable) {
 			failingSince = time.Time{}
 		} else if failingSince.IsZero() {
@@ -141,7 +141,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		}
 
 		state.Stale = state.Observed && !failingSince.IsZero() && time.Since(failingSince) >= staleAfter
-		if maintainer, isMaintainer := r.Endpoint.(Maintainer); isMaintainer && state.Converged && state.Problem == nil {
+		if maintainer, isMaintainer := r.Endpoint.(PeriodicMaintainer); isMaintainer && state.Converged && state.Problem == nil {
 			state.Problem = r.callWithTimeout(ctx, "maintain endpoint", func(ctx context.Context) error { return maintainer.Maintain(ctx, want) })
 		}
 		if ctx.Err() != nil {
@@ -155,7 +155,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 			state.SetUnverified, state.Problem = setErr == nil, nil
 		}
 		if !observeOnly && setErr != nil && !state.Converged {
-			state.Problem = setErr // the error from Set is closer to the root cause than the wrong target
+			state.Problem = setErr // report why Set failed; the wrong target is only a symptom
 		}
 		r.reportState(before, state)
 		var old *StaleEpochError
@@ -163,8 +163,8 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 			return // a newer epoch exists, so this target is obsolete
 		}
 		if state.Converged != before.Converged {
-			// Poll again soon, because a call from the previous epoch may still be in flight and
-			// arrive late.
+			// Poll again soon, because a Set call from the previous epoch may still be in flight
+			// and could overwrite the new target.
 			pause = r.Timing.RetryDelay
 			if before.Converged {
 				continue // the endpoint was changed externally, so repair it immediately
@@ -172,7 +172,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		}
 
 		if state.SetUnverified && !before.SetUnverified {
-			pause = r.Timing.RetryDelay // set the endpoint again soon, in case a call from the previous epoch arrives late
+			pause = r.Timing.RetryDelay // repeat Set soon, in case a delayed Set of the previous epoch overwrites the target
 		}
 		if state.Converged || state.SetUnverified {
 			state.Attempts = 0
@@ -184,12 +184,12 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	}
 }
 
-// standBy keeps a host-local endpoint inactive but ready until ctx ends.
-func (r *Reconciler) standBy(ctx context.Context, local HostLocal) {
+// keepReadyButInactive keeps a host-local endpoint inactive but ready until ctx ends.
+func (r *Reconciler) keepReadyButInactive(ctx context.Context, local HostLocalEndpoint) {
 	state := State{Name: r.Name, Kind: r.Kind}
 	for pause := r.Timing.RetryDelay; ; pause = min(2*pause, r.Timing.PollInterval) {
 		before := state
-		state.Problem = r.callWithTimeout(ctx, "enter standby", local.StandBy)
+		state.Problem = r.callWithTimeout(ctx, "enter standby", local.EnsureStandbyState)
 		if ctx.Err() != nil {
 			return
 		}
@@ -212,9 +212,9 @@ func retryAfterDelay(err error) time.Duration {
 	return 0
 }
 
-// observe reads the endpoint's target into state. If the read fails, state keeps the last known
+// readEndpointTarget reads the endpoint's target into state. If the read fails, state keeps the last known
 // target, so a failed read never causes a change.
-func (r *Reconciler) observe(ctx context.Context, state *State) {
+func (r *Reconciler) readEndpointTarget(ctx context.Context, state *State) {
 	var got Target
 	state.Problem = r.timedCall(ctx, CallObserve, "read target", func(ctx context.Context) (err error) {
 		got, err = r.Endpoint.Observe(ctx)

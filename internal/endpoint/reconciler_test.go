@@ -370,7 +370,7 @@ func (c *failingEndpoint) Observe(context.Context) (endpoint.Target, error) {
 	return endpoint.Target{}, errors.New("not known")
 }
 
-// fakeMaintainer is a fakeEndpoint that implements endpoint.Maintainer.
+// fakeMaintainer is a fakeEndpoint that implements endpoint.PeriodicMaintainer.
 type fakeMaintainer struct {
 	*fakeEndpoint
 	maintained  []endpoint.Target
@@ -407,14 +407,14 @@ func TestReconciler_MaintainsConvergedEndpoint(t *testing.T) {
 	})
 }
 
-// fakeHostLocal is a fakeEndpoint that implements endpoint.HostLocal.
+// fakeHostLocal is a fakeEndpoint that implements endpoint.HostLocalEndpoint.
 type fakeHostLocal struct {
 	fakeEndpoint
 	standBys   int
 	standByErr error
 }
 
-func (a *fakeHostLocal) StandBy(ctx context.Context) error {
+func (a *fakeHostLocal) EnsureStandbyState(ctx context.Context) error {
 	return a.call(ctx, &a.standByErr, func() { a.target, a.standBys = endpoint.Target{}, a.standBys+1 })
 }
 

@@ -15,8 +15,8 @@ type State struct {
 	// Stale is true if the endpoint was observed earlier, but Observe has now been failing for
 	// minutes.
 	Stale bool
-	// Converged is true if the endpoint was observed at the desired target since Want last changed
-	// or a wrong target was last found.
+	// Converged is true once the endpoint is observed to point to the desired target. It is reset
+	// when Want changes or a wrong target is observed.
 	Converged bool
 	// SetUnverified is true if the endpoint accepted Want but cannot be read back
 	// (ErrUnobservable).

@@ -87,7 +87,7 @@ func (s *Manager) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, ope
 // Run starts the goroutines of all endpoints. They stop when ctx is cancelled.
 func (s *Manager) Run(ctx context.Context, spawn func(func())) {
 	for _, e := range s.endpoints {
-		if runner, ok := e.Endpoint.(endpoint.Runner); ok {
+		if runner, ok := e.Endpoint.(endpoint.BackgroundRunner); ok {
 			spawn(func() { runner.Run(ctx) })
 		}
 		spawn(func() { e.Run(ctx) })
@@ -108,7 +108,7 @@ func (s *Manager) Close() error {
 // HasSessions reports whether any endpoint keeps sessions, such as BGP, that end with this process.
 func (s *Manager) HasSessions() bool {
 	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
-		_, runs := e.Endpoint.(endpoint.Runner)
+		_, runs := e.Endpoint.(endpoint.BackgroundRunner)
 		return runs
 	})
 }

@@ -41,7 +41,7 @@ type callLatencies struct {
 	set, observe convergence.LatencyHistogram
 }
 
-func (c *callLatencies) record(call endpoint.Call, took time.Duration, err error) {
+func (c *callLatencies) record(call endpoint.CallKind, took time.Duration, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	times := &c.observe

@@ -79,7 +79,7 @@ type Plan struct {
 }
 
 // NameEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
-// endpoint.Endpoint and endpoint.Maintainer.
+// endpoint.Endpoint and endpoint.PeriodicMaintainer.
 //
 // It reads the name from the vendor's API, not from a resolver, and does not wait until a change
 // has reached all of the vendor's name servers. An older epoch must not overwrite a name that a

@@ -9,7 +9,7 @@ import (
 )
 
 // ManagedName points a DNS name to a target by writing its records. Together with an Observe method
-// it implements endpoint.Endpoint, endpoint.Maintainer and endpoint.StatusReporter.
+// it implements endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.StatusReporter.
 type ManagedName struct {
 	Name
 	TTLs            TTLPolicy
@@ -25,7 +25,7 @@ func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
 	return l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) })
 }
 
-// Maintain implements endpoint.Maintainer. It updates the record's TTL to the value that applies
+// Maintain implements endpoint.PeriodicMaintainer. It updates the record's TTL to the value that applies
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
 	err := l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) && have.TTL == want.TTL })

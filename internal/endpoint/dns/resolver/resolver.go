@@ -49,7 +49,7 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 	if !expired && allUpdated {
 		return nil // all resolvers already return the target
 	}
-	ctx, cancel := endpoint.SplitDeadline(ctx, 2)
+	ctx, cancel := endpoint.WithShareOfDeadline(ctx, 2)
 	defer cancel()
 	if !expired {
 		soon, cancel := context.WithTimeout(ctx, earlyQueryTimeout)
@@ -173,7 +173,7 @@ func addressOf(rr dns.RR) netip.Addr {
 func query(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), kind)
-	first, cancel := endpoint.SplitDeadline(ctx, 2)
+	first, cancel := endpoint.WithShareOfDeadline(ctx, 2)
 	defer cancel()
 	answer, err := exchange(first, "udp", resolver, m)
 	if err == nil && !answer.Truncated {

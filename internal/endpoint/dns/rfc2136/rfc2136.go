@@ -58,7 +58,7 @@ type Key struct {
 	Secret    string // the secret in base64, as in key files
 }
 
-// Endpoint manages one DNS name. It implements endpoint.Endpoint and endpoint.Maintainer.
+// Endpoint manages one DNS name. It implements endpoint.Endpoint and endpoint.PeriodicMaintainer.
 type Endpoint struct {
 	record.ManagedName
 	name    string // the endpoint's name in the configuration

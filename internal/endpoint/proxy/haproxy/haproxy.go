@@ -115,7 +115,7 @@ func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Targe
 				return e.targetFor(n), e.checkServerUp(s)
 			}
 		}
-		return endpoint.Target{}, endpoint.WrongTargetf("%s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
+		return endpoint.Target{}, endpoint.WrongTargetErrorf("%s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
 	}
 
 	var ready []cluster.NodeName
@@ -136,7 +136,7 @@ func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Targe
 		return e.targetFor(ready[0]), e.checkServerUp(servers[e.serverNameFor(ready[0])])
 	}
 
-	return endpoint.Target{}, endpoint.WrongTargetf("backend %s routes to %v at the same time", e.o.Backend, ready)
+	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
 func (e *Endpoint) targetFor(n cluster.NodeName) endpoint.Target {
@@ -148,7 +148,7 @@ func (e *Endpoint) targetFor(n cluster.NodeName) endpoint.Target {
 // receives no clients.
 func (e *Endpoint) checkServerUp(s serverState) error {
 	if s.down {
-		return endpoint.WrongTargetf("%s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,
+		return endpoint.WrongTargetErrorf("%s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,
 			cmp.Or(s.health.String(), "down"))
 	}
 	return nil

@@ -44,16 +44,16 @@ func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName
 		case direct == routed && s.Node == node:
 			return nil
 		case direct == routed:
-			return endpoint.WrongTargetf("%s responds at %s, but %s specifies %s: check that this is the port of [routing:%s]", s.Node,
+			return endpoint.WrongTargetErrorf("%s responds at %s, but %s specifies %s: check that this is the port of [routing:%s]", s.Node,
 				e.o.Listen, e.o.File, node, e.o.Section)
 		}
 	}
 
 	if len(unreachable) > 0 {
-		return endpoint.WrongTargetf("%s responds at %s, but %s specifies %s, which is a different server. The responding server may be one of the unreachable replicas: %s; check that this is the port of [routing:%s]",
+		return endpoint.WrongTargetErrorf("%s responds at %s, but %s specifies %s, which is a different server. The responding server may be one of the unreachable replicas: %s; check that this is the port of [routing:%s]",
 			routed, e.o.Listen, e.o.File, node, strings.Join(unreachable, ", "), e.o.Section)
 	}
-	return endpoint.WrongTargetf("%s responds at %s, but is not the server of any node", routed, e.o.Listen)
+	return endpoint.WrongTargetErrorf("%s responds at %s, but is not the server of any node", routed, e.o.Listen)
 }
 
 // queryIdentity queries the identity of one server, over a connection that logs in and closes

@@ -134,7 +134,7 @@ func (e *Endpoint) checkFileLoaded(p reload.Process) error {
 		return fmt.Errorf("get the start time of MySQL Router: %w", err)
 	}
 	if began <= since {
-		return endpoint.WrongTargetf("MySQL Router (process %d) has not read %s: the process is older than the file", p.PID, e.o.File)
+		return endpoint.WrongTargetErrorf("MySQL Router (process %d) has not read %s: the process is older than the file", p.PID, e.o.File)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ type Options struct {
 	Servers      []tmpl.Server // the servers of all data nodes
 }
 
-// Endpoint manages one upstream of one nginx. It implements endpoint.Endpoint, endpoint.Maintainer
+// Endpoint manages one upstream of one nginx. It implements endpoint.Endpoint, endpoint.PeriodicMaintainer
 // and endpoint.StatusReporter, and is not safe for concurrent use.
 type Endpoint struct {
 	o         Options

@@ -32,7 +32,7 @@ const (
 	maxProbeBackoff     = 5 * time.Minute
 )
 
-// Maintain implements endpoint.Maintainer. It checks that a client that connects to nginx receives
+// Maintain implements endpoint.PeriodicMaintainer. It checks that a client that connects to nginx receives
 // the greeting of a database server. The server counts clients that disconnect without logging in,
 // so the probe stops after the first success in each epoch, and failed probes are retried with
 // increasing backoff.

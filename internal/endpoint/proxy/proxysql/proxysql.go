@@ -55,7 +55,7 @@ type Host struct {
 func (h Host) String() string { return net.JoinHostPort(h.Name, strconv.Itoa(h.Port)) }
 
 // Endpoint manages one writer hostgroup in one or more ProxySQL instances. It implements
-// endpoint.Endpoint, endpoint.Maintainer and endpoint.StatusReporter.
+// endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.StatusReporter.
 type Endpoint struct {
 	o           Options
 	tls         *tls.Config
@@ -155,13 +155,13 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 		return endpoint.Target{}, nil
 	case 1:
 	default:
-		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s at the same time",
+		return endpoint.Target{}, endpoint.WrongTargetErrorf("hostgroup %d routes to %s at the same time",
 			e.o.WriterHostgroup, strings.Join(names, " and "))
 	}
 
 	n, ok := e.nodeAt(in[0].Host)
 	if !ok {
-		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s, which is not the server of any node", e.o.WriterHostgroup,
+		return endpoint.Target{}, endpoint.WrongTargetErrorf("hostgroup %d routes to %s, which is not the server of any node", e.o.WriterHostgroup,
 			in[0].Host)
 	}
 	t := endpoint.Target{Node: n, Port: in[0].Port}
@@ -169,7 +169,7 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 		t.Addresses = []netip.Addr{address}
 	}
 	if in[0].status == statusShunned {
-		return t, endpoint.WrongTargetf("hostgroup %d contains %s, but ProxySQL has shunned it: connections to it failed, or ProxySQL's monitor cannot reach it", e.o.WriterHostgroup, n)
+		return t, endpoint.WrongTargetErrorf("hostgroup %d contains %s, but ProxySQL has shunned it: connections to it failed, or ProxySQL's monitor cannot reach it", e.o.WriterHostgroup, n)
 	}
 	return t, nil
 }
@@ -198,7 +198,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.forEachAdmin(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
-// Maintain implements endpoint.Maintainer. It saves changes that were loaded but not saved, and
+// Maintain implements endpoint.PeriodicMaintainer. It saves changes that were loaded but not saved, and
 // reports an error if ProxySQL's monitor also manages these hostgroups.
 func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {

@@ -47,7 +47,7 @@ func startBenchSpeaker(b *testing.B, kind string, withBFD bool) (testEnv, *bgp.E
 	o.RouterID = w.secondHostAddr()
 	s, _ := startSpeaker(b, o)
 	e := bgp.Open("bgp", s)
-	await(b, func() error { return e.StandBy(b.Context()) })
+	await(b, func() error { return e.EnsureStandbyState(b.Context()) })
 	return w, e
 }
 
@@ -57,7 +57,7 @@ func BenchmarkAnnounce(b *testing.B) {
 	for kind := range routers {
 		b.Run(kind, func(b *testing.B) {
 			w, e := startBenchSpeaker(b, kind, false)
-			await(b, func() error { return e.StandBy(b.Context()) })
+			await(b, func() error { return e.EnsureStandbyState(b.Context()) })
 			took := map[bool][]time.Duration{}
 			for b.Loop() {
 				for _, there := range []bool{true, false} {

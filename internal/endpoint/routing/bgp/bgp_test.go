@@ -130,7 +130,7 @@ func TestSpeaker_Announcements(t *testing.T) {
 	var stopAnother func()
 	w.another, stopAnother = startSpeaker(t, o)
 	refused := prepareRejectionTest(t, w)
-	await(t, func() error { return w.endpoint().StandBy(t.Context()) })
+	await(t, func() error { return w.endpoint().EnsureStandbyState(t.Context()) })
 	for name, test := range map[string]func(*testing.T, testEnv){
 		"passes the endpoint conformance suite":        testConformance,
 		"announces an address only while it is bound":  testAnnouncesOnlyBoundAddress,
@@ -144,14 +144,14 @@ func TestSpeaker_Announcements(t *testing.T) {
 			if err := bgp.Open("another", w.another).Set(t.Context(), endpoint.Target{Node: "unknown"}); err != nil {
 				t.Fatal(err)
 			}
-			await(t, func() error { return w.endpoint().StandBy(t.Context()) })
+			await(t, func() error { return w.endpoint().EnsureStandbyState(t.Context()) })
 			w.awaitRoutes(t, false)
 			test(t, w)
 		})
 	}
 
 	stopAnother()
-	await(t, func() error { return w.endpoint().StandBy(t.Context()) })
+	await(t, func() error { return w.endpoint().EnsureStandbyState(t.Context()) })
 	w.setAddressesPresent(t, true)
 	w.awaitRoutes(t, true)
 	stop()
@@ -239,7 +239,7 @@ func testStandbyUsesGracefulShutdown(t *testing.T, w testEnv) {
 		t.Fatal(err)
 	}
 	w.awaitRouteAttributes(t, "BGP.med: 3999999958", "BGP.community: (65001,50)")
-	if err := e.StandBy(t.Context()); err != nil {
+	if err := e.EnsureStandbyState(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRouteAttributes(t, "BGP.med: 4000000000", "(65535,0) (65001,50)")
@@ -295,7 +295,7 @@ func prepareRejectionTest(t *testing.T, w testEnv) func(*testing.T, testEnv) {
 		speakers["listen for BFD packets: listen udp4 :3784: bind: address already in use: check whether another BFD daemon runs on this host, such as FRR's bfdd"] = bgp.Open("taken", taken)
 		for want, e := range speakers {
 			await(t, func() error {
-				if err := e.StandBy(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
+				if err := e.EnsureStandbyState(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
 					return fmt.Errorf("%w, want %s …", err, want)
 				}
 				return nil

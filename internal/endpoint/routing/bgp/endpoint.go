@@ -10,7 +10,7 @@ import (
 )
 
 // Endpoint exposes the speaker's announcements as an endpoint. It implements endpoint.Endpoint,
-// endpoint.HostLocal, endpoint.Maintainer and endpoint.Runner. Except for Run, its methods are not
+// endpoint.HostLocalEndpoint, endpoint.PeriodicMaintainer and endpoint.BackgroundRunner. Except for Run, its methods are not
 // safe for concurrent use.
 type Endpoint struct {
 	*Speaker
@@ -87,13 +87,13 @@ func (e *Endpoint) checkAdvertised() error {
 	return nil
 }
 
-// Maintain implements endpoint.Maintainer. It reports session problems. One unreachable router out
+// Maintain implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable router out
 // of several does not misroute clients, but the operator should know about it.
 func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.checkSessions(true) }
 
 // StandBy implements endpoint.HostLocal. It checks that the sessions are up. Any address that is on
 // this host is announced so that routers prefer any other path.
-func (e *Endpoint) StandBy(context.Context) error {
+func (e *Endpoint) EnsureStandbyState(context.Context) error {
 	if err := e.setDesiredState(desiredState{role: roleStandby}); err != nil {
 		return err
 	}

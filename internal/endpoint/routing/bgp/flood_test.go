@@ -41,7 +41,7 @@ func (w testEnv) startFloodedEndpoint(t testing.TB) *bgp.Endpoint {
 func (w testEnv) testRouteFlood(t *testing.T, e *bgp.Endpoint, r bgptest.BIRD) {
 	const want = "neighbour 10.79.1.8 (AS 65000, we are AS 65001) has no session: the session was closed because the router sent more than 10000 routes"
 	await(t, func() error {
-		if err := e.StandBy(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if err := e.EnsureStandbyState(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
 			return fmt.Errorf("%w, want %s …", err, want)
 		}
 		return nil
@@ -65,11 +65,11 @@ func BenchmarkFullTable(b *testing.B) {
 		e := w.startFloodedEndpoint(b)
 		for began := time.Now(); time.Since(began) < 10*time.Second; {
 			most = max(most, residentKiB(b)-before)
-			_ = e.StandBy(b.Context())
+			_ = e.EnsureStandbyState(b.Context())
 		}
 		b.ReportMetric(float64(most)/1024, "MiB")
 		b.ReportMetric(0, "ns/op")
-		b.Log(e.StandBy(b.Context()))
+		b.Log(e.EnsureStandbyState(b.Context()))
 	}
 }
 

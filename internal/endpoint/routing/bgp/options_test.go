@@ -194,7 +194,7 @@ func TestSpeaker_SessionOptions(t *testing.T) {
 				v.expectNoSession(t, e, birds[v.multihop], frrs[v.multihop])
 				return
 			}
-			await(t, func() error { return e.StandBy(t.Context()) })
+			await(t, func() error { return e.EnsureStandbyState(t.Context()) })
 			if err := e.Set(t.Context(), targetAtEpoch(5)); err != nil {
 				t.Fatal(err)
 			}
@@ -273,7 +273,7 @@ func (v sessionCase) expectNoSession(t *testing.T, e *bgp.Endpoint, bird bgptest
 	t.Helper()
 	one, two := v.routerAddrs()
 	await(t, func() error {
-		err := e.StandBy(t.Context())
+		err := e.EnsureStandbyState(t.Context())
 		if err == nil {
 			return fmt.Errorf("the sessions came up unexpectedly")
 		}

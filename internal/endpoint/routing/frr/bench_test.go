@@ -62,7 +62,7 @@ func BenchmarkAnnounce(b *testing.B) {
 				w.frr.RunCommands(b, "configure terminal", "zebra work-queue 0")
 				at.RunCommands(b, "configure terminal", "zebra work-queue 0")
 			}
-			endpointtest.Eventually(b, 50*time.Millisecond, func() error { return w.endpoint().StandBy(b.Context()) })
+			endpointtest.Eventually(b, 50*time.Millisecond, func() error { return w.endpoint().EnsureStandbyState(b.Context()) })
 			var announce, withdraw []time.Duration
 			for b.Loop() {
 				for _, there := range []bool{true, false} {

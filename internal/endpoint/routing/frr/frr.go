@@ -44,7 +44,7 @@ type Options struct {
 }
 
 // Endpoint manages this host's announcements in FRR. It implements endpoint.Endpoint,
-// endpoint.HostLocal and endpoint.Maintainer, and is not safe for concurrent use.
+// endpoint.HostLocalEndpoint and endpoint.PeriodicMaintainer, and is not safe for concurrent use.
 type Endpoint struct {
 	o          Options
 	guard      endpoint.EpochGuard
@@ -151,7 +151,7 @@ func (e *Endpoint) explainNotAnnounced(a netip.Addr) error {
 	return fmt.Errorf("FRR does not announce %s: it has not detected the address on this host yet", a)
 }
 
-// Maintain implements endpoint.Maintainer. It reports session problems. One unreachable neighbour
+// Maintain implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable neighbour
 // out of several does not misroute clients, but the operator should know about it.
 func (e *Endpoint) Maintain(ctx context.Context, _ endpoint.Target) error {
 	v, err := e.queryStatus(ctx)
@@ -161,9 +161,9 @@ func (e *Endpoint) Maintain(ctx context.Context, _ endpoint.Target) error {
 	return e.checkNeighbors(v.neighbors)
 }
 
-// StandBy implements endpoint.HostLocal. It ensures that the network statements exist, and checks
+// EnsureStandbyState implements endpoint.HostLocalEndpoint. It ensures that the network statements exist, and checks
 // that the sessions are up and that FRR announces only addresses that this host has.
-func (e *Endpoint) StandBy(ctx context.Context) error {
+func (e *Endpoint) EnsureStandbyState(ctx context.Context) error {
 	v, err := e.queryStatus(ctx)
 	if err != nil {
 		return err

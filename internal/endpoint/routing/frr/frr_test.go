@@ -110,7 +110,7 @@ func setExpectingFailure(t *testing.T, e *frr.Endpoint) error {
 // waitReady waits until the session is up and the endpoint is in its steady standby state.
 func (w testEnv) waitReady(t testing.TB, e *frr.Endpoint) {
 	t.Helper()
-	endpointtest.Eventually(t, 50*time.Millisecond, func() error { return e.StandBy(t.Context()) })
+	endpointtest.Eventually(t, 50*time.Millisecond, func() error { return e.EnsureStandbyState(t.Context()) })
 }
 
 // All subtests share one environment, because a session takes seconds to come up.
@@ -241,7 +241,7 @@ func testReportsDownNeighbours(t *testing.T, w testEnv) {
 		"10.79.1.9": "FRR has no neighbour 10.79.1.9",
 	} {
 		e := w.endpoint(func(o *frr.Options) { o.Neighbors = []netip.Addr{router, netip.MustParseAddr(n)} })
-		if err := e.StandBy(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if err := e.EnsureStandbyState(t.Context()); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v, want %s …", n, err, want)
 		}
 	}
@@ -262,7 +262,7 @@ func testReportsDownNeighbours(t *testing.T, w testEnv) {
 		t.Errorf("with the only router missing: %v", err)
 	}
 	gone := w.endpoint(func(o *frr.Options) { o.Vtysh = []string{"vtysh", "--vty_socket", t.TempDir()} })
-	if err := gone.StandBy(t.Context()); err == nil || !strings.Contains(err.Error(), "check that FRR and its bgpd are running") {
+	if err := gone.EnsureStandbyState(t.Context()); err == nil || !strings.Contains(err.Error(), "check that FRR and its bgpd are running") {
 		t.Errorf("without FRR: %v", err)
 	}
 }
@@ -278,7 +278,7 @@ func TestFRR_RejectsDisabledImportCheck(t *testing.T) {
 	w.Router.AwaitRoute(t, service4, true)
 
 	e := w.endpoint()
-	for what, err := range map[string]error{"Set": e.Set(t.Context(), targetDB1()), "StandBy": e.StandBy(t.Context())} {
+	for what, err := range map[string]error{"Set": e.Set(t.Context(), targetDB1()), "StandBy": e.EnsureStandbyState(t.Context())} {
 		if err == nil || !strings.Contains(err.Error(), "no bgp network import-check") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -291,12 +291,12 @@ func testDetectsStrayAnnouncement(t *testing.T, w testEnv) {
 	w.DB.RunIP(t, "route add blackhole 10.99.0.50/32") // a route that a careful administrator might add
 	t.Cleanup(func() { w.DB.RunIP(t, "route del blackhole 10.99.0.50/32") })
 	w.Router.AwaitRoute(t, service4, true)
-	if err := w.endpoint().StandBy(t.Context()); err == nil ||
+	if err := w.endpoint().EnsureStandbyState(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "FRR has a route to 10.99.0.50 (kernel) although the address is not on this host") {
 		t.Errorf("the stray route was not reported: %v", err)
 	}
 	w.Router.AwaitRoute(t, service4, false)
-	if err := w.endpoint().StandBy(t.Context()); err == nil {
+	if err := w.endpoint().EnsureStandbyState(t.Context()); err == nil {
 		t.Error("the stray route was not reported a second time")
 	}
 	if config := w.frr.RunCommands(t, "show running-config bgpd"); strings.Contains(config, "network 10.99.0.50/32") {
@@ -311,7 +311,7 @@ func testIgnoresLearnedRoute(t *testing.T, w testEnv) {
 	w.DB.AwaitRoute(t, learned, true)
 	e := w.endpoint(func(o *frr.Options) { o.Addresses = []netip.Addr{learned} })
 	for range 2 {
-		if err := e.StandBy(t.Context()); err != nil {
+		if err := e.EnsureStandbyState(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}
@@ -357,7 +357,7 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	e := w.endpoint()
 	start := false
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
-		err := e.StandBy(t.Context())
+		err := e.EnsureStandbyState(t.Context())
 		if start = err != nil && strings.Contains(err.Error(), lost); !start && (err == nil || !strings.Contains(err.Error(), none)) {
 			return fmt.Errorf("unexpected StandBy result without IPv6 on the link: %w", err)
 		}
@@ -380,7 +380,7 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	// Apply the remedy from the error message. Retry, because FRR notices the address some time
 	// after the kernel.
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
-		err := e.StandBy(t.Context())
+		err := e.EnsureStandbyState(t.Context())
 		if err != nil && strings.Contains(err.Error(), lost) {
 			w.frr.RunCommands(t, "clear bgp 10.79.1.1")
 		}

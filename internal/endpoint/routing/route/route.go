@@ -52,7 +52,7 @@ type Options struct {
 }
 
 // Endpoint manages this host's routes to the VIPs. It implements endpoint.Endpoint and
-// endpoint.Maintainer, and is not safe for concurrent use. The caller must close it.
+// endpoint.PeriodicMaintainer, and is not safe for concurrent use. The caller must close it.
 //
 // The next hops of one metric form one nexthop group, which the routes to all addresses of a family
 // share. A failover or switchover replaces the group's members, which moves all routes at once.
@@ -91,7 +91,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
 }
 
-// Maintain implements endpoint.Maintainer. It restores next hops that the kernel removed while
+// Maintain implements endpoint.PeriodicMaintainer. It restores next hops that the kernel removed while
 // their interface was down.
 func (e *Endpoint) Maintain(_ context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
