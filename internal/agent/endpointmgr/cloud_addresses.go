@@ -60,7 +60,7 @@ func (o endpointParams) newCloudAddressEndpoint(a cloud.Address, to []string, er
 	if err != nil {
 		return nil, err
 	}
-	return cloud.OpenAddress(o.Name, a, config.CloudIDsByNode(to)), nil
+	return cloud.OpenAddressEndpoint(o.Name, a, config.CloudIDsByNode(to)), nil
 }
 
 func (o endpointParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
@@ -79,7 +79,7 @@ func (o endpointParams) cloudAPIClient(keysFile, url string, instance func() *cl
 		return a, nil
 	}
 
-	keys, err := cloud.ParseKeys(o.secret.Reveal())
+	keys, err := cloud.ParseAccessKeys(o.secret.Reveal())
 	a.Keys = keys
 	return a, err
 }

@@ -58,6 +58,6 @@ func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.Zo
 	if err != nil {
 		return nil, err
 	}
-	return cloud.OpenName(o.Name, cloud.NameOptions{Name: n.Name, Zone: zone, TTL: n.TTL, SwitchTTL: n.SwitchTTL,
+	return cloud.OpenDNSEndpoint(o.Name, cloud.DNSOptions{Name: n.Name, Zone: zone, TTL: n.TTL, SwitchTTL: n.SwitchTTL,
 		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
 }

@@ -53,9 +53,9 @@ type AddressEndpoint struct {
 	statusText string // status text from the last Observe call
 }
 
-// OpenAddress returns an endpoint for address. ids maps each node to its instance or interface ID.
-// OpenAddress does not connect to the vendor.
-func OpenAddress(name string, address Address, ids map[cluster.NodeName]string) *AddressEndpoint {
+// OpenAddressEndpoint returns an endpoint for address. ids maps each node to its instance or interface ID.
+// OpenAddressEndpoint does not connect to the vendor.
+func OpenAddressEndpoint(name string, address Address, ids map[cluster.NodeName]string) *AddressEndpoint {
 	return &AddressEndpoint{guard: endpoint.EpochGuard{Endpoint: name}, address: address, ids: ids}
 }
 
@@ -138,7 +138,7 @@ func nonEmptyIDs(ids ...string) []string {
 }
 
 // pollStep performs the next step of an asynchronous operation and reports whether the operation is
-// done. If it is not, waits describes what is still pending.
+// done. If it is not done, the string result describes what is still pending.
 type pollStep func(ctx context.Context) (done bool, waits string, err error)
 
 // pollUntilDone calls next repeatedly, with a pause between calls, until it is done or fails. It is
@@ -165,8 +165,8 @@ func pollUntilDone(ctx context.Context, pause time.Duration, next pollStep) erro
 var inProgressCodes = [...]string{"IncorrectEipStatus", "IncorrectHaVipStatus", "IncorrectStatus", "TaskConflict",
 	"OperationConflict", "OperationFailed.LastTokenProcessing", "LastTokenProcessing"}
 
-// ignoreInProgress returns nil if err has one of inProgressCodes, and err otherwise.
-func ignoreInProgress(err error) error {
+// ignoreInProgressError returns nil if err has one of inProgressCodes, and err otherwise.
+func ignoreInProgressError(err error) error {
 	var f *apiError
 	if errors.As(err, &f) && slices.ContainsFunc(inProgressCodes[:],
 		func(code string) bool { return strings.HasPrefix(f.Code, code) }) {

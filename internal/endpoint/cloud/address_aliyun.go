@@ -24,7 +24,7 @@ func withAliyunTarget(params url.Values, id string) url.Values {
 type AliyunEIP struct {
 	Aliyun
 	AllocationID     string
-	PrivateAddresses map[string]string // private address to point to, by interface ID
+	PrivateAddresses map[string]string // the private IP address that the elastic IP maps to, by interface ID
 	PollInterval     time.Duration     // poll interval during an operation; default 500 ms
 }
 
@@ -76,7 +76,7 @@ func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Attachment) error {
 		case e.Status == "Available":
 			err = a.callVPC(ctx, "AssociateEipAddress", params, nil)
 		}
-		return false, fmt.Sprintf("%s had status %s", e.IpAddress, e.Status), ignoreInProgress(err)
+		return false, fmt.Sprintf("%s had status %s", e.IpAddress, e.Status), ignoreInProgressError(err)
 	})
 }
 
@@ -139,12 +139,12 @@ func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error
 		case v.Status != "InUse" && v.Status != "Available":
 		case len(have) == 1 && other < 0:
 			return true, "", nil
-		case len(have) >= maxHAVIPInstances: // the target may already be one of the associated instances
+		case len(have) >= maxHAVIPInstances: // instance limit reached; the target may already be one of the instances
 			params.Set("Force", "True") // Force is required to remove the instance that receives the traffic
 			err = a.callVPC(ctx, "UnassociateHaVip", withAliyunTarget(params, have[other]), nil)
 		default:
 			err = a.callVPC(ctx, "AssociateHaVip", withAliyunTarget(params, id), nil)
 		}
-		return false, fmt.Sprintf("%s had status %s", v.IpAddress, v.Status), ignoreInProgress(err)
+		return false, fmt.Sprintf("%s had status %s", v.IpAddress, v.Status), ignoreInProgressError(err)
 	})
 }

@@ -26,7 +26,7 @@ func withAWSTarget(params url.Values, id string) url.Values {
 type ElasticIP struct {
 	AWS
 	AllocationID     string
-	PrivateAddresses map[string]string // private address by instance or interface ID; default: its first address
+	PrivateAddresses map[string]string // private IP to map to, by instance or interface ID; default: its first IP
 }
 
 // Attachments implements Address.

@@ -90,7 +90,7 @@ func newAddressFixture(t *testing.T, k addressKind) *addressFixture {
 func (s *addressFixture) endpoint() *cloud.AddressEndpoint { return s.openWithSecret(cloudtest.Secret) }
 
 func (s *addressFixture) openWithSecret(secret string) *cloud.AddressEndpoint {
-	return cloud.OpenAddress("address", s.open(s.URL, secret), map[cluster.NodeName]string{"db1": s.db1, "db2": s.db2})
+	return cloud.OpenAddressEndpoint("address", s.open(s.URL, secret), map[cluster.NodeName]string{"db1": s.db1, "db2": s.db2})
 }
 
 // attachTo attaches the parts of the address to the given IDs.
@@ -362,7 +362,7 @@ func TestElasticIP_DoesNotReplaceHostsOwnElasticIP(t *testing.T) {
 	s.WithLock(func() { s.state.hostEIPAddress = "10.77.0.12" })
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.ElasticIP)
 	eip.PrivateAddresses = map[string]string{db2Instance: "10.77.0.22"}
-	mustMoveTo(t, cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}), "db2")
+	mustMoveTo(t, cloud.OpenAddressEndpoint("address", eip, map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}), "db2")
 	s.WithLock(func() {
 		if s.state.hostEIPAddress == "" {
 			t.Error("the host lost its own Elastic IP")
@@ -374,7 +374,7 @@ func TestAliyunEIP_InterfaceRequiresPrivateAddress(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aliyun_eip"])
 	s.attachTo(db1ENI)
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.AliyunEIP)
-	e := cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1ENI, "db2": db2ENI})
+	e := cloud.OpenAddressEndpoint("address", eip, map[cluster.NodeName]string{"db1": db1ENI, "db2": db2ENI})
 	if err := e.Set(t.Context(), targetOf("db2", 7)); err == nil ||
 		!strings.Contains(err.Error(), "write it as eni-0db2/10.") || s.state.changes != 0 {
 		t.Errorf("without an address, after %d changes: %v", s.state.changes, err)

@@ -31,7 +31,7 @@ func (a Aliyun) callRPC(ctx context.Context, product, defaultURL, version, actio
 			Header: map[string]string{"x-acs-action": action, "x-acs-version": version}},
 		sign: func(r request, k Keys) http.Header {
 			header := signAliyunACS3(r, k, rand.Text(), a.now()).Header
-			header.Set("Accept", "application/json") // this header is not signed
+			header.Set("Accept", "application/json") // the Accept header is not part of the signature
 			return header
 		}}, into)
 }

@@ -157,12 +157,12 @@ func TestAPIClient_ReportsBadResponseAndDialError(t *testing.T) {
 	}
 }
 
-func TestParseKeys(t *testing.T) {
-	if k, err := ParseKeys(" AKID : s3cr3t/+=:x\n"); err != nil || k != (Keys{ID: "AKID", Secret: "s3cr3t/+=:x"}) {
+func TestParseAccessKeys_RequiresIDAndSecret(t *testing.T) {
+	if k, err := ParseAccessKeys(" AKID : s3cr3t/+=:x\n"); err != nil || k != (Keys{ID: "AKID", Secret: "s3cr3t/+=:x"}) {
 		t.Errorf("got %v, %v", k.ID, err)
 	}
 	for _, text := range []string{"", "s3cr3t", ":s3cr3t", "AKID:", "AKID: s3 cr3t"} {
-		if _, err := ParseKeys(text); err == nil || strings.Contains(err.Error(), "cr3t") {
+		if _, err := ParseAccessKeys(text); err == nil || strings.Contains(err.Error(), "cr3t") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -213,7 +213,7 @@ func TestInstanceRole_FetchesAndCachesKeys(t *testing.T) {
 			startFakeMetadata(t, i, &requests, tt.role)
 			want := Keys{ID: "AK", Secret: "SK", Token: "TK"}
 			for range 2 {
-				if got, err := i.Keys(t.Context()); err != nil || got != want {
+				if got, err := i.AccessKeys(t.Context()); err != nil || got != want {
 					t.Fatalf("got %v, %v", got, err)
 				}
 			}
@@ -223,7 +223,7 @@ func TestInstanceRole_FetchesAndCachesKeys(t *testing.T) {
 				t.Errorf("%d requests for credentials that are valid for an hour", once)
 			}
 			clock = now.Add(59 * time.Minute)
-			if _, err := i.Keys(t.Context()); err != nil || requests.Load() == once {
+			if _, err := i.AccessKeys(t.Context()); err != nil || requests.Load() == once {
 				t.Errorf("credentials that expire in one minute were not refreshed: %v", err)
 			}
 		})
@@ -239,7 +239,7 @@ func TestInstanceRole_ReportsMetadataErrors(t *testing.T) {
 	} {
 		i := NewEC2Role()
 		startFakeMetadata(t, i, new(atomic.Int32), role)
-		if _, err := i.Keys(t.Context()); err == nil || !strings.Contains(err.Error(), wantErr) ||
+		if _, err := i.AccessKeys(t.Context()); err == nil || !strings.Contains(err.Error(), wantErr) ||
 			strings.Contains(err.Error(), "s3cr3t") {
 			t.Errorf("%s: %v", role, err)
 		}
@@ -247,7 +247,7 @@ func TestInstanceRole_ReportsMetadataErrors(t *testing.T) {
 
 	gone := NewEC2Role()
 	gone.URL = "http://127.0.0.1:1"
-	if _, err := gone.Keys(t.Context()); err == nil || !strings.Contains(err.Error(), "from the AWS metadata service") {
+	if _, err := gone.AccessKeys(t.Context()); err == nil || !strings.Contains(err.Error(), "from the AWS metadata service") {
 		t.Errorf("no service: %v", err)
 	}
 }

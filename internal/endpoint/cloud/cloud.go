@@ -25,7 +25,7 @@ type APIClient struct {
 	// URL overrides the vendor's default URL, for example in a private cloud. It may be empty.
 	URL    string
 	Client httpclient.Client
-	Keys   Keyring
+	Keys   CredentialsProvider
 	// WallClock returns the time that is used in signatures. The default is time.Now.
 	WallClock func() time.Time
 }
@@ -59,10 +59,10 @@ type apiCall struct {
 	decode     func(answer []byte, into any) error
 }
 
-// do sends the request once, with the current credentials, and decodes the response into into. If
-// into is nil, the response is discarded.
+// do sends the API request once, with the current credentials, and decodes the response into the
+// last argument. If that argument is nil, the response is discarded.
 func (a APIClient) do(ctx context.Context, c apiCall, into any) error {
-	keys, err := a.Keys.Keys(ctx)
+	keys, err := a.Keys.AccessKeys(ctx)
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // A Keyring provides the currently valid API credentials.
-type Keyring interface {
-	Keys(ctx context.Context) (Keys, error)
+type CredentialsProvider interface {
+	AccessKeys(ctx context.Context) (Keys, error)
 }
 
 // Keys are the credentials that authenticate a caller to a vendor's API.
@@ -25,12 +25,12 @@ type Keys struct {
 	Token  string // session token of temporary keys; empty for permanent keys
 }
 
-// Keys implements Keyring for static credentials, such as those from a file.
-func (k Keys) Keys(context.Context) (Keys, error) { return k, nil }
+// AccessKeys implements Keyring for static credentials, such as those from a file.
+func (k Keys) AccessKeys(context.Context) (Keys, error) { return k, nil }
 
-// ParseKeys parses a credentials file, which contains ID:SECRET on one line. Errors never include
+// ParseAccessKeys parses a credentials file, which contains ID:SECRET on one line. Errors never include
 // the file's content.
-func ParseKeys(text string) (Keys, error) {
+func ParseAccessKeys(text string) (Keys, error) {
 	id, secret, ok := strings.Cut(strings.TrimSpace(text), ":")
 	id, secret = strings.TrimSpace(id), strings.TrimSpace(secret)
 	if !ok || id == "" || secret == "" || strings.ContainsAny(id+secret, " \t") {
@@ -82,8 +82,8 @@ func NewCVMRole() *InstanceRole {
 // request latency and clock skew.
 const expiryMargin = 2 * time.Minute
 
-// Keys implements Keyring.
-func (i *InstanceRole) Keys(ctx context.Context) (Keys, error) {
+// AccessKeys implements Keyring.
+func (i *InstanceRole) AccessKeys(ctx context.Context) (Keys, error) {
 	now := APIClient{WallClock: i.WallClock}.now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -124,7 +124,7 @@ func (i *InstanceRole) fetchKeys(ctx context.Context) (Keys, time.Time, error) {
 		return Keys{}, none, err
 	}
 
-	// The three vendors use different names for the same fields.
+	// AWS, Alibaba Cloud and Tencent Cloud use different JSON names for the same credential fields.
 	var got struct {
 		Code                                          string
 		AccessKeyID                                   string `json:"AccessKeyId"`

@@ -17,8 +17,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// NameOptions configures a NameEndpoint.
-type NameOptions struct {
+// DNSOptions configures a DNSEndpoint.
+type DNSOptions struct {
 	Name string // fully qualified domain name
 	Zone Zone
 	// TTL is the normal time to live of the DNS record. After a failover or switchover, SwitchTTL
@@ -50,16 +50,16 @@ type Record struct {
 	Type  string // for example A, AAAA, CNAME or TXT
 	Value string // a TXT value has no quotes
 	TTL   uint32 // time to live in seconds
-	// Line is the group of clients that receive this record, if the vendor supports such groups.
-	// Empty means all clients.
+	// Line is the DNS resolution line: the group of clients that receive this DNS record, if the
+	// vendor supports such groups. Empty means all clients.
 	Line string
-	// Disabled is true if the record is not served to any client.
+	// Disabled is true if the DNS record is not served to any client.
 	Disabled bool
 	// UnmanagedReason describes special treatment of the DNS record by the vendor, such as an alias
 	// or a proxy. Error messages put this text after the DNS name.
 	UnmanagedReason string
 
-	raw any // the vendor's representation of the record
+	raw any // the DNS record in the vendor's own format
 }
 
 // Plan describes the changes to make in a zone. Its IDs refer to existing records.
@@ -70,15 +70,16 @@ type Plan struct {
 	// AddressUpToDate is true if that record needs no change.
 	Address         Record
 	AddressUpToDate bool
-	// ExistingTXT lists the epoch TXT records that were read. EpochTXT is the only one that should
-	// remain. If it has an ID, it replaces the record with that ID. StaleTXT lists the other
-	// records. EpochUpToDate is true if the replaced record needs no change.
+	// ExistingTXT lists the TXT records with an epoch number that were read. EpochTXT is the only
+	// one that should remain; if it has an ID, it replaces the existing record with that ID.
+	// StaleTXT lists the other existing TXT records. EpochUpToDate is true if the record that
+	// EpochTXT replaces needs no change.
 	ExistingTXT, StaleTXT []Record
 	EpochTXT              Record
 	EpochUpToDate         bool
 }
 
-// NameEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
+// DNSEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
 // endpoint.Endpoint and endpoint.PeriodicMaintainer.
 //
 // It reads the name from the vendor's API, not from a resolver, and does not wait until a change
@@ -87,23 +88,23 @@ type Plan struct {
 // API supports conditional updates, both records change in one request, which fails if the epoch
 // record has changed since it was read. Otherwise the epoch is written first and read back, which
 // leaves a race window of one request.
-type NameEndpoint struct {
+type DNSEndpoint struct {
 	record.ManagedName
 	endpointName string // the endpoint's name in the configuration
-	options      NameOptions
+	options      DNSOptions
 }
 
 // propagationDelay is how long after its TTL an old record may still be found in a resolver. The
 // vendor's name servers lag behind its API by up to a minute.
 const propagationDelay = time.Minute
 
-// OpenName returns an endpoint for a DNS name. It does not connect to the vendor.
-func OpenName(name string, o NameOptions) *NameEndpoint {
+// OpenDNSEndpoint returns an endpoint for a DNS name. It does not connect to the vendor.
+func OpenDNSEndpoint(name string, o DNSOptions) *DNSEndpoint {
 	if o.Now == nil {
 		o.Now = clock.Now
 	}
 	o.Name = canonicalName(o.Name)
-	e := &NameEndpoint{endpointName: name, options: o}
+	e := &DNSEndpoint{endpointName: name, options: o}
 	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.writeRecords,
 		TTLs:            record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
 		ResolverChecker: resolver.Checker{Name: o.Name, Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
@@ -113,7 +114,7 @@ func OpenName(name string, o NameOptions) *NameEndpoint {
 func canonicalName(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
 // Observe implements endpoint.Endpoint. A name that does not exist has an empty target.
-func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
+func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	have, err := e.readRecords(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
@@ -124,7 +125,7 @@ func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // maxWriteAttempts limits how often one write reads the DNS records and tries to change them.
 const maxWriteAttempts = 8
 
-func (e *NameEndpoint) writeRecords(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
+func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
 	for range maxWriteAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -134,7 +135,7 @@ func (e *NameEndpoint) writeRecords(ctx context.Context, want record.Desired, is
 			return err
 		}
 		current := summarizeRecords(have)
-		if newer, ok := newerEpoch(current.TXTValues, want.EpochTXT); ok {
+		if newer, ok := findNewerEpoch(current.TXTValues, want.EpochTXT); ok {
 			return &endpoint.StaleEpochError{Endpoint: e.endpointName, Requested: want.EpochTXT.Epoch, Known: newer}
 		}
 		if isSatisfied(current) {
@@ -147,9 +148,9 @@ func (e *NameEndpoint) writeRecords(ctx context.Context, want record.Desired, is
 	return fmt.Errorf("set %s: the name or its epoch record changed between read and write in each of %d attempts", e.options.Name, maxWriteAttempts)
 }
 
-// newerEpoch returns the highest epoch of the same cluster in texts, and whether it is higher than
-// the given one.
-func newerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, newer bool) {
+// findNewerEpoch returns the highest epoch that the given TXT values store for this cluster, and
+// whether it is higher than the given epoch.
+func findNewerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, newer bool) {
 	epoch = than.Epoch
 	for _, text := range texts {
 		if parsed, err := record.ParseEpochTXT(text); err == nil && parsed.Cluster == than.Cluster && parsed.Epoch > epoch {
@@ -164,7 +165,7 @@ type zoneRecords struct{ name, epoch []Record }
 
 // readRecords fetches the DNS records of the name and its epoch TXT record in parallel, because
 // each API call is slow.
-func (e *NameEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
+func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	var have zoneRecords
 	var epochErr error
 	var both sync.WaitGroup
@@ -173,7 +174,7 @@ func (e *NameEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	have.name, err = e.options.Zone.Records(ctx, e.options.Name)
 	both.Wait()
 	if err == nil {
-		err = epochErr // if both calls fail, the errors are usually the same
+		err = epochErr // report only one error; if both calls fail, the cause is usually the same
 	}
 	return have, err
 }
@@ -264,9 +265,9 @@ type recordWriter interface {
 	remove(ctx context.Context, r Record) error
 }
 
-// applyStepwise executes a plan one record at a time. It writes the epoch record first and returns
+// applyOneRecordAtATime executes a plan one record at a time. It writes the epoch record first and returns
 // false, so that the caller reads the records again before the address is changed.
-func applyStepwise(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
+func applyOneRecordAtATime(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
 	drop, put, upToDate, done := p.ToDelete, p.Address, p.AddressUpToDate, true
 	if !p.EpochUpToDate || len(p.StaleTXT) > 0 {
 		drop, put, upToDate, done = p.StaleTXT, p.EpochTXT, p.EpochUpToDate, false

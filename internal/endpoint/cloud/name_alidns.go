@@ -22,9 +22,9 @@ func relativeName(name, zone string) string {
 	return strings.TrimSuffix(name, "."+zone)
 }
 
-// normalizeLine returns "" for the vendor's default resolution line (the group of all DNS clients),
+// normalizeResolutionLine returns "" for the vendor's default resolution line (the group of all DNS clients),
 // and any other line unchanged.
-func normalizeLine(vendorLine string, defaultLines ...string) string {
+func normalizeResolutionLine(vendorLine string, defaultLines ...string) string {
 	if slices.Contains(defaultLines, vendorLine) {
 		return ""
 	}
@@ -52,14 +52,16 @@ func (z *AliDNS) Records(ctx context.Context, name string) ([]Record, error) {
 	for _, r := range answer.DomainRecords.Record {
 		if strings.EqualFold(r.RR, relativeName(name, z.Zone)) {
 			all = append(all, Record{ID: r.RecordID, Name: name, Type: r.Type, Value: unquoteTXT(r.Value), TTL: r.TTL,
-				Line: normalizeLine(r.Line, "default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
+				Line: normalizeResolutionLine(r.Line, "default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
 		}
 	}
 	return all, nil
 }
 
 // Apply implements Zone.
-func (z *AliDNS) Apply(ctx context.Context, p Plan) (bool, error) { return applyStepwise(ctx, z, p) }
+func (z *AliDNS) Apply(ctx context.Context, p Plan) (bool, error) {
+	return applyOneRecordAtATime(ctx, z, p)
+}
 
 func (z *AliDNS) params(r Record) url.Values {
 	return url.Values{"RR": {relativeName(r.Name, z.Zone)}, "Type": {r.Type}, "Value": {r.Value},

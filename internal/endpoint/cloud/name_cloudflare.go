@@ -69,7 +69,7 @@ func (z *CloudflareZone) Apply(ctx context.Context, p Plan) (bool, error) {
 	batch.Posts = append(batch.Posts, cloudflareRecord{Type: "TXT", Name: p.EpochTXT.Name,
 		Content: quoteTXT(p.EpochTXT.Value), TTL: p.EpochTXT.TTL})
 	err := z.callDNS(ctx, http.MethodPost, z.Zone, "/batch", nil, batch, nil)
-	if hasErrorCode(err, "81044", "81057", "81058") { // record not found, or already exists
+	if hasErrorCode(err, "81044", "81057", "81058") { // Cloudflare's codes for a DNS record that is missing or already exists
 		return false, nil
 	}
 	return err == nil, err

@@ -18,12 +18,12 @@ type DNSPod struct {
 	Zone string // domain name of the zone
 
 	mu              sync.Mutex
-	unlistedRecords []unlistedRecord
+	unlistedRecords []notYetListedRecord
 }
 
-// unlistedRecord is a record that has been added but is not yet in the record list. It has no ID if
+// notYetListedRecord is a record that has been added but is not yet in the record list. It has no ID if
 // another writer added it, because the vendor then only reports that an identical record exists.
-type unlistedRecord struct {
+type notYetListedRecord struct {
 	Record
 	addedAt time.Time
 }
@@ -71,16 +71,16 @@ func (z *DNSPod) Records(ctx context.Context, name string) ([]Record, error) {
 		if strings.EqualFold(r.Name, request.Subdomain) {
 			all = append(all, Record{ID: strconv.FormatUint(r.RecordID, 10), Name: name, Type: r.Type,
 				Value: unquoteTXT(r.Value), TTL: r.TTL,
-				Line: normalizeLine(r.Line, dnspodDefaultLine, "Default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
+				Line: normalizeResolutionLine(r.Line, dnspodDefaultLine, "Default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
 		}
 	}
-	return z.appendUnlisted(ctx, name, all)
+	return z.appendNotYetListedRecords(ctx, name, all)
 }
 
-// appendUnlisted appends the records of a name that are too new to be in the record list.
-func (z *DNSPod) appendUnlisted(ctx context.Context, name string, listed []Record) ([]Record, error) {
+// appendNotYetListedRecords appends the records of a name that are too new to be in the record list.
+func (z *DNSPod) appendNotYetListedRecords(ctx context.Context, name string, listed []Record) ([]Record, error) {
 	z.mu.Lock()
-	z.unlistedRecords = slices.DeleteFunc(z.unlistedRecords, func(n unlistedRecord) bool {
+	z.unlistedRecords = slices.DeleteFunc(z.unlistedRecords, func(n notYetListedRecord) bool {
 		return time.Since(n.addedAt) > listIndexDelay || slices.ContainsFunc(listed, func(r Record) bool {
 			return r.Name == n.Name && (r.ID == n.ID || n.ID == "" && r.Type == n.Type)
 		})
@@ -120,19 +120,21 @@ func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool,
 		return r, false, nil
 	}
 	if f := (*apiError)(nil); errors.As(err, &f) && f.kind() == kindPermissionDenied {
-		return r, true, nil // list-only credentials: assume that the record is unchanged until it is listed
+		return r, true, nil // the credentials can only list DNS records; assume that this one is unchanged
 	}
 	info := answer.RecordInfo
 	r.Type, r.Value, r.TTL, r.Line, r.Disabled = info.RecordType, unquoteTXT(info.Value), info.TTL,
-		normalizeLine(info.RecordLine, dnspodDefaultLine, "Default"), info.Enabled == 0
+		normalizeResolutionLine(info.RecordLine, dnspodDefaultLine, "Default"), info.Enabled == 0
 	return r, err == nil, err
 }
 
 // Apply implements Zone.
-func (z *DNSPod) Apply(ctx context.Context, p Plan) (bool, error) { return applyStepwise(ctx, z, p) }
+func (z *DNSPod) Apply(ctx context.Context, p Plan) (bool, error) {
+	return applyOneRecordAtATime(ctx, z, p)
+}
 
 func (z *DNSPod) recordParams(r Record) dnspodRecordParams {
-	id, _ := strconv.ParseUint(r.ID, 10, 64) // the ID was formatted from a number
+	id, _ := strconv.ParseUint(r.ID, 10, 64) // parsing cannot fail, because the ID was formatted from a number
 	return dnspodRecordParams{Domain: z.Zone, RecordID: id, SubDomain: relativeName(r.Name, z.Zone), RecordType: r.Type,
 		RecordLine: dnspodDefaultLine, RecordLineID: "0", Value: r.Value, TTL: r.TTL}
 }
@@ -150,7 +152,7 @@ func (z *DNSPod) add(ctx context.Context, r Record) error {
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.unlistedRecords = append(z.unlistedRecords, unlistedRecord{r, time.Now()})
+	z.unlistedRecords = append(z.unlistedRecords, notYetListedRecord{r, time.Now()})
 	return nil
 }
 

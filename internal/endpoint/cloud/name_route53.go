@@ -87,8 +87,8 @@ func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
 	deleted := map[*rrset]bool{}
 	for _, r := range slices.Concat(p.ToDelete, p.ExistingTXT) {
 		s := r.raw.(*rrset)
-		// UPSERT replaces a set that has the address's type and no routing policy, so it needs no
-		// DELETE.
+		// UPSERT replaces a record set that has the same type as the new address record and no
+		// routing policy, so such a set needs no DELETE.
 		if deleted[s] || s.Type == p.Address.Type && s.SetIdentifier == "" {
 			continue
 		}

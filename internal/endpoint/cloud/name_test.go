@@ -57,12 +57,12 @@ func newZoneFixture(t *testing.T, v dnsVendor) *zoneFixture {
 
 const unrelatedRecords = testName + " 300 TXT v=spf1 -all\nwww." + zoneName + " 300 A 192.0.2.80"
 
-func (s *zoneFixture) open() *cloud.NameEndpoint {
+func (s *zoneFixture) open() *cloud.DNSEndpoint {
 	return s.openWithKeys(cloudtest.ID, cloudtest.Secret)
 }
 
-func (s *zoneFixture) openWithKeys(id, secret string) *cloud.NameEndpoint {
-	return cloud.OpenName("name", cloud.NameOptions{Name: testName, Zone: s.dnsVendor.open(s.URL, id, secret),
+func (s *zoneFixture) openWithKeys(id, secret string) *cloud.DNSEndpoint {
+	return cloud.OpenDNSEndpoint("name", cloud.DNSOptions{Name: testName, Zone: s.dnsVendor.open(s.URL, id, secret),
 		TTL: 60 * time.Second, SwitchTTL: 30 * time.Second, SwitchFor: 10 * time.Minute, Resolvers: s.resolvers,
 		Cluster: "shop", Now: func() cluster.Instant { return s.now },
 		NodeOf: func(a netip.Addr) (cluster.NodeName, bool) { n, ok := nodeByAddress[a]; return n, ok }})
@@ -80,7 +80,7 @@ func (s *zoneFixture) assertRecords(t *testing.T, want ...string) {
 }
 
 // mustSetAndMaintain sets the name and then updates its TTL, as the reconciler does.
-func mustSetAndMaintain(t *testing.T, e *cloud.NameEndpoint, to endpoint.Target) {
+func mustSetAndMaintain(t *testing.T, e *cloud.DNSEndpoint, to endpoint.Target) {
 	t.Helper()
 	if err := errors.Join(e.Set(t.Context(), to), e.Maintain(t.Context(), to)); err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
 				return nil
 			})
 			first, second := s.open(), s.open()
-			for name, e := range map[string]*cloud.NameEndpoint{"one agent": first, "another": second} {
+			for name, e := range map[string]*cloud.DNSEndpoint{"one agent": first, "another": second} {
 				mustSetAndMaintain(t, e, db1Target())
 				if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
 					t.Errorf("%s: Observe() = %s with epoch %d, %v", name, got, got.Epoch, err)
@@ -187,7 +187,7 @@ func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
 }
 
 // The endpoint must query the API, and not assume that a record it has added still exists.
-func TestDNSPod_RecreatesDeletedUnlistedRecord(t *testing.T) {
+func TestDNSPod_RecreatesRecordDeletedBeforeAPIListedIt(t *testing.T) {
 	s := newZoneFixture(t, fakeDNSPod())
 	s.WithLock(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
 	e := s.open()
