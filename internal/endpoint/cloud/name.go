@@ -125,7 +125,7 @@ func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // maxWriteAttempts limits how often one write reads the DNS records and tries to change them.
 const maxWriteAttempts = 8
 
-func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
+func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
 	for range maxWriteAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	var have zoneRecords
 	var epochErr error
 	var both sync.WaitGroup
-	both.Go(func() { have.epoch, epochErr = e.options.Zone.Records(ctx, record.EpochName(e.options.Name)) })
+	both.Go(func() { have.epoch, epochErr = e.options.Zone.Records(ctx, record.EpochTXTName(e.options.Name)) })
 	var err error
 	have.name, err = e.options.Zone.Records(ctx, e.options.Name)
 	both.Wait()
@@ -212,14 +212,14 @@ func summarizeRecords(have zoneRecords) record.Records {
 
 // buildPlan returns the changes that turn the existing records into the desired ones. It reuses
 // existing records where possible, because a record that is updated in place is never missing.
-func buildPlan(name string, have zoneRecords, want record.Desired) Plan {
+func buildPlan(name string, have zoneRecords, want record.DesiredRecords) Plan {
 	kind := "A"
 	if want.Address.Is6() {
 		kind = "AAAA"
 	}
 	p := Plan{
 		Address:  Record{Name: name, Type: kind, Value: want.Address.String(), TTL: want.TTL},
-		EpochTXT: Record{Name: record.EpochName(name), Type: "TXT", Value: want.EpochTXT.String(), TTL: want.TTL},
+		EpochTXT: Record{Name: record.EpochTXTName(name), Type: "TXT", Value: want.EpochTXT.String(), TTL: want.TTL},
 	}
 	var addressRecords []Record
 	for _, r := range have.name {

@@ -17,29 +17,29 @@ type ManagedName struct {
 	Now             func() cluster.Instant
 	// Write writes the desired records to the zone, unless isSatisfied accepts the existing
 	// records.
-	Write func(ctx context.Context, want Desired, isSatisfied func(Records) bool) error
+	Write func(ctx context.Context, want DesiredRecords, isSatisfied func(Records) bool) error
 }
 
 // Set implements endpoint.Endpoint.
 func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
-	return l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) })
+	return l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool { return have.Matches(want) })
 }
 
 // Maintain implements endpoint.PeriodicMaintainer. It updates the record's TTL to the value that applies
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
-	err := l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) && have.TTL == want.TTL })
+	err := l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool { return have.Matches(want) && have.TTL == want.TTL })
 	if err != nil {
 		return err
 	}
 	return l.ResolverChecker.Check(ctx, target, l.Now())
 }
 
-func (l *ManagedName) writeRecords(ctx context.Context, target endpoint.Target, isSatisfied func(Records, Desired) bool) error {
+func (l *ManagedName) writeRecords(ctx context.Context, target endpoint.Target, isSatisfied func(Records, DesiredRecords) bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	want, err := NewDesired(l.Name.Name, l.Cluster, target, l.TTLs.TTLFor(target.Epoch, l.Now()))
+	want, err := NewDesiredRecords(l.Name.Name, l.Cluster, target, l.TTLs.TTLFor(target.Epoch, l.Now()))
 	if err != nil {
 		return err
 	}

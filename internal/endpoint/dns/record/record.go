@@ -26,8 +26,8 @@ type EpochTXT struct {
 	Node    cluster.NodeName
 }
 
-// EpochName returns the DNS name of the epoch TXT record for a name.
-func EpochName(name string) string { return "_baton." + name }
+// EpochTXTName returns the DNS name of the epoch TXT record for a name.
+func EpochTXTName(name string) string { return "_baton." + name }
 
 const epochTXTFormat = "cluster=%s epoch=%d node=%s"
 
@@ -62,25 +62,25 @@ func (h Records) EpochTXT() (EpochTXT, error) {
 }
 
 // Matches reports whether the records equal the desired ones, ignoring the TTL.
-func (h Records) Matches(w Desired) bool {
+func (h Records) Matches(w DesiredRecords) bool {
 	stored, err := h.EpochTXT()
 	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.UnmanagedReason == "" &&
 		slices.Equal(h.Addresses, []netip.Addr{w.Address})
 }
 
-// Desired describes the records that a name should have.
-type Desired struct {
+// DesiredRecords describes the records that a name should have.
+type DesiredRecords struct {
 	EpochTXT EpochTXT
 	Address  netip.Addr
 	TTL      uint32 // time to live in seconds
 }
 
-// NewDesired returns the records that point a cluster's name to target.
-func NewDesired(name, cluster string, target endpoint.Target, ttl uint32) (Desired, error) {
+// NewDesiredRecords returns the records that point a cluster's name to target.
+func NewDesiredRecords(name, cluster string, target endpoint.Target, ttl uint32) (DesiredRecords, error) {
 	if target.Node == "" || len(target.Addresses) == 0 {
-		return Desired{}, fmt.Errorf("point %s to %s: the target has no address", name, target)
+		return DesiredRecords{}, fmt.Errorf("point %s to %s: the target has no address", name, target)
 	}
-	return Desired{EpochTXT{cluster, target.Epoch, target.Node}, target.Addresses[0].Unmap(), ttl}, nil
+	return DesiredRecords{EpochTXT{cluster, target.Epoch, target.Node}, target.Addresses[0].Unmap(), ttl}, nil
 }
 
 // Name is a DNS name that belongs to a cluster.
@@ -97,7 +97,7 @@ func (n Name) Target(have Records) (endpoint.Target, error) {
 	foreign := func(t endpoint.Target, format string, args ...any) (endpoint.Target, error) {
 		return t, &UnmanagedRecordError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}
 	}
-	epochName := EpochName(n.Name)
+	epochName := EpochTXTName(n.Name)
 	switch {
 	case have.Alias != "":
 		return foreign(endpoint.Target{}, "is an alias for %s", strings.TrimSuffix(have.Alias, "."))
@@ -138,9 +138,9 @@ func (e *UnmanagedRecordError) Error() string { return e.Name + " " + e.Reason }
 // Unwrap returns endpoint.ErrUnmanagedTarget.
 func (e *UnmanagedRecordError) Unwrap() error { return endpoint.ErrUnmanagedTarget }
 
-// TTLPolicy chooses the TTL of a DNS record. The TTL is Normal, except that it is at most
-// AfterFailover for the duration FailoverWindow after this process first sets the record for an
-// epoch.
+// TTLPolicy chooses the TTL of a DNS record. The TTL is usually Normal. After this process first
+// sets the record for an epoch, the TTL is limited to AfterFailover until FailoverWindow has
+// passed.
 type TTLPolicy struct {
 	Normal, AfterFailover, FailoverWindow time.Duration
 

@@ -69,7 +69,7 @@ func TestName_DerivesTargetFromDNSRecords(t *testing.T) {
 
 func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	to := endpoint.Target{Epoch: 7, Node: "db1", Addresses: []netip.Addr{db1}}
-	want, err := record.NewDesired("db.example.org", "shop", to, 5)
+	want, err := record.NewDesiredRecords("db.example.org", "shop", to, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 		}
 	}
 
-	if _, err := record.NewDesired("db.example.org", "shop", endpoint.Target{Node: "db1"}, 5); err == nil {
+	if _, err := record.NewDesiredRecords("db.example.org", "shop", endpoint.Target{Node: "db1"}, 5); err == nil {
 		t.Error("NewDesired accepted a node without an address")
 	}
 }

@@ -49,7 +49,7 @@ func (s *session) rcodeError(operation string, answer *dns.Msg) error {
 	e := &RefusedError{Operation: operation, Server: s.server, Code: answer.Rcode}
 	switch answer.Rcode {
 	case dns.RcodeRefused:
-		e.Advice = fmt.Sprintf("the server does not allow key %s to update %s (A, AAAA, CNAME) and %s (TXT): grant this permission for zone %s", key, name, displayName(record.EpochName(s.o.Name)), zone)
+		e.Advice = fmt.Sprintf("the server does not allow key %s to update %s (A, AAAA, CNAME) and %s (TXT): grant this permission for zone %s", key, name, displayName(record.EpochTXTName(s.o.Name)), zone)
 		if !e.isUpdate() {
 			e.Advice = fmt.Sprintf("the server does not serve zone %s, or does not allow key %s to query it: dns.servers must list the zone's primary server", zone, key)
 		}

@@ -16,10 +16,10 @@ type nameState struct {
 
 // buildUpdate returns the update that replaces the existing records with the desired ones. The
 // server rejects it if the epoch record has changed since it was read.
-func buildUpdate(o Options, w record.Desired, have nameState) *dns.Msg {
+func buildUpdate(o Options, w record.DesiredRecords, have nameState) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetUpdate(o.Zone)
-	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
+	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochTXTName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
 	if len(have.epochRRs) == 0 {
 		m.RRsetNotUsed([]dns.RR{epochTXT})
 	} else {

@@ -84,7 +84,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 		TTLs: record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
 		ResolverChecker: resolver.Checker{Name: displayName(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + inFlightMargin,
 			NodeOf: o.NodeOf},
-		Write: func(ctx context.Context, want record.Desired, enough func(record.Records) bool) error {
+		Write: func(ctx context.Context, want record.DesiredRecords, enough func(record.Records) bool) error {
 			return e.withSession(ctx, func(s *session) error { return e.compareAndSwap(ctx, s, want, enough) })
 		}}
 	return e, nil
@@ -119,7 +119,7 @@ const maxUpdateAttempts = 8
 
 // compareAndSwap updates the name on condition that its epoch record has not changed since it was
 // read.
-func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.Desired, isSatisfied func(record.Records) bool) error {
+func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
 	for range maxUpdateAttempts {
 		var have nameState
 		if err := s.readEpochTXT(e.options.Name, &have); err != nil {
@@ -151,5 +151,5 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 	}
 
 	return fmt.Errorf("update %s: %s changed between read and update in each of %d attempts; check whether a wildcard record matches it",
-		displayName(e.options.Name), displayName(record.EpochName(e.options.Name)), maxUpdateAttempts)
+		displayName(e.options.Name), displayName(record.EpochTXTName(e.options.Name)), maxUpdateAttempts)
 }

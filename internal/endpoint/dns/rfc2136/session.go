@@ -47,7 +47,7 @@ func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) err
 
 // readEpochTXT reads the epoch TXT records of a name into have.
 func (s *session) readEpochTXT(name string, have *nameState) (err error) {
-	if have.epochRRs, err = s.lookup(record.EpochName(name), dns.TypeTXT); err != nil {
+	if have.epochRRs, err = s.lookup(record.EpochTXTName(name), dns.TypeTXT); err != nil {
 		return err
 	}
 	for _, rr := range have.epochRRs {
