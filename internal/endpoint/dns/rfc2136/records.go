@@ -8,15 +8,15 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/record"
 )
 
-// nameState holds the records that an authoritative server returned for a name.
-type nameState struct {
+// authoritativeRecords holds the records that an authoritative server returned for a name.
+type authoritativeRecords struct {
 	record.Records
 	epochRRs []dns.RR // the epoch TXT records, exactly as read
 }
 
 // buildUpdate returns the update that replaces the existing records with the desired ones. The
 // server rejects it if the epoch record has changed since it was read.
-func buildUpdate(o Options, w record.DesiredRecords, have nameState) *dns.Msg {
+func buildUpdate(o Options, w record.DesiredRecords, have authoritativeRecords) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetUpdate(o.Zone)
 	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochTXTName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}

@@ -97,7 +97,7 @@ func displayName(name string) string { return strings.TrimSuffix(name, ".") }
 
 // Observe implements endpoint.Endpoint. A name that does not exist has an empty target.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	var have nameState
+	var have authoritativeRecords
 	err := e.withSession(ctx, func(s *session) (err error) {
 		if err = s.readEpochTXT(e.options.Name, &have); err == nil {
 			err = s.readAddresses(e.options.Name, &have)
@@ -121,13 +121,13 @@ const maxUpdateAttempts = 8
 // read.
 func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
 	for range maxUpdateAttempts {
-		var have nameState
+		var have authoritativeRecords
 		if err := s.readEpochTXT(e.options.Name, &have); err != nil {
 			return err
 		}
 		stored, err := have.EpochTXT()
 		switch {
-		case err != nil || stored.Cluster != want.EpochTXT.Cluster: // overwrite: the configuration assigns the name to this cluster
+		case err != nil || stored.Cluster != want.EpochTXT.Cluster: // overwrite the DNS records: the configuration assigns the name to this cluster
 		case stored.Epoch > want.EpochTXT.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.EpochTXT.Epoch, Known: stored.Epoch}
 		case stored == want.EpochTXT:
@@ -147,7 +147,7 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 		if !errors.As(err, &refused) || !refused.isPrerequisiteFailure() {
 			return err
 		}
-		// Another writer changed the record first. Read it again.
+		// Another writer changed the DNS record first. Read it again.
 	}
 
 	return fmt.Errorf("update %s: %s changed between read and update in each of %d attempts; check whether a wildcard record matches it",

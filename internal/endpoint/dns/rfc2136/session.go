@@ -45,8 +45,9 @@ func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) err
 	}, func(err error) bool { var old *endpoint.StaleEpochError; return errors.As(err, &old) })
 }
 
-// readEpochTXT reads the epoch TXT records of a name into have.
-func (s *session) readEpochTXT(name string, have *nameState) (err error) {
+// readEpochTXT reads the TXT records that store the epoch of a DNS name, and adds them to the given
+// authoritativeRecords.
+func (s *session) readEpochTXT(name string, have *authoritativeRecords) (err error) {
 	if have.epochRRs, err = s.lookup(record.EpochTXTName(name), dns.TypeTXT); err != nil {
 		return err
 	}
@@ -60,8 +61,9 @@ func (s *session) readEpochTXT(name string, have *nameState) (err error) {
 	return nil
 }
 
-// readAddresses reads the addresses or the CNAME of a name into have.
-func (s *session) readAddresses(name string, have *nameState) error {
+// readAddresses reads the addresses or the CNAME of a DNS name, and adds them to the given
+// authoritativeRecords.
+func (s *session) readAddresses(name string, have *authoritativeRecords) error {
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		found, err := s.lookup(name, kind)
 		if err != nil {
