@@ -61,7 +61,7 @@ func (s *Server) notifyWithRetry(ctx context.Context, secondary netip.AddrPort, 
 	for range maxNotifyAttempts {
 		call, cancel := context.WithTimeout(ctx, wait)
 		if err = s.sendNotify(call, secondary); err != nil {
-			<-call.Done() // after a quick rejection, wait as long as for a timeout
+			<-call.Done() // wait for the full timeout before the retry, even if NOTIFY failed at once
 		}
 		cancel()
 		if err == nil || ctx.Err() != nil {

@@ -42,7 +42,7 @@ func (p rateLimitedReader) ReadUDP(conn *net.UDPConn, timeout time.Duration) ([]
 		return m, from, err
 	}
 	p.s.rejections.count(rejectRateLimited, ipOf(from.RemoteAddr()), nil)
-	return m[:0], from, nil // an empty message is ignored, and its buffer is reused
+	return m[:0], from, nil // drop the query: the DNS library ignores an empty message and reuses its buffer
 }
 
 func (p rateLimitedReader) ReadTCP(conn net.Conn, timeout time.Duration) ([]byte, error) {
@@ -51,7 +51,7 @@ func (p rateLimitedReader) ReadTCP(conn net.Conn, timeout time.Duration) ([]byte
 		return m, err
 	}
 	p.s.rejections.count(rejectRateLimited, ipOf(conn.RemoteAddr()), nil)
-	return nil, errRateLimited // the error closes the connection
+	return nil, errRateLimited // returning an error makes the DNS library close the TCP connection
 }
 
 func ipOf(a net.Addr) netip.Addr {

@@ -93,7 +93,7 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 		return fmt.Errorf("%s: %w", operation, err)
 	}
 
-	// Use the same port as for UDP, even if the kernel chose it.
+	// Listen for TCP on the same port as for UDP, even if the kernel chose that port.
 	streams, err := (&net.ListenConfig{}).Listen(ctx, "tcp", packets.LocalAddr().String())
 	if err != nil {
 		return errors.Join(fmt.Errorf("%s: %w", operation, err), packets.Close())

@@ -115,7 +115,7 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 				continue
 			}
 			add(addressRecord(head, in(label), n.Address))
-			// RFC 2782: for clients that look up the port by service name.
+			// Add an SRV record (RFC 2782) for clients that look up the port by service name.
 			add(&dns.SRV{Hdr: head(in(srvPrefix+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: in(string(n.Name))})
 		}
 	}
@@ -131,7 +131,7 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 	for _, rr := range c.records {
 		c.indexRecord(rr)
 	}
-	// These names exist even when there is no primary or no replica.
+	// The SRV names exist in the zone even when there is no primary or no replica.
 	for _, label := range []string{z.Primary, z.Replicas} {
 		c.addName(in(srvPrefix + label))
 	}
