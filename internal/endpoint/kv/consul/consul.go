@@ -57,7 +57,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 
 	var entries []struct {
 		ModifyIndex int64
-		Value       []byte // base64; null for an empty value
+		Value       []byte // Consul sends the value in base64, or null if it is empty
 	}
 	if err := json.Unmarshal(answer, &entries); err != nil || len(entries) != 1 {
 		return nil, 0, fmt.Errorf("unexpected response %q from Consul: expected exactly one key-value entry", httpclient.Excerpt(answer, nil))
