@@ -134,7 +134,7 @@ const sessionTimeoutMs = 4000
 
 func (s *session) handshake(user, password string) error {
 	hello := packet{}.putInt(0).putLong(0).putInt(sessionTimeoutMs).putLong(0).putString(string(make([]byte, 16)))
-	if err := writeFrames(s.conn, append(hello, 0)); err != nil { // 0: do not accept a read-only server
+	if err := writeFrames(s.conn, append(hello, 0)); err != nil { // the final 0 means: do not accept a read-only ZooKeeper server
 		return err
 	}
 	got, err := readFrame(s.conn)
