@@ -64,7 +64,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 				servers[name] = s
 			}
 			e.lastServers[i] = servers
-			targets[i], err = e.backendTarget(servers)
+			targets[i], err = e.currentBackendTarget(servers)
 			e.statusTexts[i] = e.describeServer(socket, servers, targets[i].Node)
 		}
 		return err
@@ -88,7 +88,7 @@ func (e *Endpoint) describeServer(socket string, servers map[string]serverState,
 		name = e.serverNameFor(to)
 	}
 	s, ok := servers[name]
-	health := s.health.stableSummary()
+	health := s.health.summaryText()
 	switch {
 	case to == "" || !ok || health == "":
 		return ""
@@ -103,8 +103,8 @@ func (e *Endpoint) forEachSocket(do func(i int, socket string) error) error {
 	return endpoint.ForEachInstance("HAProxy", e.o.Sockets, do)
 }
 
-// backendTarget returns the node that a backend with the given servers routes to.
-func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Target, error) {
+// currentBackendTarget returns the node that a backend with the given servers routes to.
+func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoint.Target, error) {
 	if e.o.Server != "" {
 		s, err := e.findServer(servers, e.o.Server)
 		if err != nil || !s.isReady() {
@@ -112,7 +112,7 @@ func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Targe
 		}
 		for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
 			if e.o.Nodes[n] == s.addr {
-				return e.targetFor(n), e.checkServerUp(s)
+				return e.targetForNode(n), e.checkServerUp(s)
 			}
 		}
 		return endpoint.Target{}, endpoint.WrongTargetErrorf("%s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
@@ -133,13 +133,13 @@ func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Targe
 	case 0:
 		return endpoint.Target{}, nil
 	case 1:
-		return e.targetFor(ready[0]), e.checkServerUp(servers[e.serverNameFor(ready[0])])
+		return e.targetForNode(ready[0]), e.checkServerUp(servers[e.serverNameFor(ready[0])])
 	}
 
 	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
-func (e *Endpoint) targetFor(n cluster.NodeName) endpoint.Target {
+func (e *Endpoint) targetForNode(n cluster.NodeName) endpoint.Target {
 	at := e.o.Nodes[n]
 	return endpoint.Target{Node: n, Addresses: []netip.Addr{at.Addr()}, Port: int(at.Port())}
 }
@@ -183,13 +183,13 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		if e.o.Server != "" {
 			return e.changeAddress(ctx, socket, servers, target)
 		}
-		return e.switchServers(ctx, socket, servers, target)
+		return e.enableOnlyTargetServer(ctx, socket, servers, target)
 	})
 }
 
-// switchServers makes the target's server the only ready one, in a backend with one server per
+// enableOnlyTargetServer makes the target's server the only ready one, in a backend with one server per
 // node.
-func (e *Endpoint) switchServers(ctx context.Context, socket string, servers map[string]serverState,
+func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
 	var off, on []string // names of the servers to disable and to enable
 	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {

@@ -58,8 +58,8 @@ type healthStatus struct {
 	checkRunning bool   // a health check is running, so HAProxy omits the result text
 }
 
-// withPreviousDetail copies the detail from the previous status if a check is running and the
-// status is otherwise unchanged.
+// withPreviousDetail copies the result text from the previous health status if a check is running
+// and the status is otherwise unchanged. HAProxy omits that text during a check.
 func (f healthStatus) withPreviousDetail(before healthStatus) healthStatus {
 	if f.checkRunning && f.detail == "" && f.status == before.status && f.check == before.check {
 		f.detail = before.detail
@@ -78,10 +78,10 @@ func (f healthStatus) String() string {
 	return fmt.Sprintf("%s (%s, %s)", f.status, f.check, f.detail)
 }
 
-// stableSummary returns the text that is shown to operators. For a server that is up, it omits the
+// summaryText returns the text that is shown to operators. For a server that is up, it omits the
 // check's detail, and it is empty while individual checks fail. Both change constantly and do not
 // affect routing.
-func (f healthStatus) stableSummary() string {
+func (f healthStatus) summaryText() string {
 	if up, failing := strings.CutPrefix(f.status, "UP "); failing && strings.Contains(up, "/") {
 		return ""
 	}
@@ -93,7 +93,7 @@ func (f healthStatus) stableSummary() string {
 
 // The bits of srv_admin_state (management guide, "show servers state").
 const (
-	maintenanceMask = 0x01 | 0x02 | 0x20 // forced, inherited or no-address maintenance; bits 0x04 and 0x40 only give a setting's source
+	maintenanceMask = 0x01 | 0x02 | 0x20 // maintenance that is forced, inherited or due to a missing address; 0x04 and 0x40 only tell its origin
 	drainingMask    = 0x08 | 0x10
 )
 

@@ -19,7 +19,7 @@ func TestHealthStatus_SummaryOmitsChangingDetails(t *testing.T) {
 			servers := map[string]serverState{"db1": {name: "db1"}}
 			addHealthStatus(servers, "# pxname,svname,status,check_status,check_code,last_chk,\nshop,db1,"+tt.status+","+tt.check+
 				","+tt.code+",\""+tt.detail+"\",\n")
-			if got := servers["db1"].health.stableSummary(); got != tt.want {
+			if got := servers["db1"].health.summaryText(); got != tt.want {
 				t.Errorf("summary is %q, want %q", got, tt.want)
 			}
 		})
@@ -49,7 +49,7 @@ func TestHealthStatus_KeepsDetailDuringNextCheck(t *testing.T) {
 	}
 }
 
-func TestCanShutdownAllSessions(t *testing.T) {
+func TestCanShutdownAllSessions_DependsOnHAProxyVersion(t *testing.T) {
 	for version, want := range map[string]bool{"2.6.12-1+deb12u4\n\n": true, "3.0.11-1+deb13u4\n\n": false,
 		"2.10.1": false, "1.8.4": true, "Unknown command. Please enter one of the following": true} {
 		if got := canShutdownAllSessions(version); got != want {
@@ -59,7 +59,7 @@ func TestCanShutdownAllSessions(t *testing.T) {
 }
 
 // The cases are values of srv_admin_state, whose bits the management guide defines.
-func TestServerState_IsReady(t *testing.T) {
+func TestServerState_DerivesReadinessFromAdminState(t *testing.T) {
 	for state, want := range map[string]bool{
 		"0":  true,
 		"1":  false, // in maintenance by command
