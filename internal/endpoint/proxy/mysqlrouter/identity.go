@@ -33,8 +33,8 @@ func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName
 		return fmt.Errorf("identify the server behind %s: %w", e.o.Listen, err)
 	}
 	e.statusText = fmt.Sprintf("through %s, %s responds", e.o.Listen, routed)
-	var unreachable []string // unreachable replicas, one of which may be the routed server
-	for _, s := range e.serversStartingWith(node) {
+	var unreachable []string // unreachable replicas; MySQL Router may be routing to one of them
+	for _, s := range e.serversWithNodeFirst(node) {
 		direct, err := e.queryIdentity(ctx, s.HostPort(), e.o.TLS[s.Node])
 		switch {
 		case err != nil && s.Node == node:

@@ -81,7 +81,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return nil // the router reads the file when it is started
 	}
-	if err := e.checkFileLoaded(p); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
+	if err := e.checkConfigFileLoaded(p); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		return err
 	}
 	// The router was starting while the file was written, so it may have read the old one.
@@ -100,10 +100,10 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	if err := e.checkStartedWithFile(p); err != nil {
+	if err := e.checkCommandLineHasConfigFile(p); err != nil {
 		return endpoint.Target{}, err
 	}
-	if err := e.checkFileLoaded(p); err != nil {
+	if err := e.checkConfigFileLoaded(p); err != nil {
 		return endpoint.Target{}, err
 	}
 	switch listens, err := isListening(p.PID, e.o.Listen.Port()); {
@@ -123,8 +123,8 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // router.
 func (e *Endpoint) StatusText() string { return e.statusText }
 
-// checkFileLoaded returns an error if the process started before the file was written.
-func (e *Endpoint) checkFileLoaded(p reload.Process) error {
+// checkConfigFileLoaded returns an error if the process started before the file was written.
+func (e *Endpoint) checkConfigFileLoaded(p reload.Process) error {
 	since, err := e.writeTime.ReadTicks()
 	if err != nil {
 		return err
@@ -139,9 +139,9 @@ func (e *Endpoint) checkFileLoaded(p reload.Process) error {
 	return nil
 }
 
-// restartRouter restarts MySQL Router with the current file and waits until it listens. A stopped
-// router is not started. A rollback differs in both respects: it does not wait, and it starts a
-// stopped router, because the new file may have prevented the start.
+// restartRouter restarts MySQL Router with the current configuration file and waits until it
+// listens. It does not start a stopped router. During a rollback it does not wait, and it does
+// start a stopped router, because the new file may have prevented the start.
 func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	p, err := e.findProcess()
 	stopped := errors.Is(err, reload.ErrNotRunning)
@@ -153,7 +153,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	}
 
 	if !stopped {
-		if err := e.checkStartedWithFile(p); err != nil && isRollback {
+		if err := e.checkCommandLineHasConfigFile(p); err != nil && isRollback {
 			return nil // the router was never restarted, so there is nothing to roll back
 		} else if err != nil {
 			return err
@@ -187,7 +187,8 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	return nil
 }
 
-// checkRestarted returns an error unless a router that started after since is listening.
+// checkRestarted returns an error unless MySQL Router is listening and its process started after
+// the given time.
 func (e *Endpoint) checkRestarted(since uint64) error {
 	p, err := e.findProcess()
 	if err != nil {
@@ -207,8 +208,8 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 	return err
 }
 
-// serversStartingWith returns the servers of all nodes, with that of the given node first.
-func (e *Endpoint) serversStartingWith(first cluster.NodeName) (all []tmpl.Server) {
+// serversWithNodeFirst returns the servers of all nodes, with that of the given node first.
+func (e *Endpoint) serversWithNodeFirst(first cluster.NodeName) (all []tmpl.Server) {
 	for _, s := range e.o.Servers {
 		if s.Node == first {
 			all = append([]tmpl.Server{s}, all...)

@@ -158,7 +158,7 @@ func TestSet_RollsBackWhenRestartFails(t *testing.T) {
 	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db2", 2))
 }
 
-func TestEndpoint_RouterNotRunning(t *testing.T) {
+func TestEndpoint_ReportsThatMySQLRouterIsNotRunning(t *testing.T) {
 	r := newRouter(t)
 	e := r.open(unreachableNodes())
 	if err := e.Set(t.Context(), targetOf(unreachableNodes(), "db1", 1)); err != nil ||

@@ -20,9 +20,9 @@ func (e *Endpoint) findProcess() (reload.Process, error) {
 	})
 }
 
-// checkStartedWithFile returns an error if the router's command line does not include the file. A
+// checkCommandLineHasConfigFile returns an error if the router's command line does not include the file. A
 // restart would then not load it.
-func (e *Endpoint) checkStartedWithFile(p reload.Process) error {
+func (e *Endpoint) checkCommandLineHasConfigFile(p reload.Process) error {
 	file := resolvePath(e.o.File)
 	dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID))
 	if err != nil {
