@@ -329,7 +329,7 @@ func TestSet_RollsBackRejectedFile(t *testing.T) {
 }
 
 // The master process is suspended, so it cannot load the new file.
-func TestObserve_DetectsUnloadedFile(t *testing.T) {
+func TestObserve_DetectsConfigThatNginxHasNotLoaded(t *testing.T) {
 	p := newTestNginx(t, streamConf).start()
 	p.freeze()
 	err := p.open(func(o *nginx.Options) { o.CheckCommand, o.Timeout = nil, 200*time.Millisecond }).Set(
@@ -364,7 +364,7 @@ func TestObserve_DetectsUnloadedFile(t *testing.T) {
 	}
 }
 
-func TestEndpoint_NginxNotRunning(t *testing.T) {
+func TestEndpoint_ReportsThatNginxIsNotRunning(t *testing.T) {
 	at := map[cluster.NodeName]netip.AddrPort{"db1": startNamedServer(t, "db1"), "db2": startNamedServer(t, "db2")}
 	p := newTestNginx(t, streamConf)
 	e, err := nginx.Open("proxy", p.options(at))

@@ -19,9 +19,9 @@ func findMaster(pidFile string) (masterProcess, error) {
 	return masterProcess{p.PID}, err
 }
 
-// workers inspects the workers that accept connections. It returns the PIDs of those that started
-// at or before since, and the number of those that started later. It ignores workers of an earlier
-// configuration that are only finishing their connections.
+// workers inspects the nginx workers that accept connections. It returns the PIDs of those that
+// started at or before the given time, and the number of those that started later. It ignores
+// workers of an earlier configuration that are only finishing their connections.
 func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", m.pid, m.pid))
 	if err != nil {

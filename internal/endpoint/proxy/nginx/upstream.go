@@ -24,7 +24,7 @@ type ServerParameters struct {
 // FailureLimit defines when nginx stops using a server, and for how long.
 type FailureLimit struct {
 	MaxFails int
-	Timeout  time.Duration // whole seconds
+	Timeout  time.Duration // nginx's fail_timeout, in whole seconds
 }
 
 // upstreamTemplate returns the template of the file. The upstream names no balancing method, so
