@@ -114,7 +114,8 @@ func (a *adminConn) exec(ctx context.Context, statement string) error {
 	return nil
 }
 
-// query reads all rows of a result. into returns the scan destinations for one row.
+// query runs a query and reads all rows of its result. The function argument returns the scan
+// destinations for one row.
 func query[T any](ctx context.Context, a *adminConn, statement string, into func(*T) []any) ([]T, error) {
 	rows, err := a.db.QueryContext(ctx, statement)
 	if err != nil {

@@ -29,18 +29,18 @@ type serverRow struct {
 // automatically.
 func (r serverRow) isRoutable() bool { return r.status == statusOnline || r.status == statusShunned }
 
-// settings lists the columns that control how a server is used. A new row copies their values from
-// another row of its hostgroup.
+// settings lists the mysql_servers columns that control how ProxySQL uses a server. A new row
+// copies their values from another row of its hostgroup.
 var settings = [...]string{"weight", "compression", "max_connections",
 	"max_replication_lag", "use_ssl", "max_latency_ms"}
 
-// planStatements returns the statements that make a table with the given rows route to target. It
-// returns none if the table is already correct.
+// planStatements returns the SQL statements that make a mysql_servers table with the given rows
+// route clients to target. It returns none if the table is already correct.
 //
 // In the writer hostgroup, all other servers go offline, which also closes their connections. In
 // the reader hostgroup, missing nodes are added, and only the primary is taken offline, if it must
-// not serve reads. There, OFFLINE_HARD is considered set by Baton, while OFFLINE_SOFT is considered
-// set by an operator and is kept.
+// not serve reads. For a reader, Baton assumes that it set OFFLINE_HARD itself and may undo it. It
+// assumes that an operator set OFFLINE_SOFT, and keeps that status.
 func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (statements []string) {
 	to := e.o.Hosts[target.Node]
 	found := false
@@ -67,13 +67,14 @@ func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (sta
 		return statements
 	}
 	for _, n := range slices.Sorted(maps.Keys(e.o.Hosts)) {
-		statements = append(statements, e.readerStatements(rows, n, target)...)
+		statements = append(statements, e.readerUpdateStatements(rows, n, target)...)
 	}
 	return statements
 }
 
-// readerStatements returns the statements that add a node to the readers or take it out.
-func (e *Endpoint) readerStatements(rows []serverRow, n cluster.NodeName, target endpoint.Target) []string {
+// readerUpdateStatements returns the SQL statements that add a node to the reader hostgroup or take
+// it offline there.
+func (e *Endpoint) readerUpdateStatements(rows []serverRow, n cluster.NodeName, target endpoint.Target) []string {
 	i := slices.IndexFunc(rows, func(r serverRow) bool { return r.hostgroup == e.o.Readers && r.Host == e.o.Hosts[n] })
 	switch {
 	case n == target.Node && (i < 0 || e.o.PrimaryServesReads):
@@ -98,7 +99,7 @@ func updateStatusSQL(r serverRow, status string) string {
 func (e *Endpoint) insertServerSQL(rows []serverRow, group int, h Host) string {
 	columns, values := []string{"hostgroup_id", "hostname", "port", "status", "comment"},
 		[]string{fmt.Sprint(group), quoteSQL(h.Name), fmt.Sprint(h.Port), quoteSQL(statusOnline), quoteSQL("made by Baton")}
-	model := slices.IndexFunc(rows, func(r serverRow) bool { _, ours := e.nodeAt(r.Host); return ours && r.hostgroup == group })
+	model := slices.IndexFunc(rows, func(r serverRow) bool { _, ours := e.nodeByHost(r.Host); return ours && r.hostgroup == group })
 	if model < 0 {
 		model = slices.IndexFunc(rows, func(r serverRow) bool { return r.hostgroup == group })
 	}

@@ -73,7 +73,7 @@ func Open(name string, o Options) *Endpoint {
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	targets := make([]endpoint.Target, len(e.o.AdminAddresses))
 	e.statusTexts = make([]string, len(e.o.AdminAddresses))
-	err := e.forEachAdmin(ctx, func(i int, a *adminConn) error {
+	err := e.forEachAdminConn(ctx, func(i int, a *adminConn) error {
 		rows, err := a.readServers(ctx, runtimeTable, e.hostgroups())
 		if err == nil {
 			targets[i], err = e.writerTarget(rows)
@@ -120,8 +120,8 @@ func (e *Endpoint) describeConnections(ctx context.Context, a *adminConn, at str
 	return fmt.Sprintf("ProxySQL at %s has %s", at, strings.Join(parts, ", "))
 }
 
-// forEachAdmin calls do for all ProxySQL instances in parallel, each with its own connection.
-func (e *Endpoint) forEachAdmin(ctx context.Context, do func(i int, a *adminConn) error) error {
+// forEachAdminConn calls do for all ProxySQL instances in parallel, each with its own connection.
+func (e *Endpoint) forEachAdminConn(ctx context.Context, do func(i int, a *adminConn) error) error {
 	return endpoint.ForEachInstance("ProxySQL", e.o.AdminAddresses, func(i int, at string) error {
 		a, err := dialAdmin(ctx, at, e.o.User, e.o.Password, e.tls)
 		if err != nil {
@@ -159,7 +159,7 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 			e.o.WriterHostgroup, strings.Join(names, " and "))
 	}
 
-	n, ok := e.nodeAt(in[0].Host)
+	n, ok := e.nodeByHost(in[0].Host)
 	if !ok {
 		return endpoint.Target{}, endpoint.WrongTargetErrorf("hostgroup %d routes to %s, which is not the server of any node", e.o.WriterHostgroup,
 			in[0].Host)
@@ -174,7 +174,7 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 	return t, nil
 }
 
-func (e *Endpoint) nodeAt(h Host) (cluster.NodeName, bool) {
+func (e *Endpoint) nodeByHost(h Host) (cluster.NodeName, bool) {
 	for n, at := range e.o.Hosts {
 		if at == h {
 			return n, true
@@ -184,7 +184,7 @@ func (e *Endpoint) nodeAt(h Host) (cluster.NodeName, bool) {
 }
 
 func (e *Endpoint) displayName(r serverRow) string {
-	if n, ok := e.nodeAt(r.Host); ok {
+	if n, ok := e.nodeByHost(r.Host); ok {
 		return string(n)
 	}
 	return r.Host.String()
@@ -195,7 +195,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {
 		return err
 	}
-	return e.forEachAdmin(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
+	return e.forEachAdminConn(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
 // Maintain implements endpoint.PeriodicMaintainer. It saves changes that were loaded but not saved, and
@@ -204,7 +204,7 @@ func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {
 		return err
 	}
-	return e.forEachAdmin(ctx, func(_ int, a *adminConn) error {
+	return e.forEachAdminConn(ctx, func(_ int, a *adminConn) error {
 		if err := e.applyTarget(ctx, a, target); err != nil {
 			return err
 		}

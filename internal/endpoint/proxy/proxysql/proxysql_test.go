@@ -340,7 +340,7 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 }
 
 // In a new setup, a hostgroup has no servers yet, but a user or a query rule refers to it.
-func TestSet_AcceptsEmptyReferencedHostgroup(t *testing.T) {
+func TestSet_AcceptsEmptyHostgroupIfUserOrRuleRefersToIt(t *testing.T) {
 	s := proxysqltest.Start(t, "INSERT INTO runtime_mysql_users VALUES ('app', 10)",
 		"INSERT INTO runtime_mysql_query_rules VALUES (1, 20)")
 	o := testOptions(s)
@@ -352,7 +352,7 @@ func TestSet_AcceptsEmptyReferencedHostgroup(t *testing.T) {
 	}
 }
 
-func TestMaintain_ReportsMonitorConflict(t *testing.T) {
+func TestMaintain_WarnsIfProxySQLMonitorManagesSameHostgroups(t *testing.T) {
 	s := startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s))
 	s.Exec("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
