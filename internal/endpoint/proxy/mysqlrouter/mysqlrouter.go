@@ -51,13 +51,13 @@ type Options struct {
 type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
-	writeTime  reload.WriteTimeFile
+	writeTime  reload.TimestampFile
 	statusText string // the server that responded in the last Observe call
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile)}
+	e := &Endpoint{o: o, writeTime: reload.NewTimestampFile(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
 		UID: -1, GID: -1, Load: e.restartRouter,
@@ -129,7 +129,7 @@ func (e *Endpoint) checkConfigFileLoaded(p reload.Process) error {
 	if err != nil {
 		return err
 	}
-	began, err := reload.StartTicks(p.PID)
+	began, err := reload.ProcessStartTicks(p.PID)
 	if err != nil {
 		return fmt.Errorf("get the start time of MySQL Router: %w", err)
 	}
@@ -149,7 +149,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	case err != nil && !stopped:
 		return err
 	case stopped && !isRollback:
-		return e.writeTime.WriteTicks(reload.NowTicks())
+		return e.writeTime.WriteTicks(reload.TicksSinceBoot())
 	}
 
 	if !stopped {
@@ -160,7 +160,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 		}
 	}
 
-	since := reload.NowTicks()
+	since := reload.TicksSinceBoot()
 	if err := e.writeTime.WriteTicks(since); err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 	if err != nil {
 		return err
 	}
-	began, err := reload.StartTicks(p.PID)
+	began, err := reload.ProcessStartTicks(p.PID)
 	if err != nil {
 		return err
 	}

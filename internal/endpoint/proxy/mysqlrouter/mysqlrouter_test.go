@@ -169,7 +169,7 @@ func TestEndpoint_ReportsThatMySQLRouterIsNotRunning(t *testing.T) {
 		!strings.Contains(err.Error(), "MySQL Router is not running") {
 		t.Errorf("unexpected error: %v", err)
 	}
-	if err := reload.WaitForNextTick(t.Context(), reload.NowTicks()); err != nil {
+	if err := reload.WaitForNextTick(t.Context(), reload.TicksSinceBoot()); err != nil {
 		t.Fatal(err)
 	}
 	if err := endpointtest.Verify(t.Context(), "router", r.start().open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 1)); err != nil {

@@ -49,7 +49,7 @@ type Endpoint struct {
 	o         Options
 	file      *template.Endpoint
 	probe     probeState
-	writeTime reload.WriteTimeFile
+	writeTime reload.TimestampFile
 	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
@@ -58,7 +58,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile), now: clock.Now}
+	e := &Endpoint{o: o, writeTime: reload.NewTimestampFile(o.StateFile), now: clock.Now}
 	file, err := template.Open(name, template.Options{File: o.File, Text: upstreamTemplate(name, o), Mode: 0o644, UID: -1,
 		GID: -1, CheckCommand: o.CheckCommand, Load: e.reloadNginx,
 		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: upstreamServers(o)})
@@ -116,7 +116,7 @@ func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	if err != nil {
 		return err
 	}
-	since := reload.NowTicks()
+	since := reload.TicksSinceBoot()
 	if err := e.writeTime.WriteTicks(since); err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 		if err != nil || string(bytes.TrimRight(title, "\x00 ")) != "nginx: worker process" {
 			continue // this child process has exited, is shutting down or is not a worker
 		}
-		began, err := reload.StartTicks(pid)
+		began, err := reload.ProcessStartTicks(pid)
 		switch {
 		case err != nil: // the worker has exited
 		case began <= since:

@@ -75,9 +75,9 @@ func readProcess(pid int) (Process, error) {
 		nil
 }
 
-// StartTicks returns the start time of a process, in clock ticks since boot (field 22 of stat in
+// ProcessStartTicks returns the start time of a process, in clock ticks since boot (field 22 of stat in
 // proc(5)).
-func StartTicks(pid int) (uint64, error) {
+func ProcessStartTicks(pid int) (uint64, error) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, err
@@ -89,13 +89,15 @@ func StartTicks(pid int) (uint64, error) {
 // ticksPerSecond is the resolution of process start times (USER_HZ).
 const ticksPerSecond = 100
 
-// NowTicks returns the current time in the unit of StartTicks.
-func NowTicks() uint64 { return uint64(time.Duration(clock.Now()) / (time.Second / ticksPerSecond)) }
+// TicksSinceBoot returns the current time in the unit of ProcessStartTicks.
+func TicksSinceBoot() uint64 {
+	return uint64(time.Duration(clock.Now()) / (time.Second / ticksPerSecond))
+}
 
-// WaitForNextTick waits until the tick count exceeds since, so that a new process can be
-// distinguished from one that started at since.
+// WaitForNextTick waits until the clock ticks since boot exceed the argument since. A process that
+// starts afterwards then has a later start time than one that started at that tick.
 func WaitForNextTick(ctx context.Context, since uint64) error {
-	return PollUntil(ctx, func() (bool, error) { return NowTicks() > since, nil })
+	return PollUntil(ctx, func() (bool, error) { return TicksSinceBoot() > since, nil })
 }
 
 // pollInterval is how often PollUntil checks its condition.
@@ -113,23 +115,23 @@ func PollUntil(ctx context.Context, cond func() (bool, error)) error {
 	}
 }
 
-// WriteTimeFile records on disk when a configuration file was last written.
-type WriteTimeFile struct{ File string }
+// TimestampFile records on disk when a configuration file was last written.
+type TimestampFile struct{ File string }
 
-// NewWriteTimeFile returns the WriteTimeFile that belongs to an endpoint's state file.
-func NewWriteTimeFile(stateFile string) WriteTimeFile {
-	return WriteTimeFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
+// NewTimestampFile returns the TimestampFile that belongs to an endpoint's state file.
+func NewTimestampFile(stateFile string) TimestampFile {
+	return TimestampFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
 }
 
-// writeTimeEntry is the content of a WriteTimeFile.
+// writeTimeEntry is the content of a TimestampFile.
 type writeTimeEntry struct {
 	Boot  string `json:"boot"`
 	Ticks uint64 `json:"ticks"` // clock ticks since the boot that the Boot field identifies
 }
 
-// WriteTicks records the clock tick after which a starting process reads the new configuration
-// file. Call it before reloading or restarting the daemon.
-func (p WriteTimeFile) WriteTicks(since uint64) error {
+// WriteTicks saves the time, in clock ticks since boot, when the configuration file was written. A
+// process that starts later reads the new file. Call it before reloading or restarting the daemon.
+func (p TimestampFile) WriteTicks(since uint64) error {
 	text, err := json.Marshal(writeTimeEntry{bootID(), since})
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(p.File), 0o700)
@@ -143,10 +145,10 @@ func (p WriteTimeFile) WriteTicks(since uint64) error {
 	return nil
 }
 
-// ReadTicks returns the clock tick after which a process must have started to have read the
-// configuration file. It returns 0 if every process has read the file, because the host has
-// rebooted since or the daemon was not running.
-func (p WriteTimeFile) ReadTicks() (uint64, error) {
+// ReadTicks returns the time, in clock ticks since boot, when the configuration file was written.
+// Only a process that started later has read the file. It returns 0 if every process has read the
+// file, because the host has rebooted since or the daemon was not running.
+func (p TimestampFile) ReadTicks() (uint64, error) {
 	text, err := os.ReadFile(p.File)
 	var n writeTimeEntry
 	switch {
@@ -155,7 +157,7 @@ func (p WriteTimeFile) ReadTicks() (uint64, error) {
 	case err != nil:
 		return 0, fmt.Errorf("read when the configuration file was written: %w", err)
 	case json.Unmarshal(text, &n) != nil:
-		return NowTicks(), nil
+		return TicksSinceBoot(), nil
 	case n.Boot != bootID():
 		return 0, nil
 	}

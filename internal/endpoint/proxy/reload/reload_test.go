@@ -60,22 +60,22 @@ func TestFindProcess_ValidatesPIDFile(t *testing.T) {
 	}
 }
 
-func TestWriteTimeFile_TellsIfProcessStartedAfterWrite(t *testing.T) {
-	placed := reload.NewWriteTimeFile(filepath.Join(t.TempDir(), "state", "web.json"))
+func TestTimestampFile_ShowsIfProcessStartedAfterConfigWrite(t *testing.T) {
+	placed := reload.NewTimestampFile(filepath.Join(t.TempDir(), "state", "web.json"))
 	if filepath.Base(placed.File) != "web-loaded.json" {
 		t.Errorf("the placement file is %s", placed.File)
 	}
 	if since, err := placed.ReadTicks(); since != 0 || err != nil {
 		t.Errorf("without a placement file: %d, %v", since, err)
 	}
-	now := reload.NowTicks()
+	now := reload.TicksSinceBoot()
 	if err := placed.WriteTicks(now); err != nil {
 		t.Fatal(err)
 	}
 	if since, err := placed.ReadTicks(); since != now || err != nil {
 		t.Errorf("wrote %d, but Since() = %d, %v", now, since, err)
 	}
-	if began, err := reload.StartTicks(os.Getpid()); began > now || err != nil {
+	if began, err := reload.ProcessStartTicks(os.Getpid()); began > now || err != nil {
 		t.Errorf("this process started at %d, later than the current tick %d (%v)", began, now, err)
 	}
 	if err := reload.WaitForNextTick(t.Context(), now); err != nil {
@@ -91,7 +91,7 @@ func TestWriteTimeFile_TellsIfProcessStartedAfterWrite(t *testing.T) {
 	}
 	defer child.Wait()
 	defer in.Close()
-	if began, err := reload.StartTicks(child.Process.Pid); began <= now || err != nil {
+	if began, err := reload.ProcessStartTicks(child.Process.Pid); began <= now || err != nil {
 		t.Errorf("a process started after tick %d has start tick %d (%v)", now, began, err)
 	}
 	for name, text := range map[string]string{"a torn file counts as written just now": `{"boot":"`,
