@@ -106,7 +106,8 @@ func (s *Session) applyRemoteState(remote State) {
 
 func (s *Session) setState(to State, reason Diagnostic, peerAdminDown bool) {
 	s.changes = append(s.changes, StateChange{From: s.state, To: to, Diagnostic: reason, PeerAdminDown: peerAdminDown})
-	// Our intervals change in state Up, and the neighbour must confirm that with a Poll sequence.
+	// The local transmit interval changes when the BFD session reaches state Up. The neighbour must
+	// confirm the change in a Poll sequence.
 	s.state, s.diagnostic, s.polling, s.sendPending = to, reason, to == Up, true
 }
 
