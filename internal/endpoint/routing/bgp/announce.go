@@ -16,16 +16,17 @@ import (
 // desiredState specifies how this host announces its addresses.
 type desiredState struct {
 	role  role
-	epoch cluster.Epoch // the epoch determines the metric of rolePrimary
+	epoch cluster.Epoch // the primary's route metric (MED) is derived from the epoch
 }
 
 type role int
 
 const (
-	// roleStandby is the role of a host that is not the target. If it has an address anyway, it is
-	// about to lose it or has just acquired it, so routers should prefer any other path.
+	// roleStandby is the role of a host that should not receive clients. If this host has a VIP
+	// anyway, it is about to lose the VIP or has just acquired it. Its route is then announced with
+	// the lowest preference.
 	roleStandby role = iota
-	// rolePrimary announces the addresses with the metric of the epoch.
+	// rolePrimary announces the VIPs with a route metric (MED) that is derived from the epoch.
 	rolePrimary
 	// roleWithdrawn announces no routes, even if the host has the VIPs.
 	roleWithdrawn
@@ -137,9 +138,9 @@ func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
 	return &apiutil.Path{Family: familyOf(a), Nlri: nlri, Attrs: attributes}
 }
 
-// advertisedTo returns, for each address, the neighbours to which it has been advertised. It reads
+// advertisedNeighborsByAddress returns, for each address, the neighbours to which it has been advertised. It reads
 // the Adj-RIB-Out of the established sessions.
-func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
+func (s *Speaker) advertisedNeighborsByAddress() (map[netip.Addr][]netip.Addr, error) {
 	b, err := s.runningServer()
 	if err != nil {
 		return nil, err

@@ -106,7 +106,8 @@ type Speaker struct {
 	options Options
 	log     *slog.Logger
 
-	// mu also serializes announcements, so the latest observed state is the one announced.
+	// mu guards the fields below. It also serializes the BGP announcements, so that an older state
+	// never overwrites a newer one.
 	mu        sync.Mutex
 	server    *server.BgpServer // the GoBGP server; nil while the speaker is not running
 	runErr    error             // why the speaker or BFD is not running
@@ -178,7 +179,7 @@ func (s *Speaker) runSpeaker(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	lost := make(chan netip.Addr, 1)
 	running.Go(func() { s.runBFD(ctx, lost) })
-	running.Go(func() { s.probeRejections(ctx, links) })
+	running.Go(func() { s.diagnoseSessionRejections(ctx, links) })
 	defer cancel()
 	return s.runEventLoop(ctx, lost, logs.overPrefixLimit)
 }

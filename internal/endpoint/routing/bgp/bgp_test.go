@@ -114,8 +114,8 @@ func targetAtEpoch(epoch cluster.Epoch) endpoint.Target {
 }
 
 // All subtests share one environment, because a session takes seconds to come up.
-func TestSpeaker_Announcements(t *testing.T) {
-	t.Parallel() // runs in parallel with TestSpeaker_SessionOptions, which has its own network namespace
+func TestBGPSpeaker_AnnouncesAndWithdrawsRoutes(t *testing.T) {
+	t.Parallel() // runs in parallel with TestBGPSpeaker_AppliesSessionOptions, which has its own network namespace
 	w := testEnv{Topology: bgptest.NewInCurrentNamespace(t, 3, 4, 5, 6, 7)}
 	w.DB.RunIP(t, "addr add 10.79.1.12/24 dev eth0")
 	w.bird = w.Router.StartBIRD(t, routerBIRD)

@@ -65,7 +65,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // checkAdvertised returns nil if every address has been advertised to at least one router.
 // Otherwise it returns the reason.
 func (e *Endpoint) checkAdvertised() error {
-	advertised, err := e.advertisedTo()
+	advertised, err := e.advertisedNeighborsByAddress()
 	if err != nil {
 		return err
 	}
@@ -91,8 +91,9 @@ func (e *Endpoint) checkAdvertised() error {
 // of several does not misroute clients, but the operator should know about it.
 func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.checkSessions(true) }
 
-// StandBy implements endpoint.HostLocal. It checks that the sessions are up. Any address that is on
-// this host is announced so that routers prefer any other path.
+// EnsureStandbyState implements endpoint.HostLocalEndpoint. It checks that the BGP sessions are up.
+// If this host has a VIP, the route is announced with the lowest preference, so that routers choose
+// any other path first.
 func (e *Endpoint) EnsureStandbyState(context.Context) error {
 	if err := e.setDesiredState(desiredState{role: roleStandby}); err != nil {
 		return err

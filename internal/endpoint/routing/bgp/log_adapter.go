@@ -38,8 +38,8 @@ func (w *sessionDownReason) set(text string) {
 	}
 }
 
-// freeze sets the reason and ignores later updates until unfreeze is called. It reports whether the
-// reason was not frozen before.
+// freeze sets the reason why the BGP session is down, and ignores later updates until unfreeze is
+// called. It returns false if the reason was already frozen.
 func (w *sessionDownReason) freeze(text string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,7 +48,7 @@ func (w *sessionDownReason) freeze(text string) bool {
 	return changed
 }
 
-// unfreeze allows updates of the reason again.
+// unfreeze allows later events to update the reason why the BGP session is down.
 func (w *sessionDownReason) unfreeze() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -68,7 +68,7 @@ type logAdapter struct {
 	neighbor string // the BGP neighbour that the log records are about
 
 	reasons         *downReasonRegistry
-	overPrefixLimit chan netip.Addr // neighbours that sent too many routes, once per session
+	overPrefixLimit chan netip.Addr // receives each neighbour that exceeds the prefix limit, once per session
 }
 
 type downReasonRegistry struct {
@@ -145,7 +145,7 @@ func (o logAdapter) Handle(ctx context.Context, r slog.Record) error {
 // the tests of rejected sessions check against the GoBGP version in use.
 func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.Value) {
 	switch message {
-	case "try to connect": // the attempt may take two seconds to time out
+	case "try to connect": // the connection attempt may take two seconds to time out
 		w.setIfEmpty("the router has not responded yet: " + noResponseHint)
 	case "failed to connect":
 		w.set(describeConnectError(attrs["Error"].String()))
@@ -153,14 +153,14 @@ func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.
 		w.set("the router reported: " + describeNotification(attrs))
 	case "sent notification":
 		if code, _ := attrs["Code"].Any().(int64); code == gobgp.BGP_ERROR_FSM_ERROR {
-			w.requestProbe() // the router sent an unexpected message
+			w.requestDiagnosis() // the router sent an unexpected message
 			return
 		}
 		w.set("this host closed the session: " + describeNotification(attrs))
 
 	case "state changed":
 		if attrs["reason"].String() == "invalid-msg" {
-			w.requestProbe()
+			w.requestDiagnosis()
 		}
 	case "outgoing connection IO error":
 		w.set("the router closed the connection without a reason: check that it has this host as a neighbour")
@@ -174,7 +174,8 @@ func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.
 	}
 }
 
-// setIfEmpty sets a provisional reason if there is no reason yet.
+// setIfEmpty sets a provisional reason why the BGP session is down, unless a reason is already
+// known.
 func (w *sessionDownReason) setIfEmpty(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -183,9 +184,9 @@ func (w *sessionDownReason) setIfEmpty(text string) {
 	}
 }
 
-// requestProbe records that the router rejected the session for an unknown reason, and requests a
+// requestDiagnosis records that the router rejected the session for an unknown reason, and requests a
 // probe to find the reason.
-func (w *sessionDownReason) requestProbe() {
+func (w *sessionDownReason) requestDiagnosis() {
 	w.mu.Lock()
 	if w.text == "" || w.provisional {
 		w.text, w.provisional = "the router closed the session during setup, and the reason is not known yet", false

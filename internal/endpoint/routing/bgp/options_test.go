@@ -156,7 +156,7 @@ func routerConfigs(far bool) (bird, frr string) {
 
 // Each option is tested against real routers. They must receive the expected attributes, and
 // invalid sessions must not come up.
-func TestSpeaker_SessionOptions(t *testing.T) {
+func TestBGPSpeaker_AppliesSessionOptions(t *testing.T) {
 	t.Parallel()
 	if !bgptest.RunIsolated(t) {
 		return

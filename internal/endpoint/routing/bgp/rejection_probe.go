@@ -17,10 +17,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// probeRejections finds out why routers reject a session, because GoBGP does not keep their
+// diagnoseSessionRejections finds out why routers reject a session, because GoBGP does not keep their
 // NOTIFICATION. It probes a router after each rejection, during the few seconds before GoBGP
 // retries.
-func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*neighborState) {
+func (s *Speaker) diagnoseSessionRejections(ctx context.Context, links map[netip.Addr]*neighborState) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	for _, n := range s.options.Neighbors {
@@ -36,7 +36,7 @@ func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*nei
 					if !clock.Sleep(ctx, probeDelay) {
 						return
 					}
-					if text := s.probeRejection(ctx, n); text != "" {
+					if text := s.queryRejectionReason(ctx, n); text != "" {
 						w.set(text)
 						break
 					}
@@ -47,8 +47,9 @@ func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*nei
 }
 
 const (
-	// After BIRD rejects a session, it does not accept connections for one second. GoBGP retries
-	// after six seconds.
+	// probeDelay and probeAttempts fit the probes into the time after a rejected BGP session. The
+	// BIRD routing daemon accepts no connection for one second, and GoBGP reconnects after six
+	// seconds.
 	probeDelay    = 1200 * time.Millisecond
 	probeAttempts = 3
 )
@@ -56,9 +57,9 @@ const (
 // probeTimeout is the timeout of one probe.
 const probeTimeout = 2 * time.Second
 
-// probeRejection sends an OPEN message to a router and returns its reason for rejecting the
+// queryRejectionReason sends an OPEN message to a router and returns its reason for rejecting the
 // session. It returns "" if the router gives no reason.
-func (s *Speaker) probeRejection(ctx context.Context, n Neighbor) string {
+func (s *Speaker) queryRejectionReason(ctx context.Context, n Neighbor) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	d := net.Dialer{Control: n.socketControl(n.AS == s.options.AS)}

@@ -8,7 +8,7 @@ import (
 // StatusText implements endpoint.StatusReporter. It lists the routers to which each address has
 // been advertised.
 func (e *Endpoint) StatusText() string {
-	advertised, err := e.advertisedTo()
+	advertised, err := e.advertisedNeighborsByAddress()
 	if err != nil {
 		return ""
 	}
