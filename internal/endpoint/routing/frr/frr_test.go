@@ -114,7 +114,7 @@ func (w testEnv) waitReady(t testing.TB, e *frr.Endpoint) {
 }
 
 // All subtests share one environment, because a session takes seconds to come up.
-func TestFRR_Announcements(t *testing.T) {
+func TestFRR_AnnouncesAndWithdrawsRoutes(t *testing.T) {
 	t.Parallel()
 	w := newTestEnv(t)
 	w.waitReady(t, w.endpoint())

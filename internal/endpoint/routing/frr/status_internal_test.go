@@ -19,7 +19,7 @@ func TestReadNeighbors_ParsesAllASNotations(t *testing.T) {
 }
 
 // With addpath-tx, FRR lists advertisedTo under each path instead of under the prefix.
-func TestReadAnnouncement_FindsAdvertisedTo(t *testing.T) {
+func TestReadAnnouncement_ListsPeersThatReceiveRoute(t *testing.T) {
 	const own = `"valid":true,"sourced":true,"local":true,"bestpath":{"overall":true}`
 	for name, tt := range map[string]struct {
 		shown string
