@@ -109,7 +109,7 @@ func (c *cleaner) removeRoutes() error {
 	}
 	defer left.Close()
 	if c.Cluster != "" {
-		left.Restrict(routeOptionsOf(c.Config))
+		left.FilterByEndpoints(routeOptionsOf(c.Config))
 	}
 	for _, r := range left.Routes {
 		c.removeResource("route", r.String(), func() error { return left.RemoveRoute(r) })

@@ -16,7 +16,7 @@ func (e *Endpoint) applyRoutes(node cluster.NodeName) error {
 		return fmt.Errorf("no gateway to %s is configured on this host", node)
 	}
 	for _, a := range e.o.Addresses {
-		if len(e.tiersForNode(node, a.Is4())) == 0 {
+		if len(e.nextHopsByMetric(node, a.Is4())) == 0 {
 			return fmt.Errorf("no gateway to %s is configured on this host for %s", node, a)
 		}
 	}
@@ -28,12 +28,12 @@ func (e *Endpoint) applyRoutes(node cluster.NodeName) error {
 	}
 	c := &routeUpdate{
 		endpoint: e, kernel: current,
-		groups: nexthopGroupManager{tables: e.tables, firstID: firstIDForOwner(e.o.Owner), nexthops: current.nexthops, idsToKeep: map[uint32]bool{}},
+		groups: nexthopGroupManager{tables: e.tables, firstID: firstNexthopIDForOwner(e.o.Owner), nexthops: current.nexthops, idsToKeep: map[uint32]bool{}},
 	}
 
 	// The address families are independent, so a failure in one does not stop the other.
 	for _, is4 := range []bool{true, false} {
-		if err := c.applyFamily(node, is4); err != nil {
+		if err := c.applyForAddressFamily(node, is4); err != nil {
 			c.failures = append(c.failures, err.Error())
 		}
 	}
@@ -56,8 +56,8 @@ type routeUpdate struct {
 	unavailableGateways []string // gateways that are currently unusable, with the reason
 }
 
-// applyFamily updates the routes to the addresses of one address family.
-func (c *routeUpdate) applyFamily(node cluster.NodeName, is4 bool) error {
+// applyForAddressFamily updates the routes to the addresses of one address family.
+func (c *routeUpdate) applyForAddressFamily(node cluster.NodeName, is4 bool) error {
 	var addresses []netip.Addr
 	for _, a := range c.endpoint.o.Addresses {
 		if a.Is4() == is4 {
@@ -69,7 +69,7 @@ func (c *routeUpdate) applyFamily(node cluster.NodeName, is4 bool) error {
 		return nil
 	}
 	var metrics []int
-	for _, t := range c.endpoint.tiersForNode(node, is4) {
+	for _, t := range c.endpoint.nextHopsByMetric(node, is4) {
 		want, err := c.buildRoute(t, addresses)
 		if err != nil {
 			return fmt.Errorf("gateways with metric %d: %s", t.metric, describeKernelError(err))
@@ -84,13 +84,13 @@ func (c *routeUpdate) applyFamily(node cluster.NodeName, is4 bool) error {
 	}
 
 	if len(metrics) == 0 {
-		return nil // keep the old routes rather than have none
+		return nil // no gateway is usable, so keep the old routes instead of removing all
 	}
 	return c.removeRoutesWithOtherMetrics(addresses, metrics)
 }
 
 // buildRoute returns the desired route for one metric, using the gateways that are available.
-func (c *routeUpdate) buildRoute(t metricTier, addresses []netip.Addr) (hostRoute, error) {
+func (c *routeUpdate) buildRoute(t nextHopsWithMetric, addresses []netip.Addr) (hostRoute, error) {
 	want := hostRoute{table: c.endpoint.o.Table, metric: t.metric, protocol: Protocol}
 	var members []groupMember
 	for _, h := range t.hops {

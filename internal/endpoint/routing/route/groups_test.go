@@ -107,7 +107,7 @@ func TestSet_AddressesShareOneNexthopGroup(t *testing.T) {
 }
 
 // When a link goes down, its next hop leaves the group, but the routes remain.
-func TestRoute_UplinkGoesDown(t *testing.T) { runInBothModes(t, testUplinkGoesDown) }
+func TestRoute_DropsNexthopWhenUplinkGoesDown(t *testing.T) { runInBothModes(t, testUplinkGoesDown) }
 
 func testUplinkGoesDown(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
 	h := newRouter(t)
@@ -133,7 +133,7 @@ func testUplinkGoesDown(t *testing.T, open func(testing.TB, route.Options) *rout
 
 // With nexthop objects, the kernel excludes a link without carrier and needs no extra setting for
 // that.
-func TestRoute_UplinkLosesCarrier(t *testing.T) {
+func TestRoute_AvoidsUplinkWithoutCarrier(t *testing.T) {
 	h := newRouter(t)
 	e := openEndpoint(t, twoGatewayOptions(h, "10.99.0.50"))
 	mustSet(t, e, newTarget("db1", 1))
@@ -293,7 +293,7 @@ func TestMaintain_MigratesMultipathRoutesToGroups(t *testing.T) {
 
 // A kernel without nexthop objects rejects the request like any unknown message type. The endpoint
 // reports the fallback in its status text.
-func TestRoute_KernelWithoutNexthopObjects(t *testing.T) {
+func TestRoute_FallsBackIfKernelLacksNexthopObjects(t *testing.T) {
 	h := newRouter(t)
 	if err := route.SendUnknownRequest(int(h.NS)); !errors.Is(err, syscall.EOPNOTSUPP) {
 		t.Errorf("the kernel returned %v for an unknown message, want EOPNOTSUPP", err)

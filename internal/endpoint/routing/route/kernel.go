@@ -107,9 +107,10 @@ func (t *routingTables) request(kind uint16, flags netlink.HeaderFlags, header [
 // The result of the last attempt is accepted even if it was interrupted.
 const maxDumpAttempts = 3
 
-// dump runs a netlink dump and keeps only the entries that read selects. A router may hold the full
-// Internet routing table, and this process's memory is locked.
-func dump[T any](t *routingTables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
+// dumpNetlink runs a netlink dump and keeps only the entries that the callback read accepts. The
+// filter saves memory: a router may hold the full Internet routing table, and this process's memory
+// is locked in RAM.
+func dumpNetlink[T any](t *routingTables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
 	attributes ...netlink.Attribute) ([]T, error) {
 	for try := 1; ; try++ {
 		m, err := newRequest(kind, netlink.Dump, header, attributes...)

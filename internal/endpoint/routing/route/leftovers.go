@@ -89,14 +89,15 @@ func (l *Leftovers) load() error {
 	return nil
 }
 
-// Restrict drops everything from the lists that does not belong to one of the given endpoints.
-func (l *Leftovers) Restrict(endpoints []Options) {
+// FilterByEndpoints keeps only the listed routes and nexthop objects that belong to one of the
+// given endpoints. It changes nothing in the kernel.
+func (l *Leftovers) FilterByEndpoints(endpoints []Options) {
 	l.Routes = slices.DeleteFunc(l.Routes, func(r LeftoverRoute) bool {
 		return !slices.ContainsFunc(endpoints, func(o Options) bool { return slices.Contains(o.Addresses, r.route.dest) })
 	})
 	l.Nexthops = slices.DeleteFunc(l.Nexthops, func(id uint32) bool {
 		return !slices.ContainsFunc(endpoints, func(o Options) bool {
-			first := firstIDForOwner(o.Owner)
+			first := firstNexthopIDForOwner(o.Owner)
 			return first <= id && id < first+idBlockSize
 		})
 	})
@@ -105,7 +106,7 @@ func (l *Leftovers) Restrict(endpoints []Options) {
 // listAllRoutes returns Baton's routes from all tables, and all other routes that use a nexthop
 // object.
 func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
-	all, err := dump(t, unix.RTM_GETROUTE, routeHeader(family, 0, unix.RT_TABLE_UNSPEC, 0, 0, 0),
+	all, err := dumpNetlink(t, unix.RTM_GETROUTE, routeHeader(family, 0, unix.RT_TABLE_UNSPEC, 0, 0, 0),
 		func(data []byte) (hostRoute, bool, error) {
 			if len(data) < unix.SizeofRtMsg || data[0] != family || data[5] != Protocol && nexthopIDOf(data) == 0 {
 				return hostRoute{}, false, nil

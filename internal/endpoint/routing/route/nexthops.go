@@ -22,8 +22,8 @@ const (
 	idBlockSize  = 256
 )
 
-// firstIDForOwner returns the first nexthop ID of an endpoint's block.
-func firstIDForOwner(owner string) uint32 {
+// firstNexthopIDForOwner returns the first nexthop ID of an endpoint's block.
+func firstNexthopIDForOwner(owner string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(owner))
 	return idRangeStart + h.Sum32()%idBlockCount*idBlockSize
@@ -35,7 +35,7 @@ func nexthopHeader(family, protocol uint8) []byte { return []byte{family, 0, pro
 // listNexthops returns all nexthop objects of the host. It returns false if the kernel does not
 // support them (before Linux 5.3).
 func (t *routingTables) listNexthops() (map[uint32]nexthop, bool, error) {
-	all, err := dump(t, unix.RTM_GETNEXTHOP, nexthopHeader(unix.AF_UNSPEC, 0), func(data []byte) (nexthop, bool, error) {
+	all, err := dumpNetlink(t, unix.RTM_GETNEXTHOP, nexthopHeader(unix.AF_UNSPEC, 0), func(data []byte) (nexthop, bool, error) {
 		if len(data) < unix.SizeofNhmsg {
 			return nexthop{}, false, nil
 		}
@@ -91,9 +91,9 @@ func (t *routingTables) addGateway(id uint32, h hop) error {
 	return err
 }
 
-// putGroup creates a group or, with Replace, changes the members of an existing one. The change is
+// putNexthopGroup creates a group or, with Replace, changes the members of an existing one. The change is
 // atomic for all routes that use the group.
-func (t *routingTables) putGroup(id uint32, members []groupMember, how netlink.HeaderFlags) error {
+func (t *routingTables) putNexthopGroup(id uint32, members []groupMember, how netlink.HeaderFlags) error {
 	var group []byte
 	for _, m := range members {
 		group = binary.NativeEndian.AppendUint32(group, m.id)
@@ -144,8 +144,8 @@ func (g *nexthopGroupManager) isOwned(n nexthop) bool {
 	return n.protocol == Protocol && n.id >= g.firstID && n.id < g.firstID+idBlockSize
 }
 
-// createWithFreeID calls make with a free nexthop ID from the endpoint's ID range and returns that
-// ID.
+// createWithFreeID creates a nexthop object by calling the given function with a free ID from the
+// endpoint's ID range. It returns that ID.
 func (g *nexthopGroupManager) createWithFreeID(make func(id uint32) error) (uint32, error) {
 	for id := g.firstID; id < g.firstID+idBlockSize; id++ {
 		if _, taken := g.nexthops[id]; taken {
@@ -180,9 +180,9 @@ func (g *nexthopGroupManager) ensureGateway(h hop) (uint32, error) {
 	return id, nil
 }
 
-// ensureGroup returns the ID of a group with the given members. present lists the existing routes
-// that should use it. If one of them already uses a group, that group gets the new members, so all
-// routes move atomically.
+// ensureGroup returns the ID of a nexthop group with the given members. The parameter present lists
+// the existing routes that should use the group. If one of them already uses a group, that group
+// gets the new members, so all routes move atomically.
 func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
 	for _, p := range present {
 		n, ok := g.nexthops[p.nexthopID]
@@ -190,7 +190,7 @@ func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostR
 			continue
 		}
 		if !sameMembers(n.group, members) {
-			if err := g.tables.putGroup(n.id, members, netlink.Replace); err != nil {
+			if err := g.tables.putNexthopGroup(n.id, members, netlink.Replace); err != nil {
 				return 0, err
 			}
 			n.group = members
@@ -200,7 +200,7 @@ func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostR
 		return n.id, nil
 	}
 
-	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.putGroup(id, members, netlink.Excl) })
+	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.putNexthopGroup(id, members, netlink.Excl) })
 	if err != nil {
 		return 0, err
 	}

@@ -138,27 +138,27 @@ func (h kernelState) routesTo(a netip.Addr) []hostRoute {
 	return all
 }
 
-// A metricTier holds the next hops that share one metric.
-type metricTier struct {
+// A nextHopsWithMetric holds the next hops that share one metric.
+type nextHopsWithMetric struct {
 	metric int
 	hops   []hop
 }
 
-// tiersForNode returns the node's next hops for one address family, grouped by metric. The
+// nextHopsByMetric returns the node's next hops for one address family, grouped by metric. The
 // preferred tier comes first, so the first replacement already moves the traffic.
-func (e *Endpoint) tiersForNode(node cluster.NodeName, is4 bool) []metricTier {
-	var tiers []metricTier
+func (e *Endpoint) nextHopsByMetric(node cluster.NodeName, is4 bool) []nextHopsWithMetric {
+	var tiers []nextHopsWithMetric
 	for _, w := range e.o.NextHops[node] {
 		if w.Gateway.Is4() != is4 {
 			continue
 		}
-		i := slices.IndexFunc(tiers, func(t metricTier) bool { return t.metric == w.Metric })
+		i := slices.IndexFunc(tiers, func(t nextHopsWithMetric) bool { return t.metric == w.Metric })
 		if i < 0 {
-			i, tiers = len(tiers), append(tiers, metricTier{metric: w.Metric})
+			i, tiers = len(tiers), append(tiers, nextHopsWithMetric{metric: w.Metric})
 		}
 		tiers[i].hops = append(tiers[i].hops, hop{gateway: w.Gateway, weight: max(w.Weight, 1)})
 	}
-	slices.SortFunc(tiers, func(a, b metricTier) int { return a.metric - b.metric })
+	slices.SortFunc(tiers, func(a, b nextHopsWithMetric) int { return a.metric - b.metric })
 	return tiers
 }
 
@@ -168,8 +168,9 @@ func isSameRoute(there, want hostRoute) bool {
 		(want.nexthopID != 0 || len(there.hops) == len(want.hops) && isSubsetOfHops(there.hops, want.hops))
 }
 
-// isSubsetOfHops reports whether every hop in some is also in all, with the same weight, and with
-// the same interface if both are known. The weight is ignored if some has only one hop.
+// isSubsetOfHops reports whether every next hop of the first list is also in the second list. The
+// weights must match, unless the first list has only one hop. The interfaces must match if both are
+// known.
 func isSubsetOfHops(some, all []hop) bool {
 	return !slices.ContainsFunc(some, func(s hop) bool {
 		return !slices.ContainsFunc(all, func(h hop) bool {
@@ -228,11 +229,11 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 	}
 	slices.Sort(nodes[1:])
 	for _, node := range nodes {
-		tiers := e.tiersForNode(node, a.Is4())
+		tiers := e.nextHopsByMetric(node, a.Is4())
 		if len(tiers) > 0 && !slices.ContainsFunc(present, func(p hostRoute) bool {
 			hops := resolveHops(p, h.nexthops)
 			return len(hops) == 0 || !slices.ContainsFunc(tiers,
-				func(t metricTier) bool { return t.metric == p.metric && isSubsetOfHops(hops, t.hops) })
+				func(t nextHopsWithMetric) bool { return t.metric == p.metric && isSubsetOfHops(hops, t.hops) })
 		}) {
 			e.statusParts = append(e.statusParts, fmt.Sprintf("%s goes via %s", a, first))
 			return node, nil

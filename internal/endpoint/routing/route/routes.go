@@ -24,7 +24,7 @@ func routeHeader(family uint8, bits int, table int, protocol, scope, kind uint8)
 // listRoutes returns the routes of one table and family that go to one of the addresses or use a
 // nexthop object. The destination is set only for host routes.
 func (t *routingTables) listRoutes(family uint8, table int, addresses []netip.Addr) ([]hostRoute, error) {
-	all, err := dump(t, unix.RTM_GETROUTE, routeHeader(family, 0, table, 0, 0, 0), func(data []byte) (hostRoute, bool, error) {
+	all, err := dumpNetlink(t, unix.RTM_GETROUTE, routeHeader(family, 0, table, 0, 0, 0), func(data []byte) (hostRoute, bool, error) {
 		if len(data) < unix.SizeofRtMsg || data[0] != family {
 			return hostRoute{}, false, nil
 		}
