@@ -34,10 +34,10 @@ func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
 // backup is harmless, because it applies only to content that was never loaded.
 func (e *Endpoint) removeBackup() { _ = os.Remove(e.backupPath()) }
 
-// previousContent returns the content to restore on failure. That is the backup if an agent crashed
-// with new content in place that was neither loaded nor rolled back. Otherwise it is the current
-// content.
-func (e *Endpoint) previousContent(now fileSnapshot, loaded loadState) (fileSnapshot, error) {
+// previousContent returns the file content to restore if an update fails. Normally that is the
+// current content. It is the backup if an agent crashed after it wrote new content and before that
+// content was loaded or rolled back.
+func (e *Endpoint) previousContent(now fileSnapshot, loaded loadedContentState) (fileSnapshot, error) {
 	if !now.exists || checksum(now.content) == loaded.Sum {
 		return now, nil
 	}

@@ -65,7 +65,7 @@ func TestSet_KeepsManualEditMadeAfterCrash(t *testing.T) {
 	}
 }
 
-func TestSet_RemovesRejectedFirstFileAfterCrash(t *testing.T) {
+func TestSet_RemovesInvalidFileAfterCrashIfNoBackupExists(t *testing.T) {
 	w := newFixture(t)
 	w.o.Text = "bad\n"
 	w.simulateCrash(t)

@@ -37,8 +37,8 @@ type Options struct {
 	CheckCommand  []string // optional command that validates the changed file
 	ReloadCommand []string // command that runs after the check; may be empty if the program watches the file
 	// Load, if set, is called instead of ReloadCommand, with Timeout as its time limit. It returns
-	// when the file has been loaded. If back is true, the previous file was restored, and Load need
-	// not wait.
+	// when the program has loaded the file. The argument back is true for a rollback to the
+	// previous file; Load then need not wait.
 	Load      func(ctx context.Context, back bool) error
 	Timeout   time.Duration
 	StateFile string // file that records which content was loaded last
@@ -62,8 +62,8 @@ func Open(name string, o Options) (*Endpoint, error) {
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, text: text}, nil
 }
 
-// loadState describes the content that was loaded last. It is stored in the state file.
-type loadState struct {
+// loadedContentState describes the content that was loaded last. It is stored in the state file.
+type loadedContentState struct {
 	Epoch cluster.Epoch    `json:"epoch"`
 	Node  cluster.NodeName `json:"node"`
 	Sum   string           `json:"sha256"` // checksum of the file
@@ -92,16 +92,16 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 
 // readState reads the state file. It returns an empty state if the file is missing or cannot be
 // parsed.
-func (e *Endpoint) readState() (n loadState, err error) {
+func (e *Endpoint) readState() (n loadedContentState, err error) {
 	text, err := os.ReadFile(e.o.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return loadState{}, nil
+		return loadedContentState{}, nil
 	}
 	if err != nil {
-		return loadState{}, fmt.Errorf("read the endpoint's state file: %w", err)
+		return loadedContentState{}, fmt.Errorf("read the endpoint's state file: %w", err)
 	}
 	if err := json.Unmarshal(text, &n); err != nil {
-		return loadState{}, nil
+		return loadedContentState{}, nil
 	}
 	return n, nil
 }
@@ -124,7 +124,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return fmt.Errorf("render %s: %w", e.o.File, err)
 	}
-	want := loadState{target.Epoch, target.Node, checksum([]byte(text))}
+	want := loadedContentState{target.Epoch, target.Node, checksum([]byte(text))}
 	before, err := e.readCurrentFile()
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func (e *Endpoint) runCommand(ctx context.Context, what string, args, env []stri
 }
 
 // saveState records the loaded content in the state file.
-func (e *Endpoint) saveState(n loadState) error {
+func (e *Endpoint) saveState(n loadedContentState) error {
 	if err := saveJSON(e.o.StateFile, n); err != nil {
 		return fmt.Errorf("write the endpoint's state file: %w", err)
 	}

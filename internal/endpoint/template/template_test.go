@@ -94,7 +94,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 	})
 }
 
-func TestSet_RendersWithModeAndReloadsOnce(t *testing.T) {
+func TestSet_RendersFileWithPermissionsAndReloadsOnce(t *testing.T) {
 	w := newFixture(t)
 	for range 2 {
 		if err := w.open(t).Set(t.Context(), db1Target()); err != nil { // the second call simulates a restarted agent
@@ -213,7 +213,7 @@ func TestSet_RollsBackWhenCheckOrReloadFails(t *testing.T) {
 	}
 }
 
-func TestSet_RemovesRejectedFirstFile(t *testing.T) {
+func TestSet_RemovesInvalidFileIfNoPreviousVersionExists(t *testing.T) {
 	w := newFixture(t)
 	w.o.Text = "bad\n"
 	if err := w.open(t).Set(t.Context(), db1Target()); err == nil {
@@ -243,7 +243,7 @@ func TestSet_RevertsManualEdit(t *testing.T) {
 
 // The agent crashed between writing the file and reloading it. The next agent must repeat all
 // steps.
-func TestSet_LoadsFileThatWasNeverLoaded(t *testing.T) {
+func TestSet_RepeatsReloadIfAgentCrashedAfterWritingFile(t *testing.T) {
 	w := newFixture(t)
 	if err := os.WriteFile(w.o.File, []byte(db1Content), 0o600); err != nil {
 		t.Fatal(err)
