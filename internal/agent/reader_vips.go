@@ -40,7 +40,7 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, AssignmentTTL: c.ReaderVIPHoldTime(), Settings: a.settings,
 		VIPs: h.readerVIPs, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
-		Members: func() vip.MembersByMAC {
+		Members: func() vip.NodesByMAC {
 			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},

@@ -112,13 +112,13 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	}
 
 	o := netcheck.Options{Node: a.netcheckNode(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.Self().Address,
-		VIPPlacements: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
+		VIPPlacements: h.writerVIPs.BoundLocations, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
 			return response, err
 		},
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.ICMPEchoListener, error) {
-			return h.writerVIPs.ListenForEchoes(ips, tokens)
+			return h.writerVIPs.ListenForICMPEchoes(ips, tokens)
 		},
 		SetConditions: func(all map[cluster.Reason]string) {
 			a.postEvent(func(l *loop) {

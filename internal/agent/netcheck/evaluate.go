@@ -26,7 +26,7 @@ type nodeReport struct {
 type vipEvaluator struct {
 	self          cluster.NodeName
 	hostAddr      netip.Addr
-	vipPlacements map[netip.Addr]vip.Placement
+	vipPlacements map[netip.Addr]vip.BoundLocation
 	// nodesByMAC maps MAC addresses to nodes, and nodesByID maps server IDs to nodes.
 	nodesByMAC map[string]cluster.NodeName
 	nodesByID  map[uint32]cluster.NodeName

@@ -23,7 +23,7 @@ func newPrimaryView() (vipEvaluator, netip.Addr) {
 	ip := netip.MustParseAddr("10.77.0.10")
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
-	return vipEvaluator{self: "db2", vipPlacements: map[netip.Addr]vip.Placement{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
+	return vipEvaluator{self: "db2", vipPlacements: map[netip.Addr]vip.BoundLocation{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
 		nodesByMAC: cluster.NodesByMAC(facts)}, ip
 }
 
@@ -150,7 +150,7 @@ func TestVIPCheck_MergesIdenticalFindings(t *testing.T) {
 // Such a VIP is on the loopback interface, or the primary has just lost it and detects that itself.
 func TestVIPCheck_IgnoresVIPWithoutLocalMAC(t *testing.T) {
 	m, ip := newPrimaryView()
-	m.vipPlacements[ip] = vip.Placement{OtherMACs: []string{macDB2}}
+	m.vipPlacements[ip] = vip.BoundLocation{OtherMACs: []string{macDB2}}
 	if got := m.evaluate([]nodeReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0"}}}}}); len(
 		got.byReason) > 0 {
 		t.Errorf("%v", got)

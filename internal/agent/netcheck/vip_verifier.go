@@ -34,7 +34,7 @@ type Options struct {
 	IPs           []netip.Addr
 	HostAddr      netip.Addr // this node's fixed address
 	RequestCheck  func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
-	VIPPlacements func() (map[netip.Addr]vip.Placement, error)
+	VIPPlacements func() (map[netip.Addr]vip.BoundLocation, error)
 	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
 	// given tokens.
 	ListenForEchoes func(ips []netip.Addr, tokens []string) (ICMPEchoListener, error)

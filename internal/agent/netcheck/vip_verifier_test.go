@@ -75,8 +75,8 @@ func newFakeNetwork() *fakeNetwork {
 			return cluster.Record{}, facts
 		}},
 		Timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Now: clock.Now}),
-		VIPPlacements: func() (map[netip.Addr]vip.Placement, error) {
-			return map[netip.Addr]vip.Placement{ip: {MAC: macDB2}}, nil
+		VIPPlacements: func() (map[netip.Addr]vip.BoundLocation, error) {
+			return map[netip.Addr]vip.BoundLocation{ip: {MAC: macDB2}}, nil
 		},
 		IPs: []netip.Addr{ip}, HostAddr: netip.MustParseAddr("10.77.0.12"),
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (ICMPEchoListener, error) {
@@ -272,8 +272,8 @@ func TestVIPVerifier_NodeBehindRouterUsesICMPEcho(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newFakeNetwork()
 				n.Others, n.reaches = []cluster.NodeName{"w1"}, map[cluster.NodeName][]string{"w1": tt.reaches}
-				n.VIPPlacements = func() (map[netip.Addr]vip.Placement, error) {
-					return map[netip.Addr]vip.Placement{netip.MustParseAddr(address): {Present: true}}, nil
+				n.VIPPlacements = func() (map[netip.Addr]vip.BoundLocation, error) {
+					return map[netip.Addr]vip.BoundLocation{netip.MustParseAddr(address): {Present: true}}, nil
 				}
 				n.setLookup("w1", vip.LookupResult{Routed: &tt.lookup})
 				ctx, stop := context.WithCancel(t.Context())

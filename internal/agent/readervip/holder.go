@@ -59,7 +59,7 @@ type Options struct {
 	VIPs              VIPSet
 	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
 	HeldLease         func() lease.Lease
-	Members           func() vip.MembersByMAC
+	Members           func() vip.NodesByMAC
 	ReportStatus      func(Status)
 	Log               *slog.Logger
 }

@@ -61,7 +61,7 @@ func newTestCluster() *testCluster {
 			Ports: []uint16{3306}, MaxLag: 10 * time.Second,
 			FallbackToPrimary: true, AssignmentTTL: 3 * time.Second, VIPs: h, Log: slog.New(slog.DiscardHandler),
 			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.state.epoch, ExpiresAt: c.now.Add(time.Second)} },
-			Members:      func() vip.MembersByMAC { return vip.MembersByMAC{"02:00:00:00:00:02": "db2"} },
+			Members:      func() vip.NodesByMAC { return vip.NodesByMAC{"02:00:00:00:00:02": "db2"} },
 			ReportStatus: func(s Status) { h.status = s },
 			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 				if c.down[of] || c.down[n] {

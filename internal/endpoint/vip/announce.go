@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// burstSchedule returns the announcement times after a VIP is bound. Announcements are repeated
+// announcementBurstSchedule returns the announcement times after a VIP is bound. Announcements are repeated
 // because a frame may be lost, or a neighbour may just have learned the old owner. After the burst
 // they repeat every Config.RefreshInterval.
-func burstSchedule() []time.Duration {
+func announcementBurstSchedule() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, 100 * ms, 500 * ms, 1000 * ms, 2000 * ms, 5000 * ms}
 }
@@ -25,7 +25,7 @@ func (h *boundAddress) restartAnnouncements(now cluster.Instant) {
 // scheduleNextAnnouncement records that an announcement was sent and schedules the next one.
 func (h *boundAddress) scheduleNextAnnouncement(now cluster.Instant, refresh time.Duration) {
 	h.announcementsSent++
-	if plan := burstSchedule(); h.announcementsSent < len(plan) {
+	if plan := announcementBurstSchedule(); h.announcementsSent < len(plan) {
 		h.nextAnnouncement = h.burstStart.Add(plan[h.announcementsSent])
 		return
 	}
@@ -45,12 +45,13 @@ func (s *Set) announceLocked(h *boundAddress) error {
 		return nil
 	}
 	var err error
-	if h.announcementsSent >= len(burstSchedule()) {
-		// Probe for another owner, because a manually configured one may send nothing until it is
-		// queried. Our announcement follows and corrects what neighbours learn from a reply. An
-		// IPv6 owner replies to an anonymous probe by multicast, so send the query from our own
-		// link-local address, and skip it if that lookup fails.
-		if frame, queryErr := s.kernel.buildQuery(h.parent, h.IP); queryErr == nil {
+	if h.announcementsSent >= len(announcementBurstSchedule()) {
+		// Send an ARP or NDP query to detect another host with this VIP, because a host where it
+		// was added manually may stay silent until queried. Our announcement follows and corrects
+		// what neighbours learn from a reply. For IPv6, a query without a source address gets a
+		// multicast reply, so use our link-local address as the source. Skip the query if looking
+		// up that address fails.
+		if frame, queryErr := s.kernel.buildNeighbourQuery(h.parent, h.IP); queryErr == nil {
 			err = s.sender.send(h.parent.index, frame)
 		}
 	}

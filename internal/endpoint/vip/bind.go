@@ -14,18 +14,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// MembersByMAC maps the MAC addresses that the nodes publish to the node names. Keys are formatted
+// NodesByMAC maps the MAC addresses that the nodes publish to the node names. Keys are formatted
 // by net.HardwareAddr.String.
-type MembersByMAC map[string]cluster.NodeName
+type NodesByMAC map[string]cluster.NodeName
 
 // BindRequest specifies which addresses to bind and until when, and what the caller knows about
 // other owners.
 type BindRequest struct {
-	// Until is when this host's permission to have the VIPs ends.
+	// Until is the time at which this host's lease for the VIPs expires.
 	Until cluster.Instant
-	// MembersByMAC are the nodes whose epoch has ended. If one of them still has the address, Bind
-	// proceeds, because that node is fenced and only its kernel still responds.
-	MembersByMAC MembersByMAC
+	// MembersByMAC lists the cluster nodes whose epoch as primary has ended. If one of them still
+	// has the VIP, Bind proceeds, because that node is fenced and only its kernel still responds.
+	MembersByMAC NodesByMAC
 	// IPs are the VIPs to bind. Nil means all configured VIPs.
 	IPs []netip.Addr
 	// EarlierProbes holds the results of an earlier Probe call. Bind probes again if a result is
@@ -56,8 +56,8 @@ const (
 type AddressReport struct {
 	Address
 	BindOutcome BindOutcome
-	// Reason is AddressDuplicate if a member whose epoch has ended replied to the probe, and
-	// AddressOnUnmanagedHost if an unknown host replied.
+	// Reason is AddressDuplicate if a former primary of this cluster replied to the duplicate
+	// address probe, and AddressOnUnmanagedHost if an unknown host replied.
 	Reason cluster.Reason
 	Owner  net.HardwareAddr // MAC address that replied to the probe
 	Node   cluster.NodeName // the cluster node that has the MAC address in Owner
@@ -92,7 +92,7 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 		if s.dropCount != drops {
 			return false, ErrDropped
 		}
-		removed, err := s.unsilenceARPLocked()
+		removed, err := s.unblockARPLocked()
 		return len(removed) > 0, err
 	})
 	addresses := s.cfg.Addresses
@@ -157,7 +157,7 @@ func (b *bindOperation) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !known { // if the VIP was already announced, its announcements are sent or scheduled
+	if !known { // skip a VIP that is already announced; Run sends any remaining announcements
 		r.AnnounceDuration = measureDuration(func() { err = b.announce(l) })
 	}
 	r.BindOutcome = Bound
@@ -175,7 +175,7 @@ func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	unknownOwner := len(f.Owner) > 0 && b.request.MembersByMAC[f.Owner.String()] == "" && f.Owner.String() != r.MAC.String()
 	if !ok || unknownOwner || clock.Now().Sub(f.At) > maxProbeAge {
 		var err error
-		if f, err = b.set.probe(ctx, r.Address); err != nil {
+		if f, err = b.set.probeAddress(ctx, r.Address); err != nil {
 			return fmt.Errorf("probe for an owner: %w", err)
 		}
 		r.ProbeDuration = f.Duration
@@ -186,8 +186,8 @@ func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	}
 	r.Owner, r.Node = f.Owner, b.request.MembersByMAC[f.Owner.String()]
 
-	// An owner that uses the address's virtual MAC must be a cluster node, and it does not matter
-	// which one.
+	// A host that replies from the VIP's virtual MAC must be a cluster node, even if its name is
+	// unknown.
 	if r.Node == "" && !(r.hasVirtualMAC() && f.Owner.String() == r.MAC.String()) {
 		r.BindOutcome, r.Reason = OwnedOutsideCluster, cluster.AddressOnUnmanagedHost
 		return fmt.Errorf("%w: %s", ErrOwnedOutsideCluster, f.Owner)

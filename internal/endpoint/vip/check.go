@@ -18,7 +18,7 @@ func CheckHost(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	k, err := openKernel(cfg.namespace(), markForCluster(cfg.tableName()))
+	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.tableName()))
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	}
 
 	for _, p := range all {
-		if p.prefix.Addr() == a.IP && !k.mark.ownsAddress(p) && !k.isLeftByMigration(p, a) {
+		if p.prefix.Addr() == a.IP && !k.mark.ownsAddress(p) && !k.isAddressLeftByPreviousTool(p, a) {
 			return &ConfigError{"address", fmt.Sprintf(
 				"the host already has %s on %s, and this cluster did not add it", p.prefix, k.interfaceName(p.ifIndex)),
 				"remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves"}
@@ -67,7 +67,7 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	}
 	networks := networksOf(l.index, a.IP, all)
 	if a.IP.Is6() && len(networks) == 0 {
-		return nil // IPv6 prefixes may be known only to routers
+		return nil // accept the VIP: the link's IPv6 prefixes may be known only to routers
 	}
 	if !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(a.IP) }) {
 		what := fmt.Sprintf("%s is not in any network of %s", a.IP, a.Interface)
@@ -90,9 +90,9 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	return nil
 }
 
-// isLeftByMigration reports whether the address was left for Baton, with a limited lifetime, during
+// isAddressLeftByPreviousTool reports whether the address was left for Baton, with a limited lifetime, during
 // a migration from another tool. Bind adopts such an address. Otherwise it expires.
-func (k *kernelClient) isLeftByMigration(p kernelAddress, a Address) bool {
+func (k *kernelClient) isAddressLeftByPreviousTool(p kernelAddress, a Address) bool {
 	return p.prefix == a.hostPrefix() && p.validLifetime != infiniteLifetime && k.interfaceName(p.ifIndex) == a.Interface
 }
 

@@ -166,9 +166,9 @@ func (c Config) lookupAddress(ip netip.Addr) (Address, bool) {
 	return c.Addresses[i], true
 }
 
-// ipv6FlagsOn returns the address families of the VIPs on an interface: false for IPv4 and true for
+// addressFamiliesOn returns the address families of the VIPs on an interface: false for IPv4 and true for
 // IPv6.
-func (c Config) ipv6FlagsOn(ifname string) []bool {
+func (c Config) addressFamiliesOn(ifname string) []bool {
 	var v6 []bool
 	for _, a := range c.Addresses {
 		if a.Interface == ifname && !slices.Contains(v6, a.IP.Is6()) {

@@ -36,8 +36,8 @@ type LookupRequest struct {
 	IPs []netip.Addr `json:"ips"`
 	// Token is sent in the echo requests. If it is empty, no echo requests are sent.
 	Token string `json:"token,omitempty"`
-	// Control is a fixed address of the requesting host. An echo request to it shows whether echo
-	// requests can reach that host at all.
+	// Control is a permanent address (not a VIP) of the host that requested the lookup. A ping to
+	// it is a control test: it shows whether ICMP echo requests can reach that host at all.
 	Control netip.Addr `json:"control,omitzero"`
 }
 
@@ -186,9 +186,9 @@ type EchoListener struct {
 	updated  chan struct{} // closed when an echo request is recorded
 }
 
-// ListenForEchoes starts recording the echo requests that carry one of the tokens, for the address
+// ListenForICMPEchoes starts recording the echo requests that carry one of the tokens, for the address
 // families of ips. The caller must close the listener.
-func (s *Set) ListenForEchoes(ips []netip.Addr, tokens []string) (*EchoListener, error) {
+func (s *Set) ListenForICMPEchoes(ips []netip.Addr, tokens []string) (*EchoListener, error) {
 	e := &EchoListener{received: map[string]bool{}, updated: make(chan struct{})}
 	for _, v6 := range []bool{false, true} {
 		if !slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Is6() == v6 }) {

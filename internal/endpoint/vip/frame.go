@@ -53,11 +53,11 @@ func announcementFrames(ip netip.Addr, mac net.HardwareAddr) [][]byte {
 	}
 }
 
-// queryFrame returns the ARP request or neighbour solicitation for ip. Without a source address it
+// neighbourQueryFrame returns the ARP request or neighbour solicitation for ip. Without a source address it
 // is a duplicate address probe, which changes no neighbour entry (RFC 5227 2.1.1, RFC 4862 5.4.2).
 // An IPv6 owner replies to such a probe by multicast, which updates all nodes. With a source
 // address, it replies only to the sender.
-func queryFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
+func neighbourQueryFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
 	if ip.Is6() {
 		if !source.IsValid() {
 			source = netip.IPv6Unspecified()
@@ -148,18 +148,18 @@ func icmpv6Checksum(src, dst netip.Addr, icmp []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// addressClaim states that an IP address belongs to a MAC address, according to a received frame.
-type addressClaim struct {
+// addressOwnershipClaim states that an IP address belongs to a MAC address, according to a received frame.
+type addressOwnershipClaim struct {
 	ip  netip.Addr
 	mac net.HardwareAddr
 }
 
-// parseClaim returns the address that the sender of an Ethernet frame claims to own. That is the
+// parseOwnershipClaim returns the address that the sender of an Ethernet frame claims to own. That is the
 // sender address of an ARP packet, the target of a neighbour advertisement, or the source of a
 // neighbour solicitation.
-func parseClaim(frame []byte) (addressClaim, bool) {
+func parseOwnershipClaim(frame []byte) (addressOwnershipClaim, bool) {
 	if len(frame) < etherLen {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	switch binary.BigEndian.Uint16(frame[12:]) {
 	case etherARP:
@@ -167,36 +167,36 @@ func parseClaim(frame []byte) (addressClaim, bool) {
 	case etherIPv6:
 		return parseNDClaim(frame)
 	}
-	return addressClaim{}, false
+	return addressOwnershipClaim{}, false
 }
 
-func parseARPClaim(f []byte) (addressClaim, bool) {
+func parseARPClaim(f []byte) (addressOwnershipClaim, bool) {
 	if len(f) < arpLen || !bytes.Equal(f[etherLen:etherLen+6], []byte{0, 1, 8, 0, 6, 4}) {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	ip := netip.AddrFrom4([4]byte(f[etherLen+14:]))
 	if ip.IsUnspecified() { // a duplicate address probe has no sender address
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
-	return addressClaim{ip, bytes.Clone(f[etherLen+8 : etherLen+14])}, true
+	return addressOwnershipClaim{ip, bytes.Clone(f[etherLen+8 : etherLen+14])}, true
 }
 
 // parseNDClaim parses a neighbour discovery packet. It accepts only packets that are valid under
 // RFC 4861 7.1.
-func parseNDClaim(f []byte) (addressClaim, bool) {
+func parseNDClaim(f []byte) (addressOwnershipClaim, bool) {
 	if len(f) < etherLen+ipv6Len+ndMessageLen {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	ip6, icmp := f[etherLen:etherLen+ipv6Len], f[etherLen+ipv6Len:]
 	length := int(binary.BigEndian.Uint16(ip6[4:]))
 	if ip6[0]>>4 != 6 || ip6[6] != protoICMPv6 || ip6[7] != ndHopLimit || length < ndMessageLen ||
 		length > len(icmp) || icmp[1] != 0 {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	icmp = icmp[:length] // the remaining bytes are padding
 	src, dst := netip.AddrFrom16([16]byte(ip6[8:])), netip.AddrFrom16([16]byte(ip6[24:]))
 	if icmpv6Checksum(src, dst, icmp) != 0 {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	var ip netip.Addr
 	var option byte
@@ -206,17 +206,17 @@ func parseNDClaim(f []byte) (addressClaim, bool) {
 	case ndSolicit:
 		ip, option = src, optSourceLinkAddr
 	default:
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 
 	if ip.IsUnspecified() || ip.IsMulticast() {
-		return addressClaim{}, false
+		return addressOwnershipClaim{}, false
 	}
 	mac := findLinkLayerOption(icmp[ndMessageLen:], option)
 	if mac == nil {
 		mac = bytes.Clone(f[6:12])
 	}
-	return addressClaim{ip, mac}, true
+	return addressOwnershipClaim{ip, mac}, true
 }
 
 // findLinkLayerOption returns the link-layer address option of the given kind (RFC 4861 4.6), or

@@ -42,15 +42,15 @@ func TestFrames_MatchRFCEncoding(t *testing.T) {
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0001  02000a4d000c 0a4d0032  000000000000 0a4d0032`)},
 		"announcement, reply form with our own address as target": {announcementFrames(test4, testMAC)[1], decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0002  02000a4d000c 0a4d0032  02000a4d000c 0a4d0032`)},
-		"probe": {queryFrame(test4, testMAC, netip.Addr{}), decodeHex(t,
+		"probe": {neighbourQueryFrame(test4, testMAC, netip.Addr{}), decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0001  02000a4d000c 00000000  000000000000 0a4d0032`)},
 		"unsolicited neighbour advertisement": {announcementFrames(test6, testMAC)[0], icmpFrame(t,
 			"333300000001", test6, netip.MustParseAddr("ff02::1"), ipv6.ICMPTypeNeighborAdvertisement,
 			decodeHex(t, `20000000  fd770000000000000000000000000050  02 01 02000a4d000c`))},
-		"duplicate address detection": {queryFrame(test6, testMAC, netip.Addr{}), icmpFrame(t,
+		"duplicate address detection": {neighbourQueryFrame(test6, testMAC, netip.Addr{}), icmpFrame(t,
 			"3333ff000050", netip.IPv6Unspecified(), netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
 			decodeHex(t, `00000000  fd770000000000000000000000000050`))},
-		"neighbour solicitation": {queryFrame(test6, testMAC, sender), icmpFrame(t,
+		"neighbour solicitation": {neighbourQueryFrame(test6, testMAC, sender), icmpFrame(t,
 			"3333ff000050", sender, netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
 			decodeHex(t, `00000000  fd770000000000000000000000000050  01 01 02000a4d000c`))},
 	} {
@@ -100,7 +100,7 @@ func TestParseClaim_FindsAddressOwnerInFrame(t *testing.T) {
 			"10.77.0.50 02:00:0a:4d:00:0c"},
 		"an ARP request claims its sender's address": {arpFrame(arpRequest, testMAC, other, zeroMAC(), test4),
 			"10.77.0.9 02:00:0a:4d:00:0c"},
-		"a probe claims nothing": {queryFrame(test4, testMAC, netip.Addr{}), ""},
+		"a probe claims nothing": {neighbourQueryFrame(test4, testMAC, netip.Addr{}), ""},
 		"ARP padded to the minimum frame size": {append(announcementFrames(test4, testMAC)[0], make([]byte, 18)...),
 			"10.77.0.50 02:00:0a:4d:00:0c"},
 		"truncated ARP":                      {announcementFrames(test4, testMAC)[0][:41], ""},
@@ -114,14 +114,14 @@ func TestParseClaim_FindsAddressOwnerInFrame(t *testing.T) {
 		"an advertisement with a wrong checksum":              {damaged(na, 70), ""},
 		"a truncated advertisement":                           {na[:77], ""},
 		"a solicitation claims its source": {
-			queryFrame(test6, testMAC, netip.MustParseAddr("fd77::9")), "fd77::9 02:00:0a:4d:00:0c"},
-		"duplicate address detection claims nothing": {queryFrame(test6, testMAC, netip.Addr{}), ""},
+			neighbourQueryFrame(test6, testMAC, netip.MustParseAddr("fd77::9")), "fd77::9 02:00:0a:4d:00:0c"},
+		"duplicate address detection claims nothing": {neighbourQueryFrame(test6, testMAC, netip.Addr{}), ""},
 		"another EtherType":                          {append(bytes.Clone(na[:12]), 8, 0), ""},
 		"empty frame":                                {nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
-			if c, ok := parseClaim(tt.frame); ok {
+			if c, ok := parseOwnershipClaim(tt.frame); ok {
 				got = c.ip.String() + " " + c.mac.String()
 			}
 			if got != tt.want {
@@ -133,11 +133,11 @@ func TestParseClaim_FindsAddressOwnerInFrame(t *testing.T) {
 
 func FuzzParseClaim(f *testing.F) {
 	for _, frame := range append(announcementFrames(test4, testMAC), announcementFrames(test6, testMAC)[0],
-		queryFrame(test6, testMAC, test6)) {
+		neighbourQueryFrame(test6, testMAC, test6)) {
 		f.Add(frame)
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		if c, ok := parseClaim(frame); ok && (!c.ip.IsValid() || c.ip.IsUnspecified() || len(c.mac) != 6) {
+		if c, ok := parseOwnershipClaim(frame); ok && (!c.ip.IsValid() || c.ip.IsUnspecified() || len(c.mac) != 6) {
 			t.Errorf("claim of %v by %v", c.ip, c.mac)
 		}
 	})
@@ -159,7 +159,7 @@ func TestAnnouncements_BurstThenPeriodicRefresh(t *testing.T) {
 	}
 }
 
-func TestLifetimeSeconds_OutlastsLease(t *testing.T) {
+func TestAddressLifetime_IsLongerThanLease(t *testing.T) {
 	for left, want := range map[time.Duration]uint32{
 		time.Nanosecond: 1, 750 * time.Millisecond: 1, 950 * time.Millisecond: 1,
 		951 * time.Millisecond: 2, time.Second: 2, 2 * time.Second: 3, 10 * time.Second: 11,
@@ -171,7 +171,7 @@ func TestLifetimeSeconds_OutlastsLease(t *testing.T) {
 }
 
 func TestOwnerMark_IsUniquePerClusterAndFitsAddressLabel(t *testing.T) {
-	a, b := markForCluster("shop"), markForCluster("shop2")
+	a, b := ownerMarkForCluster("shop"), ownerMarkForCluster("shop2")
 	if a.metric == b.metric || a.hash == b.hash {
 		t.Error("two clusters have the same mark")
 	}

@@ -25,7 +25,7 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	}
 	var errs []error
 	if len(s.boundAddresses) < len(s.cfg.Addresses) {
-		errs = append(errs, s.adoptExistingLocked(now, until))
+		errs = append(errs, s.adoptBoundVIPsLocked(now, until))
 	}
 	if len(s.boundAddresses) == 0 {
 		return errors.Join(append(errs, ErrNotBound)...)
@@ -45,11 +45,11 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	return errors.Join(errs...)
 }
 
-// adoptExistingLocked adopts and announces the VIPs that an earlier agent process of this cluster
+// adoptBoundVIPsLocked adopts and announces the VIPs that an earlier agent process of this cluster
 // left bound. It does nothing while ARP is silenced on this host, because another host is then
 // about to take the VIPs.
-func (s *Set) adoptExistingLocked(now, until cluster.Instant) error {
-	if muted, err := s.isARPSilenced(); muted || err != nil {
+func (s *Set) adoptBoundVIPsLocked(now, until cluster.Instant) error {
+	if muted, err := s.isARPBlocked(); muted || err != nil {
 		return err
 	}
 	var errs []error
@@ -197,6 +197,6 @@ func (s *Set) Observe(_ context.Context) (Observation, error) {
 		o.Addresses = append(o.Addresses, state)
 	}
 
-	o.ARPSilenced, err = s.isARPSilenced()
+	o.ARPSilenced, err = s.isARPBlocked()
 	return o, err
 }

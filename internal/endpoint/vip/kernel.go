@@ -54,7 +54,7 @@ type kernelAddress struct {
 
 const infiniteLifetime = ^uint32(0)
 
-func openKernel(ns netns.NsHandle, m ownerMark) (*kernelClient, error) {
+func newKernelClient(ns netns.NsHandle, m ownerMark) (*kernelClient, error) {
 	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open netlink: %w", err)
@@ -287,14 +287,14 @@ func (k *kernelClient) linkLocalAddr(index int) (netip.Addr, error) {
 	return netip.Addr{}, nil
 }
 
-// buildQuery returns the frame that queries ip on an interface. For IPv6, the source is the
+// buildNeighbourQuery returns the frame that queries ip on an interface. For IPv6, the source is the
 // interface's link-local address, or unspecified if it has none.
-func (k *kernelClient) buildQuery(l link, ip netip.Addr) (frame []byte, err error) {
+func (k *kernelClient) buildNeighbourQuery(l link, ip netip.Addr) (frame []byte, err error) {
 	var source netip.Addr
 	if ip.Is6() {
 		source, err = k.linkLocalAddr(l.index)
 	}
-	return queryFrame(ip, l.mac, source), err
+	return neighbourQueryFrame(ip, l.mac, source), err
 }
 
 // interfaceName returns the name of an interface, or a text with its index if it no longer exists.

@@ -312,8 +312,8 @@ func bind(t testing.TB, s *vip.Set, members ...*host) vip.BindReport {
 	return r
 }
 
-func membersOf(hosts ...*host) vip.MembersByMAC {
-	m := vip.MembersByMAC{}
+func membersOf(hosts ...*host) vip.NodesByMAC {
+	m := vip.NodesByMAC{}
 	for _, h := range hosts {
 		m[h.mac] = cluster.NodeName(h.name)
 	}

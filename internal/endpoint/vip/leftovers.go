@@ -30,18 +30,18 @@ func (l Leftover) String() string {
 	return l.Address.String()
 }
 
-// BelongsTo reports whether an address or interface carries the mark of a cluster's VIP set with
-// one of the given groups.
+// BelongsTo reports whether the leftover address or interface was created for the given cluster, in
+// one of the given VIP groups.
 func (l Leftover) BelongsTo(cluster string, groups ...string) bool {
 	return slices.ContainsFunc(groups, func(group string) bool {
-		mark := markForCluster(Config{Cluster: cluster, Group: group}.tableName())
+		mark := ownerMarkForCluster(Config{Cluster: cluster, Group: group}.tableName())
 		return mark.matchesMetric(l.metric) || l.link != nil && mark.ownsLink(l.link)
 	})
 }
 
-// listLeftovers returns the addresses with the cluster's ownership mark, followed by the macvlan
+// listLeftoverResources returns the addresses with the cluster's ownership mark, followed by the macvlan
 // interfaces of VIPs with a virtual MAC.
-func (k *kernelClient) listLeftovers() (found []Leftover, err error) {
+func (k *kernelClient) listLeftoverResources() (found []Leftover, err error) {
 	addresses, err := k.listAddresses()
 	if err != nil {
 		return nil, err
@@ -58,8 +58,8 @@ func (k *kernelClient) listLeftovers() (found []Leftover, err error) {
 	return found, err
 }
 
-// removeLeftover removes an address or an interface. It is not an error if it no longer exists.
-func (k *kernelClient) removeLeftover(one Leftover) error {
+// removeLeftoverResource removes an address or an interface. It is not an error if it no longer exists.
+func (k *kernelClient) removeLeftoverResource(one Leftover) error {
 	if one.link != nil {
 		return k.deleteMacvlan(one.link)
 	}
@@ -71,10 +71,10 @@ func (k *kernelClient) removeLeftover(one Leftover) error {
 	return nil
 }
 
-// removeLeftovers removes as many of the leftovers as it can and returns the removed ones.
-func (k *kernelClient) removeLeftovers(found []Leftover) (removed []Leftover, err error) {
+// removeLeftoverResources removes as many of the leftovers as it can and returns the removed ones.
+func (k *kernelClient) removeLeftoverResources(found []Leftover) (removed []Leftover, err error) {
 	for _, l := range found {
-		if one := k.removeLeftover(l); one != nil {
+		if one := k.removeLeftoverResource(l); one != nil {
 			err = errors.Join(err, one)
 			continue
 		}
@@ -86,18 +86,18 @@ func (k *kernelClient) removeLeftovers(found []Leftover) (removed []Leftover, er
 // cleanupLocked removes everything of this cluster from the host, including items that are no
 // longer configured, and returns what it removed.
 func (s *Set) cleanupLocked() ([]Leftover, error) {
-	found, err := s.kernel.listLeftovers()
+	found, err := s.kernel.listLeftoverResources()
 	if err != nil && len(found) == 0 {
 		return nil, err
 	}
-	removed, removeErr := s.kernel.removeLeftovers(found)
+	removed, removeErr := s.kernel.removeLeftoverResources(found)
 	s.multicast.close()
 	errs := []error{err, removeErr}
-	if len(removed) == len(found) { // without these rules, a remaining macvlan would reply for other addresses
-		tables, err := s.removeTables(MACTable(s.cfg.tableName()))
+	if len(removed) == len(found) { // keep the firewall rules while a macvlan remains, or it would reply for other addresses
+		tables, err := s.removeTables(VirtualMACTableName(s.cfg.tableName()))
 		removed, errs = append(removed, tables...), append(errs, err)
 	}
-	tables, err := s.unsilenceARPLocked() // do this last, so that ARP stays silenced until the VIPs are removed
+	tables, err := s.unblockARPLocked() // do this last, so that ARP stays silenced until the VIPs are removed
 	return append(removed, tables...), errors.Join(append(errs, err)...)
 }
 
@@ -105,16 +105,16 @@ func (s *Set) cleanupLocked() ([]Leftover, error) {
 // configuration of the cluster left on the host and that do not expire. It keeps those that cfg
 // names. The agent calls it at startup. cfg may have no addresses.
 func RemoveStaleDevices(cfg Config) ([]Leftover, error) {
-	k, err := openKernel(cfg.namespace(), markForCluster(cfg.tableName()))
+	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.tableName()))
 	if err != nil {
 		return nil, err
 	}
 	defer k.close()
-	found, err := k.listLeftovers()
+	found, err := k.listLeftoverResources()
 	if err != nil {
 		return nil, err
 	}
-	removed, err := k.removeLeftovers(slices.DeleteFunc(found, func(l Leftover) bool {
+	removed, err := k.removeLeftoverResources(slices.DeleteFunc(found, func(l Leftover) bool {
 		return l.link == nil || slices.ContainsFunc(cfg.Addresses,
 			func(a Address) bool { return a.hasVirtualMAC() && k.mark.macvlanName(a) == l.Device })
 	}))
@@ -135,11 +135,11 @@ type Leftovers struct {
 // FindLeftovers lists Baton's VIPs and interfaces of all clusters on this host. Each interface is
 // listed after its addresses.
 func FindLeftovers() (*Leftovers, error) {
-	k, err := openKernel(netns.None(), ownerMark{anyCluster: true})
+	k, err := newKernelClient(netns.None(), ownerMark{anyCluster: true})
 	if err != nil {
 		return nil, err
 	}
-	all, err := k.listLeftovers()
+	all, err := k.listLeftoverResources()
 	if err != nil {
 		k.close()
 		return nil, err
@@ -148,7 +148,7 @@ func FindLeftovers() (*Leftovers, error) {
 }
 
 // Remove removes one leftover from the host.
-func (l *Leftovers) Remove(one Leftover) error { return l.kernel.removeLeftover(one) }
+func (l *Leftovers) Remove(one Leftover) error { return l.kernel.removeLeftoverResource(one) }
 
 // Close closes the netlink sockets.
 func (l *Leftovers) Close() { l.kernel.close() }

@@ -15,7 +15,7 @@ type LinkProber struct{ set *Set }
 // NewLinkProber opens the required sockets. It uses only QueryTimeout and Namespace from cfg. The
 // caller must close it.
 func NewLinkProber(cfg Config, log *slog.Logger) (*LinkProber, error) {
-	s, err := openSet(cfg.withDefaults(), log)
+	s, err := newSet(cfg.withDefaults(), log)
 	if err != nil {
 		return nil, fmt.Errorf("open the sockets for neighbour probes: %w", err)
 	}

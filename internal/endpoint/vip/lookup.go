@@ -16,8 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Timing of a lookup. The host repeats its query until it gets a reply, and then listens a little
-// longer for replies from other hosts.
+// Timing of an ARP or NDP lookup of a VIP. The host repeats its query until it gets a reply, and
+// then listens a little longer for replies from other hosts.
 const (
 	lookupRetryInterval = 30 * time.Millisecond
 	lookupExtraWait     = 100 * time.Millisecond
@@ -63,7 +63,7 @@ func (a *LinkProber) LookupAddresses(ctx context.Context, q LookupRequest) []Loo
 	})
 	return mapConcurrently(q.IPs, func(ip netip.Addr) LookupResult {
 		s := LookupResult{IP: ip}
-		err := a.lookupOnLink(ctx, &s)
+		err := a.resolveOnLocalNetwork(ctx, &s)
 		if err == nil && s.Interface == "" && len(s.LocalCopies) == 0 && q.Token != "" {
 			var other sync.WaitGroup
 			other.Go(control)
@@ -77,8 +77,8 @@ func (a *LinkProber) LookupAddresses(ctx context.Context, q LookupRequest) []Loo
 	})
 }
 
-// lookupOnLink resolves one address on the directly connected network.
-func (a *LinkProber) lookupOnLink(ctx context.Context, s *LookupResult) error {
+// resolveOnLocalNetwork resolves one address on the directly connected network.
+func (a *LinkProber) resolveOnLocalNetwork(ctx context.Context, s *LookupResult) error {
 	k := a.set.kernel
 	all, err := k.listAddresses()
 	if err != nil {
@@ -98,7 +98,7 @@ func (a *LinkProber) lookupOnLink(ctx context.Context, s *LookupResult) error {
 	if err := k.readNeighbourCache(l.index, s); err != nil {
 		return err
 	}
-	frame, err := k.buildQuery(l, s.IP)
+	frame, err := k.buildNeighbourQuery(l, s.IP)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (a *LinkProber) collectReplies(ctx context.Context, l link, ip netip.Addr, 
 	defer cancel()
 	toAll := ip.Is6() && bytes.Equal(frame[etherLen+8:etherLen+24], netip.IPv6Unspecified().AsSlice())
 	began := clock.Now()
-	err = a.set.queryNeighbours(lookupCtx, l, ip, frame, lookupRetryInterval, func(c addressClaim, got []byte) bool {
+	err = a.set.queryNeighbours(lookupCtx, l, ip, frame, lookupRetryInterval, func(c addressOwnershipClaim, got []byte) bool {
 		mac := c.mac.String()
 		if (toAll || bytes.Equal(got[:6], l.mac)) && !slices.ContainsFunc(answers, func(a NeighbourReply) bool { return a.MAC == mac }) {
 			if answers = append(answers, NeighbourReply{MAC: mac, Latency: clock.Now().Sub(began)}); len(answers) == 1 {
@@ -160,8 +160,8 @@ func (a *LinkProber) collectReplies(ctx context.Context, l link, ip netip.Addr, 
 	return answers, errors.Join(err, ctx.Err())
 }
 
-// MACs returns this host's MAC addresses on the interfaces whose networks contain ips. It is for a
-// host that must not have any of these addresses.
+// MACs returns the MAC addresses of this host's interfaces whose networks contain the given VIPs.
+// Use it on a host that is not supposed to have any of these VIPs bound.
 func (a *LinkProber) MACs(ips []netip.Addr) ([]string, error) {
 	all, err := a.set.kernel.listAddresses()
 	if err != nil {
@@ -180,17 +180,17 @@ func (a *LinkProber) MACs(ips []netip.Addr) ([]string, error) {
 	return macs, nil
 }
 
-// Placement describes where this host has one of its VIPs. It gives the MAC address that neighbours
-// should resolve, and the others that they may get if the host has several interfaces in one
-// network.
-type Placement struct {
+// BoundLocation describes where a VIP is bound on this host. It holds the MAC address that
+// neighbours should resolve. It also holds the MAC addresses of the host's other interfaces, which
+// may reply too if they are in the same network.
+type BoundLocation struct {
 	Present   bool
 	MAC       string   // MAC of the interface with the VIP; empty on loopback or if absent
 	OtherMACs []string // MACs of the host's other interfaces
 }
 
-// Placements returns where this host has each of its VIPs, as read from the kernel.
-func (s *Set) Placements() (map[netip.Addr]Placement, error) {
+// BoundLocations returns where this host has each of its VIPs, as read from the kernel.
+func (s *Set) BoundLocations() (map[netip.Addr]BoundLocation, error) {
 	all, err := s.kernel.listAddresses()
 	if err != nil {
 		return nil, err
@@ -199,9 +199,9 @@ func (s *Set) Placements() (map[netip.Addr]Placement, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	placements := map[netip.Addr]Placement{}
+	placements := map[netip.Addr]BoundLocation{}
 	for _, a := range s.cfg.Addresses {
-		var h Placement
+		var h BoundLocation
 		i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.prefix.Addr() == a.IP && s.kernel.mark.ownsAddress(p) })
 		h.Present = i >= 0
 		for _, one := range links {

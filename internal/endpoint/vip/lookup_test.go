@@ -108,7 +108,7 @@ func TestLookup_ReportsVirtualMAC(t *testing.T) {
 		want[ip] = lookupSummary{On: "eth0", MACs: []string{macOf(ip).String()}}
 	}
 	expectLookup(t, l.cl, want)
-	placements, err := s.Placements()
+	placements, err := s.BoundLocations()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestLookup_UsesICMPEchoForVIPBehindRouter(t *testing.T) {
 
 	probe := func(token string) (came map[netip.Addr]bool, routed map[netip.Addr]vip.EchoResult) {
 		t.Helper()
-		listener, err := s.ListenForEchoes([]netip.Addr{vip4, vip6}, []string{token})
+		listener, err := s.ListenForICMPEchoes([]netip.Addr{vip4, vip6}, []string{token})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,14 +221,14 @@ func TestVIPPlacements_ReportInterfaceMACs(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
-	elsewhere := vip.Placement{OtherMACs: []string{l.db1.mac}}
-	wantHomes := func(want vip.Placement) {
+	elsewhere := vip.BoundLocation{OtherMACs: []string{l.db1.mac}}
+	wantHomes := func(want vip.BoundLocation) {
 		t.Helper()
-		got, err := s.Placements()
+		got, err := s.BoundLocations()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(map[netip.Addr]vip.Placement{vip4: want, vip6: want}, got,
+		if diff := cmp.Diff(map[netip.Addr]vip.BoundLocation{vip4: want, vip6: want}, got,
 			cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 			t.Error(diff)
 		}
@@ -236,7 +236,7 @@ func TestVIPPlacements_ReportInterfaceMACs(t *testing.T) {
 
 	wantHomes(elsewhere)
 	bind(t, s)
-	wantHomes(vip.Placement{Present: true, MAC: l.db1.mac})
+	wantHomes(vip.BoundLocation{Present: true, MAC: l.db1.mac})
 	if macs, err := l.db2.newLinkProber(t).MACs([]netip.Addr{vip4, vip6}); err != nil || !slices.Equal(macs, []string{l.db2.mac}) {
 		t.Errorf("MACs of the other database host: %v, %v", macs, err)
 	}

@@ -25,7 +25,7 @@ const addressProtocol = 0xba
 
 const ifaProto = 11 // IFA_PROTO, linux/if_addr.h
 
-func markForCluster(cluster string) ownerMark {
+func ownerMarkForCluster(cluster string) ownerMark {
 	h := fnv.New32a()
 	h.Write([]byte(cluster))
 	sum := h.Sum32()

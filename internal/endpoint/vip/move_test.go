@@ -256,7 +256,7 @@ func TestBind_ResumesARPAndReannouncesVIPOnRollback(t *testing.T) {
 	}
 }
 
-func TestBind_HandlesExistingOwner(t *testing.T) {
+func TestBind_HandlesVIPThatAnotherHostAlreadyHas(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	owner, s := l.db1.newSet(t), l.db2.newSet(t)

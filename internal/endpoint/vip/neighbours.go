@@ -37,8 +37,8 @@ func (k *kernelClient) listNeighbours(index int) ([]netlink.Neigh, error) {
 	return all, nil
 }
 
-// deleteNeighbour deletes the neighbour entry for ip, so that the kernel resolves it again. The
-// entry dates from before this host had the address and has not been updated since.
+// deleteNeighbour deletes the ARP or NDP cache entry for a VIP, so that the kernel resolves it
+// again. The entry is stale: the kernel has not updated it since this host bound the VIP.
 func (k *kernelClient) deleteNeighbour(ip netip.Addr, index int) error {
 	if index == loopbackIndex {
 		return nil

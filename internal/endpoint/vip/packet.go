@@ -20,7 +20,7 @@ import (
 // idle.
 type frameSender struct{ fd int }
 
-func openSender(ns netns.NsHandle) (*frameSender, error) {
+func newFrameSender(ns netns.NsHandle) (*frameSender, error) {
 	s := &frameSender{}
 	err := nlconn.RunInNamespace(int(ns), func() (err error) {
 		s.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -60,9 +60,9 @@ func neighbourFilter() ([]bpf.RawInstruction, error) {
 	})
 }
 
-// listen opens a socket that receives ARP or neighbour discovery frames on a link. It receives them
+// listenForNeighbourFrames opens a socket that receives ARP or neighbour discovery frames on a link. It receives them
 // before the firewall does, so it also works while the firewall blocks ARP for the VIPs.
-func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
+func (s *Set) listenForNeighbourFrames(l link, v6 bool) (*packet.Conn, error) {
 	proto, cfg := etherARP, &packet.Config{}
 	if v6 {
 		filter, err := neighbourFilter()
@@ -92,8 +92,8 @@ func (s *Set) closeSocketInBackground(conn *packet.Conn) {
 // queryNeighbours sends the query for ip at every interval. It passes each claim from another host
 // to f, with its frame, until f returns true or ctx ends.
 func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query []byte, interval time.Duration,
-	f func(c addressClaim, frame []byte) (enough bool)) error {
-	conn, err := s.listen(l, ip.Is6())
+	f func(c addressOwnershipClaim, frame []byte) (enough bool)) error {
+	conn, err := s.listenForNeighbourFrames(l, ip.Is6())
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query 
 			if err != nil {
 				return fmt.Errorf("receive neighbour replies for %s on %s: %w", ip, l.name, err)
 			}
-			c, ok := parseClaim(buf[:n])
+			c, ok := parseOwnershipClaim(buf[:n])
 			if ok && c.ip == ip && c.mac.String() != l.mac.String() && f(c, buf[:n]) {
 				return nil
 			}
@@ -124,10 +124,10 @@ func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query 
 	return nil
 }
 
-// queryFirstReply returns the MAC address in the first reply, or nil if no host replied.
-func (s *Set) queryFirstReply(ctx context.Context, l link, ip netip.Addr, query []byte,
+// queryOwnerMAC returns the MAC address in the first reply, or nil if no host replied.
+func (s *Set) queryOwnerMAC(ctx context.Context, l link, ip netip.Addr, query []byte,
 	interval time.Duration) (mac net.HardwareAddr, err error) {
-	err = s.queryNeighbours(ctx, l, ip, query, interval, func(c addressClaim, _ []byte) bool { mac = c.mac; return true })
+	err = s.queryNeighbours(ctx, l, ip, query, interval, func(c addressOwnershipClaim, _ []byte) bool { mac = c.mac; return true })
 	return mac, err
 }
 

@@ -36,7 +36,7 @@ func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 		err error
 	}
 	all := mapConcurrently(s.cfg.Addresses, func(a Address) probed {
-		f, err := s.probe(ctx, a)
+		f, err := s.probeAddress(ctx, a)
 		return probed{f, errors.Join(err, s.prepareMacvlan(a))}
 	})
 	found := ProbeResults{}
@@ -51,9 +51,9 @@ func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 	return found, errors.Join(errs...)
 }
 
-// probe probes one address and takes ProbeTimeout unless a host replies. It sends the query three
+// probeAddress probes one address and takes ProbeTimeout unless a host replies. It sends the query three
 // times, so that one lost frame does not hide an owner.
-func (s *Set) probe(ctx context.Context, a Address) (ProbeResult, error) {
+func (s *Set) probeAddress(ctx context.Context, a Address) (ProbeResult, error) {
 	began := clock.Now()
 	l, err := s.kernel.usableLink(a.Interface)
 	if err != nil {
@@ -64,7 +64,7 @@ func (s *Set) probe(ctx context.Context, a Address) (ProbeResult, error) {
 	}
 	wait, cancel := context.WithTimeout(ctx, s.cfg.ProbeTimeout)
 	defer cancel()
-	owner, err := s.queryFirstReply(wait, l, a.IP, queryFrame(a.IP, l.mac, netip.Addr{}), s.cfg.ProbeTimeout/3)
+	owner, err := s.queryOwnerMAC(wait, l, a.IP, neighbourQueryFrame(a.IP, l.mac, netip.Addr{}), s.cfg.ProbeTimeout/3)
 	if err == nil && owner == nil {
 		err = ctx.Err() // a cancelled probe does not prove that the address is free
 	}
@@ -87,13 +87,13 @@ func (s *Set) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net
 	if l.isLoopback {
 		return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ErrNoReply) // loopback has no neighbours
 	}
-	frame, err := s.kernel.buildQuery(l, ip)
+	frame, err := s.kernel.buildNeighbourQuery(l, ip)
 	if err != nil {
 		return nil, fmt.Errorf("resolve %s: %w", ip, err)
 	}
 	wait, cancel := context.WithTimeout(ctx, s.cfg.QueryTimeout)
 	defer cancel()
-	mac, err := s.queryFirstReply(wait, l, ip, frame, 20*time.Millisecond)
+	mac, err := s.queryOwnerMAC(wait, l, ip, frame, 20*time.Millisecond)
 	switch {
 	case err != nil:
 		return nil, err

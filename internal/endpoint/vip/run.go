@@ -35,8 +35,8 @@ const (
 	CarrierRestored EventKind = "carrier-back"
 )
 
-// ClaimTTL is how long another host's claim to a VIP stays valid after it was last seen. Run probes
-// for other owners every five seconds.
+// ClaimTTL is how long another host is assumed to have a VIP after its last ARP or NDP packet for
+// that VIP was seen. Run probes for such hosts every five seconds.
 const ClaimTTL = 12 * time.Second
 
 // Event is an external change that Run detected.
@@ -54,7 +54,7 @@ func (s *Set) Events() <-chan Event { return s.events }
 // runner holds the state of one Run call.
 type runner struct {
 	*Set
-	addressClaims chan addressClaim
+	addressClaims chan addressOwnershipClaim
 	kernelEvents  chan kernelEvent
 	listeners     map[string]linkListener // ARP and neighbour discovery listeners, by interface name
 	hasCarrier    map[string]bool
@@ -75,7 +75,7 @@ type linkListener struct {
 // cannot subscribe to kernel events. Call only one Run at a time.
 func (s *Set) Run(ctx context.Context) error {
 	r := &runner{
-		Set: s, addressClaims: make(chan addressClaim, 64), kernelEvents: make(chan kernelEvent, 64),
+		Set: s, addressClaims: make(chan addressOwnershipClaim, 64), kernelEvents: make(chan kernelEvent, 64),
 		listeners: map[string]linkListener{}, hasCarrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
 		lastReported: map[netip.Addr]cluster.Instant{},
 	}
@@ -109,7 +109,7 @@ func (s *Set) Run(ctx context.Context) error {
 			r.ensureListeners(ctx)
 		case <-s.wake:
 		case c := <-r.addressClaims:
-			r.handleClaim(ctx, c)
+			r.handleOwnershipClaim(ctx, c)
 		case c := <-r.kernelEvents:
 			r.handleKernelEvent(ctx, c)
 		}
@@ -139,14 +139,14 @@ func (r *runner) ensureListeners(ctx context.Context) {
 		}
 		r.closeListener(name)
 		e := linkListener{index: l.index}
-		for _, v6 := range r.cfg.ipv6FlagsOn(name) {
-			conn, err := r.listen(l, v6)
+		for _, v6 := range r.cfg.addressFamiliesOn(name) {
+			conn, err := r.listenForNeighbourFrames(l, v6)
 			if err != nil {
 				r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)
 				continue
 			}
 			e.conns = append(e.conns, conn)
-			r.readers.Go(func() { r.readClaims(ctx, name, conn) })
+			r.readers.Go(func() { r.readOwnershipClaims(ctx, name, conn) })
 		}
 
 		r.listeners[name] = e
@@ -167,9 +167,9 @@ func (r *runner) closeAllListeners() {
 	}
 }
 
-// readClaims forwards the ARP and neighbour discovery frames in which a host claims to own a
+// readOwnershipClaims forwards the ARP and neighbour discovery frames in which a host claims to own a
 // configured VIP.
-func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn) {
+func (r *runner) readOwnershipClaims(ctx context.Context, name string, conn *packet.Conn) {
 	buf := make([]byte, 1514)
 	for {
 		n, _, err := conn.ReadFrom(buf)
@@ -183,7 +183,7 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 			return
 		}
 
-		c, ok := parseClaim(buf[:n])
+		c, ok := parseOwnershipClaim(buf[:n])
 		if !ok {
 			continue
 		}
@@ -192,13 +192,14 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 		}
 		select {
 		case r.addressClaims <- c:
-		default: // the queue is full, and further claims add no information
+		default: // the queue is full; drop this frame, because more frames add no information
 		}
 	}
 }
 
-// handleClaim emits DuplicateSeen if another host claims an address that this host holds.
-func (r *runner) handleClaim(ctx context.Context, c addressClaim) {
+// handleOwnershipClaim emits DuplicateSeen if another host's ARP or NDP packet shows that it has a
+// VIP that is bound on this host.
+func (r *runner) handleOwnershipClaim(ctx context.Context, c addressOwnershipClaim) {
 	r.mu.Lock()
 	h := r.boundAddresses[c.ip]
 	affected := h != nil && !r.arpSilenced

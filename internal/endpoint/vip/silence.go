@@ -9,15 +9,15 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// A host on which ARP is silenced keeps a VIP and its connections, but neighbours cannot learn the
-// VIP's location from it. It does not reply to ARP or neighbour discovery for the VIP, and it does
-// not use the VIP as the source of its own requests. This makes make-before-break possible. One
-// nftables table per family implements it, only for the cluster's VIPs. The tables remain if the
-// agent dies, because the host would otherwise become a second owner.
+// While ARP is silenced, a host keeps a VIP and its connections, but neighbours cannot resolve the
+// VIP to this host. The host does not reply to ARP or neighbour discovery for the VIP, and does not
+// use the VIP as the source of its own requests. The new host can therefore bind the VIP before
+// this one releases it. One nftables table per family implements this, only for the cluster's VIPs.
+// The tables remain if the agent dies, because two hosts would otherwise reply for the VIP.
 
-// ARPSilenceTable returns the name of the nftables tables (families arp and ip6) that block ARP and
+// ARPSuppressionTableName returns the name of the nftables tables (families arp and ip6) that block ARP and
 // neighbour discovery for a cluster's VIPs.
-func ARPSilenceTable(clusterName string) string { return "baton_" + clusterName + "_mute" }
+func ARPSuppressionTableName(clusterName string) string { return "baton_" + clusterName + "_mute" }
 
 // SuppressARP atomically blocks ARP and neighbour discovery for the cluster's VIPs on this host, and stops
 // the announcements of Run. It is idempotent.
@@ -25,7 +25,7 @@ func (s *Set) SuppressARP(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.arpSilenced = true
-	if err := s.applyTables(s.arpSilenceTables()); err != nil {
+	if err := s.applyTables(s.arpBlockingTables()); err != nil {
 		return fmt.Errorf("mute the VIPs with nftables: %w", err)
 	}
 	return nil
@@ -36,14 +36,14 @@ func (s *Set) SuppressARP(_ context.Context) error {
 func (s *Set) ResumeARP(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, err := s.unsilenceARPLocked()
+	_, err := s.unblockARPLocked()
 	return err
 }
 
-// unsilenceARPLocked removes the nftables tables that block ARP for the VIPs, and returns them. The
+// unblockARPLocked removes the nftables tables that block ARP for the VIPs, and returns them. The
 // caller holds mu.
-func (s *Set) unsilenceARPLocked() ([]Leftover, error) {
-	removed, err := s.removeTables(ARPSilenceTable(s.cfg.tableName()))
+func (s *Set) unblockARPLocked() ([]Leftover, error) {
+	removed, err := s.removeTables(ARPSuppressionTableName(s.cfg.tableName()))
 	if err != nil {
 		return nil, fmt.Errorf("unmute the VIPs: %w", err)
 	}
@@ -51,33 +51,33 @@ func (s *Set) unsilenceARPLocked() ([]Leftover, error) {
 	return removed, nil
 }
 
-// isARPSilenced reports whether the kernel has all rules that block ARP and neighbour discovery for
+// isARPBlocked reports whether the kernel has all rules that block ARP and neighbour discovery for
 // the VIPs.
-func (s *Set) isARPSilenced() (bool, error) { return s.hasTables(s.arpSilenceTables()) }
+func (s *Set) isARPBlocked() (bool, error) { return s.hasTables(s.arpBlockingTables()) }
 
-// arpSilenceTables returns the nftables tables that block ARP and neighbour discovery for the
+// arpBlockingTables returns the nftables tables that block ARP and neighbour discovery for the
 // configured VIPs.
-func (s *Set) arpSilenceTables() (tables []table) {
+func (s *Set) arpBlockingTables() (tables []table) {
 	for _, f := range []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyIPv6} {
 		var in, out [][]expr.Any
 		for _, a := range s.cfg.Addresses {
 			if a.IP.Is4() == (f == nftables.TableFamilyARP) {
-				inbound, outbound := arpSilenceRules(a.IP)
+				inbound, outbound := arpBlockingRules(a.IP)
 				in, out = append(in, inbound), append(out, outbound...)
 			}
 		}
 		if len(in) > 0 {
-			tables = append(tables, table{name: ARPSilenceTable(s.cfg.tableName()), family: f,
+			tables = append(tables, table{name: ARPSuppressionTableName(s.cfg.tableName()), family: f,
 				priority: nftables.ChainPriorityFilter, chains: []chain{{chainIn, in}, {chainOut, out}}})
 		}
 	}
 	return tables
 }
 
-// arpSilenceRules returns the rules that block ARP or neighbour discovery for one VIP. The inbound
+// arpBlockingRules returns the rules that block ARP or neighbour discovery for one VIP. The inbound
 // rule drops requests for the VIP. The outbound rules drop replies for it, and this host's requests
 // that use it as the source.
-func arpSilenceRules(ip netip.Addr) (inbound []expr.Any, outbound [][]expr.Any) {
+func arpBlockingRules(ip netip.Addr) (inbound []expr.Any, outbound [][]expr.Any) {
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	if ip.Is4() { // offsets 24 and 14 are the target and sender IP addresses of an ARP packet
 		return dropRule(matchPayload(network, 24, ip.AsSlice())), [][]expr.Any{dropRule(matchPayload(network, 14, ip.AsSlice()))}

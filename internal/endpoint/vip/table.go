@@ -111,7 +111,7 @@ func deleteTablesByName(c *nftables.Conn, name string) (removed []Leftover, err 
 	}
 	for _, t := range there {
 		c.DelTable(t)
-		removed = append(removed, tableLeftover(t))
+		removed = append(removed, leftoverFromTable(t))
 	}
 	if err := c.Flush(); err != nil {
 		return nil, fmt.Errorf("remove the tables %s from nftables: %w", name, err)
@@ -131,7 +131,7 @@ func listTables(c *nftables.Conn, name string) ([]*nftables.Table, error) {
 	return slices.DeleteFunc(all, func(t *nftables.Table) bool { return t.Name != name }), nil
 }
 
-func tableLeftover(t *nftables.Table) Leftover {
+func leftoverFromTable(t *nftables.Table) Leftover {
 	families := map[nftables.TableFamily]string{nftables.TableFamilyARP: "arp", nftables.TableFamilyINet: "inet",
 		nftables.TableFamilyIPv6: "ip6"}
 	return Leftover{Table: families[t.Family] + " " + t.Name}
@@ -141,7 +141,7 @@ func matchPayload(base expr.PayloadBase, offset uint32, value []byte) []expr.Any
 	return comparePayload(base, offset, expr.CmpOpEq, value)
 }
 
-func matchPayloadNot(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
+func matchPayloadNotEqual(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {
 	return comparePayload(base, offset, expr.CmpOpNeq, value)
 }
 

@@ -62,7 +62,7 @@ type Set struct {
 
 	mu             sync.Mutex
 	dropCount      uint64 // incremented by every Drop, so that a waiting Bind can detect it
-	arpSilenced    bool   // this process has silenced ARP for the VIPs; the kernel's state is read where needed
+	arpSilenced    bool   // true if this process silenced ARP; the kernel's actual state may differ
 	boundAddresses map[netip.Addr]*boundAddress
 	multicast      multicastGroups
 	wake           chan struct{} // signals Run that the announcement schedule changed
@@ -92,24 +92,24 @@ func New(cfg Config, log *slog.Logger) (*Set, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s, err := openSet(cfg.withDefaults(), log)
+	s, err := newSet(cfg.withDefaults(), log)
 	if err != nil {
 		return nil, fmt.Errorf("open the sockets for the VIPs: %w", err)
 	}
 	return s, nil
 }
 
-func openSet(cfg Config, log *slog.Logger) (*Set, error) {
+func newSet(cfg Config, log *slog.Logger) (*Set, error) {
 	s := &Set{
 		cfg: cfg, log: log, ns: cfg.namespace(),
 		boundAddresses: map[netip.Addr]*boundAddress{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
 	}
 	s.multicast.ns, s.firewall.namespace = s.ns, cfg.Namespace
 	var err error
-	if s.kernel, err = openKernel(s.ns, markForCluster(cfg.tableName())); err != nil {
+	if s.kernel, err = newKernelClient(s.ns, ownerMarkForCluster(cfg.tableName())); err != nil {
 		return nil, err
 	}
-	if s.sender, err = openSender(s.ns); err != nil {
+	if s.sender, err = newFrameSender(s.ns); err != nil {
 		s.kernel.close()
 		return nil, err
 	}

@@ -91,8 +91,8 @@ func (k *kernelClient) findMacvlan(a Address, on link) (netlink.Link, error) {
 	return l, nil
 }
 
-// ensureMacvlan creates the VIP's macvlan if needed. A new macvlan stays down, so it claims nothing
-// yet.
+// ensureMacvlan creates the VIP's macvlan interface if needed. A new macvlan stays down, so it does
+// not attract traffic to the virtual MAC yet.
 func (k *kernelClient) ensureMacvlan(ns netns.NsHandle, a Address, on link) (netlink.Link, error) {
 	l, err := k.findMacvlan(a, on)
 	if l != nil || err != nil {

@@ -28,24 +28,24 @@ import (
 // Responses to clients leave through the interface that routes to the client, with that interface's
 // MAC, as on a VRRP router. No routes need to be copied.
 
-// MACTable returns the name of the tables (families arp and inet) for a cluster's VIPs that have a
+// VirtualMACTableName returns the name of the tables (families arp and inet) for a cluster's VIPs that have a
 // virtual MAC.
-func MACTable(clusterName string) string { return "baton_" + clusterName + "_mac" }
+func VirtualMACTableName(clusterName string) string { return "baton_" + clusterName + "_mac" }
 
 // macRulesPriority places the virtual MAC rules before the rules that silence ARP, so that a
 // request rewritten to the host's own address is not dropped.
 const macRulesPriority = -10
 
-// macRuleTarget is a VIP whose macvlan exists or is about to be created. hostAddr is the host's own
+// virtualMACRuleTarget is a VIP whose macvlan exists or is about to be created. hostAddr is the host's own
 // address in that network, which replaces the VIP as the source of ARP requests. It is invalid if
 // there is none, and for IPv6, where the kernel chooses the source itself.
-type macRuleTarget struct {
+type virtualMACRuleTarget struct {
 	Address
 	hostAddr netip.Addr
 }
 
-// macTables returns the firewall tables that the given VIPs need.
-func (s *Set) macTables(of []macRuleTarget) []table {
+// virtualMACFirewallTables returns the firewall tables that the given VIPs need.
+func (s *Set) virtualMACFirewallTables(of []virtualMACRuleTarget) []table {
 	const sender, target = 14, 24 // offsets of the IP addresses in an ARP packet
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	var arpIn, arpOut, in, out, forward [][]expr.Any
@@ -54,8 +54,8 @@ func (s *Set) macTables(of []macRuleTarget) []table {
 		on, onOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpEq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpEq)
 		if a.IP.Is4() {
 			off, offOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpNeq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpNeq)
-			arpIn = append(arpIn, dropRule(off, matchPayload(network, target, ip)), dropRule(on, matchPayloadNot(network, target, ip)))
-			arpOut = append(arpOut, rewriteARPSender(a.hostAddr, offOut, matchPayload(network, sender, ip)), dropRule(onOut, matchPayloadNot(network, sender, ip)))
+			arpIn = append(arpIn, dropRule(off, matchPayload(network, target, ip)), dropRule(on, matchPayloadNotEqual(network, target, ip)))
+			arpOut = append(arpOut, rewriteARPSender(a.hostAddr, offOut, matchPayload(network, sender, ip)), dropRule(onOut, matchPayloadNotEqual(network, sender, ip)))
 		} else {
 			arpIn, arpOut = append(arpIn, dropRule(on)), append(arpOut, dropRule(onOut))
 			out = append(out, acceptRule(onOut, matchICMPv6Type(ndAdvert), matchPayload(transport, 8, ip)))
@@ -64,7 +64,7 @@ func (s *Set) macTables(of []macRuleTarget) []table {
 		out, forward = append(out, dropRule(onOut)), append(forward, dropRule(on))
 	}
 
-	name, priority, version := MACTable(s.cfg.tableName()), nftables.ChainPriorityRef(macRulesPriority), s.rulesVersion(of)
+	name, priority, version := VirtualMACTableName(s.cfg.tableName()), nftables.ChainPriorityRef(macRulesPriority), s.rulesVersion(of)
 	return []table{
 		{name, nftables.TableFamilyARP, priority, []chain{{chainIn, arpIn}, {chainOut, arpOut}}, version},
 		{name, nftables.TableFamilyINet, priority, []chain{{chainIn, in}, {chainOut, out}, {chainForward, forward}}, version},
@@ -76,18 +76,18 @@ const (
 	ndRedirect     = 137
 )
 
-// ensureMACRulesLocked atomically installs the rules for every VIP whose macvlan exists, and for
-// the VIPs in next. The caller holds mu.
+// ensureMACRulesLocked atomically installs the virtual MAC firewall rules for every VIP whose
+// macvlan exists, and for the VIPs passed as arguments. The caller holds mu.
 func (s *Set) ensureMACRulesLocked(next ...Address) error {
 	of, err := s.listMACRuleTargets(next...)
 	if err != nil {
 		return err
 	}
 	if len(of) == 0 {
-		_, err := s.removeTables(MACTable(s.cfg.tableName()))
+		_, err := s.removeTables(VirtualMACTableName(s.cfg.tableName()))
 		return err
 	}
-	tables := s.macTables(of)
+	tables := s.virtualMACFirewallTables(of)
 	if there, err := s.hasTables(tables); there || err != nil {
 		return err
 	}
@@ -98,16 +98,16 @@ func (s *Set) ensureMACRulesLocked(next ...Address) error {
 }
 
 // listMACRuleTargets returns the VIPs that need virtual MAC rules.
-func (s *Set) listMACRuleTargets(next ...Address) ([]macRuleTarget, error) {
+func (s *Set) listMACRuleTargets(next ...Address) ([]virtualMACRuleTarget, error) {
 	links, err := s.kernel.listMacvlans()
 	if err != nil {
 		return nil, err
 	}
-	var of []macRuleTarget
+	var of []virtualMACRuleTarget
 	for _, a := range s.cfg.Addresses {
 		is := func(l netlink.Link) bool { return l.Attrs().Name == s.kernel.mark.macvlanName(a) }
 		if a.hasVirtualMAC() && (slices.Contains(next, a) || slices.ContainsFunc(links, is)) {
-			of = append(of, macRuleTarget{Address: a})
+			of = append(of, virtualMACRuleTarget{Address: a})
 		}
 	}
 
@@ -130,7 +130,7 @@ func (s *Set) listMACRuleTargets(next ...Address) ([]macRuleTarget, error) {
 
 // rulesVersion returns the comment stored with every rule. It changes when the set of addresses
 // changes.
-func (s *Set) rulesVersion(of []macRuleTarget) []byte {
+func (s *Set) rulesVersion(of []virtualMACRuleTarget) []byte {
 	h := fnv.New32a()
 	for _, a := range of {
 		fmt.Fprint(h, a.IP, s.kernel.mark.macvlanName(a.Address), a.hostAddr)
@@ -144,7 +144,7 @@ func (s *Set) areMACRulesInstalled() (bool, error) {
 	if len(of) == 0 || err != nil {
 		return err == nil, err
 	}
-	return s.hasTables(s.macTables(of))
+	return s.hasTables(s.virtualMACFirewallTables(of))
 }
 
 // matchInterface matches the name of a packet's input or output interface.

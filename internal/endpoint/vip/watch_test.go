@@ -313,7 +313,7 @@ func TestRun_ReannouncesWhenCarrierReturns(t *testing.T) {
 
 // The kernel deletes all neighbour entries on carrier loss, and retries resolving each one only
 // once per second.
-func TestRun_RestoresNeighboursWhenCarrierReturns(t *testing.T) {
+func TestRun_RestoresNeighbourCacheWhenCarrierReturns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.sh(t, "ping -q -c 1 -W 5 10.78.0.12 >/dev/null; ping -q -c 1 -W 5 fd78::c >/dev/null")
