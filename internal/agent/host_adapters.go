@@ -44,7 +44,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 }
 
 func (g firewallGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.Gate.Block(ctx, g.serverAddrs(nodes)...)
+	return g.Gate.BlockReplicationSources(ctx, g.serverAddrs(nodes)...)
 }
 
 func (g firewallGate) UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
@@ -53,7 +53,7 @@ func (g firewallGate) UnblockReplicationSources(ctx context.Context, nodes ...cl
 			nodes = append(nodes, n)
 		}
 	}
-	return g.Gate.Unblock(ctx, g.serverAddrs(nodes)...)
+	return g.Gate.UnblockReplicationSources(ctx, g.serverAddrs(nodes)...)
 }
 
 func (g firewallGate) serverAddrs(nodes []cluster.NodeName) []netip.AddrPort {
@@ -90,21 +90,21 @@ func (noopGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) 
 }
 
 // clientSockets destroys client connections, but not the connections between nodes.
-type clientSockets struct{ scope fence.Scope }
+type clientSockets struct{ scope fence.TrafficScope }
 
 func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
 	return fence.DestroyClientSockets(ctx, s.scope)
 }
 
 func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
-	return fence.CountUnreadConns(ctx, s.scope)
+	return fence.CountConnsWithUnreadData(ctx, s.scope)
 }
 
 // fencedTrafficScope returns the ports and addresses that define the traffic to be fenced. For a service,
 // that is only the traffic to the VIPs.
-func fencedTrafficScope(c *config.Config) fence.Scope {
+func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	self := c.Self()
-	scope := fence.Scope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
+	scope := fence.TrafficScope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
 	for _, port := range c.ClientPorts(self.Name) {
 		scope.Ports = append(scope.Ports, uint16(port))
 	}

@@ -19,7 +19,7 @@ func (h *hostComponents) initFirewallGate(ctx context.Context, a *Agent) (Gate, 
 	if err == nil && !present {
 		// Check now that the kernel supports the firewall gate. If the gate is installed later and
 		// that fails, there is no fallback.
-		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fencedTrafficScope(a.Config)})
+		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, TrafficScope: fencedTrafficScope(a.Config)})
 	}
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (h *hostComponents) initFirewallGate(ctx context.Context, a *Agent) (Gate, 
 // adoptOrInstallFirewallTable adopts the cluster's existing firewall table, or installs it.
 func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	c := a.Config
-	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fencedTrafficScope(c), InitialMode: initial, InitialLeaseEnd: until},
+	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c), InitialMode: initial, InitialLeaseEnd: until},
 		a.Log)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 	var tampered <-chan fence.Tampering
 	for {
 		if f := h.firewall(); f != nil {
-			tampered = f.Tampered()
+			tampered = f.ExternalChanges()
 		}
 		select {
 		case <-ctx.Done():

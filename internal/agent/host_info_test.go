@@ -80,7 +80,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 
 	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Manager{}})
 	local := agentOf("db2", &hostComponents{workload: &databaseHost{database: frozenServer{},
-		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil)}, endpoints: newCalledEndpoints(t)})
+		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.TrafficScope{Ports: []uint16{3306}}, nil)}, endpoints: newCalledEndpoints(t)})
 	local.peerLink = newLinkedPeer(t, remote.registerHostInfoHandler)
 	got := local.InspectClientPath(t.Context())
 

@@ -23,7 +23,7 @@ import (
 // they cover nothing: every node answers on its own address, and only the endpoints move.
 type serviceHost struct {
 	*hostComponents
-	scope fence.Scope
+	scope fence.TrafficScope
 }
 
 func newServiceHost(a *Agent, host *hostComponents) *serviceHost {

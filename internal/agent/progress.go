@@ -119,7 +119,7 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WasWrittenSince(before), LogSent: m.awaitsAck.Load() && logs.WasReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
-			answered, _ := fence.CountAnsweredConns(ctx, fencedTrafficScope(a.Config), s.At.Sub(began)+hang, period)
+			answered, _ := fence.CountConnsWithRecentResponse(ctx, fencedTrafficScope(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0
 		}
 		progress = progress.Observe(s, hang)

@@ -8,7 +8,7 @@ import (
 
 // CountActiveConns counts the client connections that were opened or received data within the last
 // period. It works in the network namespace of the calling thread.
-func CountActiveConns(ctx context.Context, scope Scope, period time.Duration) (n int, err error) {
+func CountActiveConns(ctx context.Context, scope TrafficScope, period time.Duration) (n int, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		if s.sinceLastData() < period {
 			n++

@@ -89,7 +89,7 @@ func TestOpen_ExistingTableKeepsStateAndGetsNewPeers(t *testing.T) {
 	source := netip.AddrPortFrom(peer4, dbPort)
 	g := openGate(l.host, testConfig())
 	must(t, g.BlockReplicas(t.Context(), "db2"))
-	must(t, g.Block(t.Context(), source))
+	must(t, g.BlockReplicationSources(t.Context(), source))
 	must(t, g.OpenReadOnly(t.Context()))
 	before, err := g.State(t.Context())
 	must(t, err)
@@ -229,7 +229,7 @@ func TestFirewallTampering_IsRepairedAndReported(t *testing.T) {
 				cfg.noOwnerFlag = true // otherwise the kernel rejects changes by other processes
 				g := openGate(l.host, cfg)
 				must(t, g.BlockReplicas(t.Context(), "db2"))
-				must(t, g.Block(t.Context(), netip.AddrPortFrom(peer6, dbPort)))
+				must(t, g.BlockReplicationSources(t.Context(), netip.AddrPortFrom(peer6, dbPort)))
 				switch want {
 				case ReadOnly:
 					must(t, g.OpenReadOnly(t.Context()))
@@ -239,7 +239,7 @@ func TestFirewallTampering_IsRepairedAndReported(t *testing.T) {
 
 				l.host.runCommand("nft", script)
 				select {
-				case report := <-g.Tampered():
+				case report := <-g.ExternalChanges():
 					if report.RepairErr != nil || !strings.HasPrefix(report.By, "nft (process ") {
 						t.Fatalf("got report %+v, want a repaired change by nft", report)
 					}
@@ -270,12 +270,12 @@ func TestFirewallTampering_IgnoresLeaseRenewalsAndOtherTables(t *testing.T) {
 	l.host.runCommand("nft", "add table inet unrelated; add chain inet unrelated c; add table ip baton_bfe-test")
 	must(t, g.Close(t.Context()))
 	l.host.runCommand("nft", "add chain inet baton_bfe-test last") // this is tampering; notifications arrive in order
-	report := <-g.Tampered()
+	report := <-g.ExternalChanges()
 	if report.RepairErr != nil {
 		t.Fatal(report.RepairErr)
 	}
 	select {
-	case more := <-g.Tampered():
+	case more := <-g.ExternalChanges():
 		t.Fatalf("unexpected second report: %+v", more)
 	default:
 	}
@@ -290,9 +290,9 @@ func TestRecheck_RepairsFirewallGateOnlyIfModified(t *testing.T) {
 	l := newLab(t)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	g.recheck()
+	g.recheckAndRepairRules()
 	select {
-	case report := <-g.Tampered():
+	case report := <-g.ExternalChanges():
 		t.Fatalf("unexpected report %+v for an unmodified gate", report)
 	default:
 	}
@@ -303,8 +303,8 @@ func TestRecheck_RepairsFirewallGateOnlyIfModified(t *testing.T) {
 	if m := gateMode(t, g); m != Missing {
 		t.Fatalf("a gate without rules is %s, want missing", m)
 	}
-	g.recheck()
-	if report := <-g.Tampered(); report.RepairErr != nil {
+	g.recheckAndRepairRules()
+	if report := <-g.ExternalChanges(); report.RepairErr != nil {
 		t.Fatal(report.RepairErr)
 	}
 	if m := gateMode(t, g); m != Leased {

@@ -124,14 +124,14 @@ func (b *nftBatch) addSet(s setSpec, id uint32) {
 		if s.flags&nftSetConcat != 0 {
 			// Without the field lengths, nft(8) prints the set incorrectly.
 			ae.Nested(unix.NFTA_SET_DESC, func(ae *netlink.AttributeEncoder) error {
-				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, concatLengths(s.key))
+				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, encodeConcatFieldLengths(s.key))
 				return nil
 			})
 		}
 	})
 }
 
-func concatLengths(key nftables.SetDatatype) func(*netlink.AttributeEncoder) error {
+func encodeConcatFieldLengths(key nftables.SetDatatype) func(*netlink.AttributeEncoder) error {
 	return func(ae *netlink.AttributeEncoder) error {
 		for _, part := range nftables.ConcatSetTypeElements(key) {
 			ae.Nested(unix.NFTA_LIST_ELEM, func(ae *netlink.AttributeEncoder) error {

@@ -30,17 +30,17 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) error {
 	for _, protocol := range []int{unix.NETLINK_SOCK_DIAG, unix.NETLINK_NETFILTER} {
 		c, err := nlconn.Dial(protocol)
 		if err != nil {
-			return fmt.Errorf("check gate support: %w", wrapUnavailable("connect", err))
+			return fmt.Errorf("check gate support: %w", wrapGateError("connect", err))
 		}
 		defer c.Close()
-		g.nftConn = c // the last connection of the loop is the netfilter one
+		g.nftConn = c // the last iteration leaves the netfilter connection here
 	}
 
 	tryBuild := func() error { return g.buildTable(false).dryRun(ctx, g.nftConn) }
-	if err := g.sendWithFallbacks(tryBuild); errors.Is(err, unix.EINVAL) {
+	if err := g.sendBatchWithFallbacks(tryBuild); errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("%w: it rejects the gate's table: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
-		return wrapUnavailable("check gate support", err)
+		return wrapGateError("check gate support", err)
 	}
 	for _, g.desired.mode = range []Mode{Leased, RequestsPaused} {
 		if err := tryBuild(); isUnsupported(err) || errors.Is(err, unix.ENOENT) {

@@ -45,7 +45,7 @@ func TestDryRun_ReportsKernelError(t *testing.T) {
 		b := g.buildTable(false)
 		b.addElements("no-such-set", []setElement{{key: []byte{1}}})
 		b.addTable(0, "")
-		return wrapUnavailable("rehearse", b.dryRun(t.Context(), c))
+		return wrapGateError("rehearse", b.dryRun(t.Context(), c))
 	})
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("with a missing set: %v, want %v", err, ErrUnavailable)

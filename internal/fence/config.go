@@ -10,15 +10,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Scope defines which traffic belongs to the database or service, and which part of it flows
+// TrafficScope defines which traffic belongs to the database or service, and which part of it flows
 // between the cluster's own nodes.
-type Scope struct {
+type TrafficScope struct {
 	// Ports are the server's TCP ports: its port, and its extra or
 	// administrative port if it has one.
 	Ports []uint16
-	// Only limits the scope to these local addresses, the VIPs of a service. The service then stays
-	// reachable on the node's own addresses, and another cluster can use the same ports on its own
-	// VIPs. If Only is empty, the scope covers every local address.
+	// Only restricts the firewall gate to these local addresses, which are the VIPs of a service.
+	// The service then stays reachable on the node's own addresses, and another cluster can use the
+	// same ports on its own VIPs. If the list is empty, the gate covers every local address.
 	Only []netip.Addr
 	// LocalNodeAddrs are this node's own addresses, to which the other nodes connect for
 	// replication and monitoring. They must never include a VIP.
@@ -30,7 +30,7 @@ type Scope struct {
 // GateConfig describes one cluster's firewall gate on this host.
 type GateConfig struct {
 	Cluster string // the cluster name, which also determines the table name
-	Scope
+	TrafficScope
 
 	// InitialMode is the mode of a newly created firewall gate; the default is Closed.
 	// InitialLeaseEnd is the end of the lease if that mode is Leased. This lets Baton take over a
@@ -55,11 +55,11 @@ func (c GateConfig) Validate() error {
 	if !regexp.MustCompile(tableNamePattern).MatchString(c.Cluster) || len(c.Cluster) > 100 {
 		errs = append(errs, fmt.Errorf("cluster name %q: use up to 100 letters, digits, '_', '-' and '.'", c.Cluster))
 	}
-	return errors.Join(append(errs, c.Scope.Validate())...)
+	return errors.Join(append(errs, c.TrafficScope.Validate())...)
 }
 
 // Validate returns all errors in the scope's ports and addresses.
-func (s Scope) Validate() error {
+func (s TrafficScope) Validate() error {
 	var errs []error
 	if len(s.Ports) == 0 || slices.Contains(s.Ports, 0) {
 		errs = append(errs, fmt.Errorf("ports %v: specify at least one, each from 1 to 65535", s.Ports))
@@ -92,7 +92,7 @@ func (s Scope) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (s Scope) peerNames() []cluster.NodeName {
+func (s TrafficScope) peerNames() []cluster.NodeName {
 	names := make([]cluster.NodeName, 0, len(s.Peers))
 	for name := range s.Peers {
 		names = append(names, name)
@@ -102,7 +102,7 @@ func (s Scope) peerNames() []cluster.NodeName {
 }
 
 // peerAddrs returns the addresses of the given nodes.
-func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
+func (s TrafficScope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 	var addrs []netip.Addr
 	for _, name := range nodes {
 		addrs = append(addrs, s.Peers[name]...)
@@ -110,14 +110,14 @@ func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 	return addrs
 }
 
-// coversAddr reports whether connections to a local address belong to the scope.
-func (s Scope) coversAddr(local netip.Addr) bool {
+// coversAddr reports whether the firewall gate applies to connections to the given local address.
+func (s TrafficScope) coversAddr(local netip.Addr) bool {
 	return len(s.Only) == 0 || slices.Contains(s.Only, local)
 }
 
 // isNodeTraffic reports whether a connection goes from another node to one of this node's own
 // addresses. The firewall gate passes such traffic in every mode.
-func (s Scope) isNodeTraffic(local, remote netip.Addr) bool {
+func (s TrafficScope) isNodeTraffic(local, remote netip.Addr) bool {
 	if !slices.Contains(s.LocalNodeAddrs, local) {
 		return false
 	}

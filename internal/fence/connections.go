@@ -63,7 +63,8 @@ func (c *ConnectionLister) Each(ctx context.Context, states TCPStates, f func(So
 	return nil
 }
 
-// localAddrQuery returns a query for all sockets whose local address and port are in at.
+// localAddrQuery returns a sock_diag query for all connections that use one of the given local
+// addresses and ports.
 func localAddrQuery(at []netip.AddrPort) diagQuery {
 	q := diagQuery{states: AnyConnected, onlyIPv6: true}
 	var conditions [][]byte
@@ -72,17 +73,17 @@ func localAddrQuery(at []netip.AddrPort) diagQuery {
 		if a.Addr().Is4() {
 			family, q.onlyIPv6 = unix.AF_INET, false
 		}
-		conditions = append(conditions, diagCondition(diagLocal, a.Port(), family, a.Addr().AsSlice()))
+		conditions = append(conditions, socketFilterCondition(diagLocal, a.Port(), family, a.Addr().AsSlice()))
 	}
 	q.filter = anyOfFilter(conditions)
 	return q
 }
 
-// ResetLocalAddrConns resets this host's connections on the given local addresses and ports, and
+// ResetConnsOnLocalAddrs resets this host's connections on the given local addresses and ports, and
 // returns their number. Call it before an address moves to another host, while the resets can still
 // be sent. Connections on other addresses are not affected. It works in the network namespace of
 // the calling thread.
-func ResetLocalAddrConns(ctx context.Context, at []netip.AddrPort) (int, error) {
+func ResetConnsOnLocalAddrs(ctx context.Context, at []netip.AddrPort) (int, error) {
 	n, err := resetSockets(ctx, localAddrQuery(at), 1, func(diagSocket) bool { return true })
 	if err != nil {
 		return n, fmt.Errorf("reset the connections of %v (%d were reset): %w", at, n, err)

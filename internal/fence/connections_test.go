@@ -91,7 +91,7 @@ func TestResetLocalAddrConns_KeepsOtherAddresses(t *testing.T) {
 	four, six, node := l.client.dial(vip4, dbPort), l.client.dial(vip6, dbPort), l.peer.dial(own4, dbPort)
 	var n int
 	l.host.mustRun(func() (err error) {
-		n, err = ResetLocalAddrConns(t.Context(), []netip.AddrPort{netip.AddrPortFrom(vip4, dbPort)})
+		n, err = ResetConnsOnLocalAddrs(t.Context(), []netip.AddrPort{netip.AddrPortFrom(vip4, dbPort)})
 		return err
 	})
 	if n != 1 {

@@ -19,7 +19,7 @@ import (
 func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
-		return wrapUnavailable("drop connections", err)
+		return wrapGateError("drop connections", err)
 	}
 	defer c.Close()
 
@@ -32,14 +32,14 @@ func DropConnections(ctx context.Context, clusterName string, port uint16, until
 		b.addChain(chain{name: chainOutput, isBaseChain: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority - 1})
 	}
 	for remote, end := range until {
-		for _, r := range dropRules(port, remote, end) {
+		for _, r := range packetDropRules(port, remote, end) {
 			b.addRule(r)
 		}
 	}
-	return wrapUnavailable(fmt.Sprintf("drop connections to port %d", port), b.commit(ctx, c))
+	return wrapGateError(fmt.Sprintf("drop connections to port %d", port), b.commit(ctx, c))
 }
 
-func dropRules(port uint16, remote netip.AddrPort, end time.Time) []rule {
+func packetDropRules(port uint16, remote netip.AddrPort, end time.Time) []rule {
 	equals := func(load []expr.Any, value []byte) []expr.Any {
 		return concatExprs(load, singleExpr(&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}))
 	}

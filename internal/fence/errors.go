@@ -33,12 +33,12 @@ func (g *Gate) classifyError(ctx context.Context, operation string, err error) e
 			return fmt.Errorf("%s: %w (netlink port %d, usually its process ID)", operation, ErrOwnedByOtherProcess, info.owner)
 		}
 	}
-	return wrapUnavailable(operation, err)
+	return wrapGateError(operation, err)
 }
 
-// wrapUnavailable adds the operation to err, and wraps ErrUnavailable if err shows that this host
+// wrapGateError adds the operation to err, and wraps ErrUnavailable if err shows that this host
 // cannot have a firewall gate.
-func wrapUnavailable(operation string, err error) error {
+func wrapGateError(operation string, err error) error {
 	switch {
 	case err == nil:
 		return nil

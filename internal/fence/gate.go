@@ -85,13 +85,13 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 		g.tableFlags = 0
 	}
 	if err := g.openNetlinkSockets(); err != nil {
-		return nil, fmt.Errorf("gate %s: %w", g.table, wrapUnavailable("connect", err))
+		return nil, fmt.Errorf("gate %s: %w", g.table, wrapGateError("connect", err))
 	}
 	if err := g.adoptOrInstallTable(ctx); err != nil {
 		g.Detach()
 		return nil, fmt.Errorf("gate %s: %w", g.table, err)
 	}
-	g.watcher.start(g.repair, g.recheck)
+	g.watcher.start(g.repair, g.recheckAndRepairRules)
 	return g, nil
 }
 
@@ -133,12 +133,12 @@ func (g *Gate) adoptOrInstallTable(ctx context.Context) error {
 
 // installTable creates the whole nftables table in the desired state, in one transaction.
 func (g *Gate) installTable(ctx context.Context, replace bool) error {
-	return g.sendWithFallbacks(func() error { return g.buildTable(replace).commit(ctx, g.nftConn) })
+	return g.sendBatchWithFallbacks(func() error { return g.buildTable(replace).commit(ctx, g.nftConn) })
 }
 
-// sendWithFallbacks sends a transaction, and retries it without the optional features that the
+// sendBatchWithFallbacks sends a transaction, and retries it without the optional features that the
 // kernel rejects.
-func (g *Gate) sendWithFallbacks(send func() error) error {
+func (g *Gate) sendBatchWithFallbacks(send func() error) error {
 	err := send()
 	if g.tableFlags != 0 && isUnsupported(err) {
 		// Before Linux 6.9, a table with an owner is deleted when the owner exits. The firewall
@@ -171,7 +171,7 @@ func (g *Gate) buildTable(replace bool) *nftBatch {
 	g.addModeRules(b)
 	for _, f := range ipFamilies() {
 		b.addElements(blockedReplicasSet+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)))
-		b.addElements(blockedSourcesSet+f.familySuffix, f.sourceElements(g.desired.blockedSources))
+		b.addElements(blockedSourcesSet+f.familySuffix, f.addrPortElements(g.desired.blockedSources))
 	}
 	return b
 }
@@ -192,8 +192,8 @@ func (g *Gate) addStaticRules(b *nftBatch) {
 		b.addElements(localAddrsSet+f.familySuffix, f.addrElements(g.cfg.LocalNodeAddrs))
 		b.addElements(peerAddrsSet+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.cfg.peerNames())))
 	}
-	setDelayedAddrs(b, nil, 0) // stop a previous agent's delay of new connections: only it knew the waiting clients
-	for _, r := range gateRules(g.cfg.Scope) {
+	setDelayedAddrs(b, nil, 0) // stop delaying new connections: only the previous agent knew which clients were waiting
+	for _, r := range gateRules(g.cfg.TrafficScope) {
 		b.addRule(r)
 	}
 }
@@ -212,7 +212,7 @@ func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 	if info.flags&nftTablePersist == 0 {
 		g.tableFlags = 0 // a table's flags cannot change after it is created
 	}
-	err = g.sendWithFallbacks(func() error {
+	err = g.sendBatchWithFallbacks(func() error {
 		b := newNftBatch(g.table)
 		b.addTable(g.tableFlags, "")
 		b.flushRules("")
@@ -220,7 +220,7 @@ func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 			b.flushSet(name)
 		}
 		g.addStaticRules(b)
-		for _, r := range leaseEndRules(seen.leaseChainMode, seen.leaseWallEnd) {
+		for _, r := range leaseExpiryRules(seen.leaseChainMode, seen.leaseWallEnd) {
 			b.addRule(r)
 		}
 		return b.commit(ctx, g.nftConn)
@@ -228,7 +228,7 @@ func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 	if err != nil {
 		return err
 	}
-	g.desired = seen.toDesiredState(g.cfg.Scope)
+	g.desired = seen.toDesiredState(g.cfg.TrafficScope)
 	g.log.InfoContext(ctx, "adopted the existing gate", "mode", g.desired.mode)
 	return nil
 }
@@ -245,10 +245,10 @@ func sortedPorts(ports []uint16) []uint16 { return slices.Sorted(slices.Values(p
 
 // Detach releases the firewall gate and leaves it in its current state, with its timers running. It
 // is for an agent that is about to restart. The Gate cannot be used afterwards.
-func (g *Gate) Detach() { g.release(func() {}) }
+func (g *Gate) Detach() { g.shutDown(func() {}) }
 
-// release stops the watcher, calls final for the last kernel operation, and closes the sockets.
-func (g *Gate) release(final func()) {
+// shutDown stops the watcher, calls final for the last kernel operation, and closes the sockets.
+func (g *Gate) shutDown(final func()) {
 	g.releaseOnce.Do(func() {
 		g.watcher.stop()
 		g.mu.Lock()
@@ -267,7 +267,7 @@ func (g *Gate) release(final func()) {
 func (g *Gate) Remove(ctx context.Context) (err error) {
 	b := newNftBatch(g.table)
 	b.deleteTable()
-	g.release(func() { err = b.commit(ctx, g.nftConn) })
+	g.shutDown(func() { err = b.commit(ctx, g.nftConn) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("remove gate %s: %w", g.table, err)
 	}

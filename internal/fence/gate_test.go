@@ -240,7 +240,7 @@ func TestReplicationBlock_InterruptsWaitingReplicationReceiver(t *testing.T) {
 	g := openGate(l.host, testConfig())
 	receiver4, receiver6 := l.host.dial(peer4, dbPort), l.host.dial(peer6, dbPort)
 	other := l.host.dial(peer4, adminPort)
-	must(t, g.Block(t.Context(), netip.AddrPortFrom(peer4, dbPort), netip.AddrPortFrom(peer6, dbPort)))
+	must(t, g.BlockReplicationSources(t.Context(), netip.AddrPortFrom(peer4, dbPort), netip.AddrPortFrom(peer6, dbPort)))
 	for _, r := range []io.Reader{receiver4, receiver6} {
 		if _, err := r.Read(make([]byte, 1)); err == nil || strings.Contains(err.Error(), "timeout") {
 			t.Fatalf("the receiver was not interrupted: %v", err)
@@ -255,7 +255,7 @@ func TestReplicationBlock_InterruptsWaitingReplicationReceiver(t *testing.T) {
 	if len(st.Blocked) != 2 {
 		t.Fatalf("blocked %v, want both", st.Blocked)
 	}
-	must(t, g.Unblock(t.Context(), st.Blocked...))
+	must(t, g.UnblockReplicationSources(t.Context(), st.Blocked...))
 	l.host.dial(peer4, dbPort)
 	l.host.dial(peer6, dbPort)
 }
@@ -285,7 +285,7 @@ func TestReplicationBlock_FirewallRulesResetBothDirections(t *testing.T) {
 			wantReset(t, c)
 		}
 
-		must(t, g.Unblock(t.Context(), netip.AddrPortFrom(peer4, dbPort)))
+		must(t, g.UnblockReplicationSources(t.Context(), netip.AddrPortFrom(peer4, dbPort)))
 	}
 }
 

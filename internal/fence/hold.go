@@ -43,24 +43,25 @@ func (g *Gate) ResumeClientTraffic(ctx context.Context) error {
 	return g.applyMode(context.WithoutCancel(ctx), "resume clients")
 }
 
-// holdRules returns the firewall rules for paused client traffic. They accept packets that carry no
+// pausedTrafficRules returns the firewall rules for paused client traffic. They accept packets that carry no
 // request or response: SYN, RST and bare ACKs.
-func holdRules() []rule {
+func pausedTrafficRules() []rule {
 	rules := []rule{{chainLeaseEnd, commentSYNOrRST, concatExprs(matchTCPFlags(flagSYN|flagRST), verdict(expr.VerdictAccept))}}
-	// A packet without data is as long as its headers. The rules cover TCP headers without options
-	// or with timestamps. Other packets are dropped and retransmitted.
+	// Recognize a bare ACK by its length, which equals the length of its headers. The rules match
+	// TCP headers with no options or only the timestamp option. Other packets are dropped, and the
+	// sender retransmits them.
 	for _, f := range ipFamilies() {
 		for _, words := range []byte{5, 8} {
 			length := f.headerLen + 4*uint32(words)
 			rules = append(rules, rule{chainLeaseEnd, commentBareACK,
-				concatExprs(f.matchFamily(), matchTCPHeaderWords(words), matchPacketLength(length), verdict(expr.VerdictAccept))})
+				concatExprs(f.matchFamily(), matchTCPHeaderLength(words), matchPacketLength(length), verdict(expr.VerdictAccept))})
 		}
 	}
 	return rules
 }
 
-// matchTCPHeaderWords matches the length of the TCP header, in units of four bytes.
-func matchTCPHeaderWords(n byte) []expr.Any {
+// matchTCPHeaderLength matches the length of the TCP header, in units of four bytes.
+func matchTCPHeaderLength(n byte) []expr.Any {
 	const offset, mask = 12, 0xf0
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 1},
@@ -77,9 +78,9 @@ func matchPacketLength(n uint32) []expr.Any {
 	}
 }
 
-// CountUnreadConns counts the client connections with received data that the server has not read
+// CountConnsWithUnreadData counts the client connections with received data that the server has not read
 // yet. It works in the network namespace of the calling thread.
-func CountUnreadConns(ctx context.Context, scope Scope) (n int, err error) {
+func CountConnsWithUnreadData(ctx context.Context, scope TrafficScope) (n int, err error) {
 	err = forEachClient(ctx, scope, false, func(s diagSocket) {
 		if s.unreadBytes > 0 {
 			n++
@@ -94,7 +95,7 @@ func CountUnreadConns(ctx context.Context, scope Scope) (n int, err error) {
 // CountPreLoginConns counts the client connections younger than maxAge on which the client has not
 // sent any data yet. Such clients are about to log in. It works in the network namespace of the
 // calling thread.
-func CountPreLoginConns(ctx context.Context, scope Scope, maxAge time.Duration) (n int, err error) {
+func CountPreLoginConns(ctx context.Context, scope TrafficScope, maxAge time.Duration) (n int, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		if len(s.tcpInfo) >= tcpInfoBytesReceivedOffset+8 && binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 && s.sinceLastData() < maxAge {
 			n++

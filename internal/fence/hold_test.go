@@ -169,7 +169,7 @@ func TestClientTrafficPause_SurvivesAgentRestart(t *testing.T) {
 func TestCountUnreadConns_CountsRequestsNotYetReadByServer(t *testing.T) {
 	l, _, srv, clients := newLabWithClients(t)
 	unread := func() (n int) {
-		l.host.mustRun(func() (err error) { n, err = CountUnreadConns(t.Context(), testScope()); return err })
+		l.host.mustRun(func() (err error) { n, err = CountConnsWithUnreadData(t.Context(), testScope()); return err })
 		return n
 	}
 	mustWrite(t, clients[0], "hold\n")

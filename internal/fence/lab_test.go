@@ -49,15 +49,15 @@ var (
 // testTimeout is how long a test waits for an expected event.
 const testTimeout = 20 * time.Second
 
-func testScope() Scope {
-	return Scope{
+func testScope() TrafficScope {
+	return TrafficScope{
 		Ports:          []uint16{dbPort, adminPort},
 		LocalNodeAddrs: []netip.Addr{own4, own6},
 		Peers:          map[cluster.NodeName][]netip.Addr{"db2": {peer4, peer6}},
 	}
 }
 
-func testConfig() GateConfig { return GateConfig{Cluster: "bfe-test", Scope: testScope()} }
+func testConfig() GateConfig { return GateConfig{Cluster: "bfe-test", TrafficScope: testScope()} }
 
 // namespace is a network namespace.
 type namespace struct {

@@ -21,7 +21,8 @@ type LeftoverTable struct {
 	Name   string
 	// Ports are the database ports that the table protects. VIP tables have none.
 	Ports []uint16
-	// ServiceVIPs are the only addresses that the gate of a service covers. Other tables have none.
+	// ServiceVIPs are the VIPs that the table protects, if it is the firewall gate of a service
+	// cluster. The list is empty for other tables.
 	ServiceVIPs []netip.Addr
 
 	table *nftables.Table

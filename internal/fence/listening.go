@@ -23,8 +23,8 @@ func IsListening(ctx context.Context, ports []uint16) (found bool, err error) {
 	return found, nil
 }
 
-// ListeningPorts returns the ports that have a listener for clients of at least one of the
-// addresses, in the given order. It works in the network namespace of the calling thread.
+// ListeningPorts returns those of the given ports on which a socket listens for at least one of the
+// given addresses, in the given order. It works in the network namespace of the calling thread.
 func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr) ([]uint16, error) {
 	l := ListenerLister{Ports: ports, Addresses: addresses}
 	defer l.Close()
@@ -52,7 +52,7 @@ func (l *ListenerLister) List(ctx context.Context) (map[uint16][]uint32, error) 
 	if err == nil {
 		query := diagQuery{states: stateListen, filter: portFilter(l.Ports, diagLocal), includeTCPInfo: true}
 		err = listSockets(ctx, l.conn, query, func(s diagSocket) {
-			if slices.ContainsFunc(l.Addresses, s.acceptsClientsOf) {
+			if slices.ContainsFunc(l.Addresses, s.acceptsRemoteConnsTo) {
 				inodes[s.Local.Port()] = append(inodes[s.Local.Port()], s.inode)
 			}
 		})
@@ -77,8 +77,8 @@ const (
 	loopbackIndex       = 1  // the index of lo in every network namespace
 )
 
-// acceptsClientsOf reports whether a listener accepts connections from other hosts to the address.
-func (s diagSocket) acceptsClientsOf(address netip.Addr) bool {
+// acceptsRemoteConnsTo reports whether a listener accepts connections from other hosts to the address.
+func (s diagSocket) acceptsRemoteConnsTo(address netip.Addr) bool {
 	bound := s.Local.Addr()
 	switch {
 	case binary.NativeEndian.Uint32(s.id[diagInterfaceOffset:]) == loopbackIndex:

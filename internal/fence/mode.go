@@ -132,7 +132,7 @@ func (g *Gate) applyMode(ctx context.Context, operation string) error {
 	b.flushSet(gateOpenSet)
 	b.flushRules(chainLeaseEnd)
 	if g.desired.mode == Closed || g.desired.mode == ReadOnly {
-		setDelayedAddrs(b, nil, 0) // rejected clients must get their reset immediately
+		setDelayedAddrs(b, nil, 0) // stop delaying new connections, so that rejected clients get a TCP reset at once
 	}
 	g.addModeRules(b)
 	err := b.commit(ctx, g.nftConn)
@@ -145,8 +145,8 @@ func (g *Gate) applyMode(ctx context.Context, operation string) error {
 	return nil
 }
 
-// addModeRules adds the desired mode to a transaction in which chain "until" and set "open" are
-// empty.
+// addModeRules adds the rules for the firewall gate's desired mode to an nftables transaction. The
+// chain "until" and the set "open" must be empty at that point.
 func (g *Gate) addModeRules(b *nftBatch) {
 	switch g.desired.mode {
 	case ReadOnly:
@@ -160,7 +160,7 @@ func (g *Gate) addModeRules(b *nftBatch) {
 
 func (g *Gate) addOpenGateRules(b *nftBatch, m Mode, timeout time.Duration, end time.Time) {
 	b.addElements(gateOpenSet, gateOpenElement(timeout))
-	for _, r := range leaseEndRules(m, end) {
+	for _, r := range leaseExpiryRules(m, end) {
 		b.addRule(r)
 	}
 }

@@ -28,7 +28,7 @@ func TestFirewallGate_StaysOpenWhenAdoptedOnKernelWithoutSetConcat(t *testing.T)
 	s := newNamespace(t)
 	g := openGate(s, testConfig())
 	if err := errors.Join(g.OpenUntil(t.Context(), clock.Now().Add(time.Hour)),
-		g.Block(t.Context(), netip.MustParseAddrPort("10.0.0.2:3306"))); err != nil {
+		g.BlockReplicationSources(t.Context(), netip.MustParseAddrPort("10.0.0.2:3306"))); err != nil {
 		t.Fatal(err)
 	}
 	g.Detach()

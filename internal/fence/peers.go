@@ -59,14 +59,14 @@ func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeNa
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.desired.blockedReplicas = withMembership(g.desired.blockedReplicas, nodes, cut)
+	g.desired.blockedReplicas = withItemsAddedOrRemoved(g.desired.blockedReplicas, nodes, cut)
 	return g.replaceSetElements(ctx, blockedReplicasSet, func(f ipFamily) []setElement { return f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)) })
 }
 
-// Block stops this host from replicating from the given sources (address and database port), until
+// BlockReplicationSources stops this host from replicating from the given sources (address and database port), until
 // Unblock is called. Packets in both directions are reset immediately, and existing connections are
 // destroyed, so that a waiting replication receiver returns within milliseconds.
-func (g *Gate) Block(ctx context.Context, sources ...netip.AddrPort) error {
+func (g *Gate) BlockReplicationSources(ctx context.Context, sources ...netip.AddrPort) error {
 	if err := g.updateBlockedSources(ctx, sources, true); err != nil {
 		return fmt.Errorf("block replication from %v: firewall gate %s: %w", sources, g.table, err)
 	}
@@ -84,8 +84,8 @@ func (g *Gate) Block(ctx context.Context, sources ...netip.AddrPort) error {
 	return nil
 }
 
-// Unblock allows this host to replicate from the given sources again.
-func (g *Gate) Unblock(ctx context.Context, sources ...netip.AddrPort) error {
+// UnblockReplicationSources allows this host to replicate from the given sources again.
+func (g *Gate) UnblockReplicationSources(ctx context.Context, sources ...netip.AddrPort) error {
 	if err := g.updateBlockedSources(ctx, sources, false); err != nil {
 		return fmt.Errorf("unblock replication from %v: firewall gate %s: %w", sources, g.table, err)
 	}
@@ -100,8 +100,8 @@ func (g *Gate) updateBlockedSources(ctx context.Context, sources []netip.AddrPor
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.desired.blockedSources = withMembership(g.desired.blockedSources, sources, block)
-	return g.replaceSetElements(ctx, blockedSourcesSet, func(f ipFamily) []setElement { return f.sourceElements(g.desired.blockedSources) })
+	g.desired.blockedSources = withItemsAddedOrRemoved(g.desired.blockedSources, sources, block)
+	return g.replaceSetElements(ctx, blockedSourcesSet, func(f ipFamily) []setElement { return f.addrPortElements(g.desired.blockedSources) })
 }
 
 // replaceSetElements atomically replaces the contents of the IPv4 and IPv6 sets with the given
@@ -119,9 +119,9 @@ func (g *Gate) replaceSetElements(ctx context.Context, name string, elems func(i
 	return err
 }
 
-// withMembership returns a copy of have that contains each of items exactly once if include is
+// withItemsAddedOrRemoved returns a copy of have that contains each of items exactly once if include is
 // true, and none of them otherwise.
-func withMembership[T comparable](have, items []T, include bool) []T {
+func withItemsAddedOrRemoved[T comparable](have, items []T, include bool) []T {
 	all := slices.DeleteFunc(slices.Clone(have), func(h T) bool { return slices.Contains(items, h) })
 	for _, v := range items {
 		if include && !slices.Contains(all, v) {

@@ -118,12 +118,13 @@ func gateSets() []setSpec {
 	return sets
 }
 
-// commentToService is the start of the comment of the rule that selects the requests to one VIP of
-// a service. The VIP follows it, so that a comparison of the comments also compares the VIPs.
+// commentToService is the prefix of the nftables comment on a rule that matches requests to one VIP
+// of a service. The VIP is appended to it, so comparing rule comments also detects a changed VIP.
 const commentToService = "to the service on "
 
-// scopeRules returns the rules that select the traffic of the scope for the gate.
-func scopeRules(scope Scope) []rule {
+// trafficSelectionRules returns the nftables rules that send the traffic of the database or service
+// to the firewall gate's chains.
+func trafficSelectionRules(scope TrafficScope) []rule {
 	requests := concatExprs(matchTCP(), matchSet(loadDstPort(), databasePortsSet))
 	responses := concatExprs(matchTCP(), matchSet(loadSrcPort(), databasePortsSet))
 	toRequests, toResponses := jump(expr.VerdictGoto, chainRequests), jump(expr.VerdictGoto, chainResponses)
@@ -149,9 +150,10 @@ func scopeRules(scope Scope) []rule {
 }
 
 // gateRules returns all rules except those in chainLeaseEnd.
-func gateRules(scope Scope) []rule {
-	rules := append(scopeRules(scope), []rule{
-		// The kernel's own resets, including those of this firewall gate, must be able to leave.
+func gateRules(scope TrafficScope) []rule {
+	rules := append(trafficSelectionRules(scope), []rule{
+		// Always accept outgoing TCP resets, including those that the firewall gate itself
+		// generates.
 		{chainResponses, "resets leave", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
 		{chainBlockedSource, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
 		{chainBlockedSource, "no replication from an old source", rejectWithReset()},
@@ -187,7 +189,7 @@ func gateRules(scope Scope) []rule {
 	)
 }
 
-// The comments of the rules in chainLeaseEnd. parseLeaseEndChain identifies the mode by them.
+// The comments of the rules in chainLeaseEnd. parseLeaseExpiryChain identifies the mode by them.
 const (
 	commentReadOnly         = "read-only: no end"
 	commentLeaseEnd         = "end of the lease, wall clock"
@@ -197,19 +199,19 @@ const (
 	commentAllTrafficPaused = "everything waits for the switch"
 )
 
-// leaseEndRules returns the rules of chainLeaseEnd for a mode.
-func leaseEndRules(m Mode, end time.Time) []rule {
+// leaseExpiryRules returns the rules of chainLeaseEnd for a mode.
+func leaseExpiryRules(m Mode, end time.Time) []rule {
 	switch m {
 	case ReadOnly:
 		return []rule{{chainLeaseEnd, commentReadOnly, verdict(expr.VerdictAccept)}}
 	case Leased:
 		return []rule{{chainLeaseEnd, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))}}
 	case RequestsPaused:
-		return append(holdRules(),
+		return append(pausedTrafficRules(),
 			rule{chainLeaseEnd, commentRequestsPaused, concatExprs(matchSet(loadDstPort(), databasePortsSet), verdict(expr.VerdictDrop))},
 			rule{chainLeaseEnd, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))})
 	case AllTrafficPaused:
-		return append(holdRules(), rule{chainLeaseEnd, commentAllTrafficPaused, verdict(expr.VerdictDrop)})
+		return append(pausedTrafficRules(), rule{chainLeaseEnd, commentAllTrafficPaused, verdict(expr.VerdictDrop)})
 	}
 	return nil
 }
@@ -301,9 +303,9 @@ func matchTimeBefore(end time.Time) []expr.Any {
 
 func portKey(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
 
-// sourceKey encodes an address and port as a key of blockedSourcesSet. Each field is padded to a
+// encodeAddrPortKey encodes an address and port as a key of blockedSourcesSet. Each field is padded to a
 // multiple of four bytes.
-func sourceKey(a netip.AddrPort) []byte {
+func encodeAddrPortKey(a netip.AddrPort) []byte {
 	return append(binary.BigEndian.AppendUint16(a.Addr().AsSlice(), a.Port()), 0, 0)
 }
 
@@ -332,11 +334,11 @@ func (f ipFamily) addrElements(addrs []netip.Addr) []setElement {
 	})
 }
 
-func (f ipFamily) sourceElements(sources []netip.AddrPort) []setElement {
+func (f ipFamily) addrPortElements(sources []netip.AddrPort) []setElement {
 	return toSetElements(sources, func(s netip.AddrPort) []byte {
 		if familySuffix(s.Addr()) != f.familySuffix {
 			return nil
 		}
-		return sourceKey(s)
+		return encodeAddrPortKey(s)
 	})
 }

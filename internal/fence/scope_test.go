@@ -12,7 +12,7 @@ import (
 
 // serviceConfig returns the gate configuration of a service cluster with the given VIPs.
 func serviceConfig(name string, vips ...netip.Addr) GateConfig {
-	cfg := GateConfig{Cluster: name, Scope: testScope()}
+	cfg := GateConfig{Cluster: name, TrafficScope: testScope()}
 	cfg.Only = vips
 	return cfg
 }
@@ -55,7 +55,7 @@ func TestServiceGate_DropsResponsesWhenClosed(t *testing.T) {
 	must(t, g.Close(t.Context()))
 	_, err = held.Write([]byte("late response\n"))
 	must(t, err)
-	destroyClients(l, g.cfg.Scope)
+	destroyClients(l, g.cfg.TrafficScope)
 	wantReset(t, client)
 }
 
@@ -70,7 +70,7 @@ func TestServiceGate_TwoClustersShareOnePort(t *testing.T) {
 	unaffected := []net.Conn{l.client.dial(vip6, dbPort), l.client.dial(own4, dbPort), l.host.dial(loopback4, dbPort)}
 
 	must(t, first.Close(t.Context()))
-	if n := destroyClients(l, first.cfg.Scope); n != 1 {
+	if n := destroyClients(l, first.cfg.TrafficScope); n != 1 {
 		t.Errorf("reset %d connections, want 1", n)
 	}
 	wantReset(t, fenced)

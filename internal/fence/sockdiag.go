@@ -44,19 +44,19 @@ const (
 	tcpInfoMinLen              = 160 // size of struct tcp_info up to the last field that Baton reads
 )
 
-// diagSide selects the local or the remote end of a socket in a filter.
-type diagSide byte
+// socketSide selects the local or the remote end of a socket in a filter.
+type socketSide byte
 
 const (
-	diagLocal  diagSide = 7 // INET_DIAG_BC_S_COND
-	diagRemote diagSide = 8 // INET_DIAG_BC_D_COND
+	diagLocal  socketSide = 7 // INET_DIAG_BC_S_COND
+	diagRemote socketSide = 8 // INET_DIAG_BC_D_COND
 )
 
 // diagSocket is one socket from a sock_diag dump.
 type diagSocket struct {
 	Socket
 	family         byte
-	id             [diagIDLen]byte // struct inet_diag_sockid, with its unique cookie; sent back unchanged
+	id             [diagIDLen]byte // struct inet_diag_sockid, passed back unchanged to destroy this socket
 	timer          TCPTimer
 	retransmitting bool   // a retransmitted segment is still unacknowledged
 	timerExpiresMs uint32 // time until the timer fires, in milliseconds
@@ -131,11 +131,11 @@ func (q diagQuery) message(family byte) netlink.Message {
 // portFilter returns a kernel filter for sockets that have one of the ports on one of the given
 // sides. It combines all ports in one filter, because each dump scans the kernel's whole connection
 // table, which takes milliseconds.
-func portFilter(ports []uint16, sides ...diagSide) []byte {
+func portFilter(ports []uint16, sides ...socketSide) []byte {
 	var conditions [][]byte
 	for _, side := range sides {
 		for _, port := range ports {
-			conditions = append(conditions, diagCondition(side, port, unix.AF_UNSPEC, nil))
+			conditions = append(conditions, socketFilterCondition(side, port, unix.AF_UNSPEC, nil))
 		}
 	}
 	return anyOfFilter(conditions)
@@ -147,8 +147,8 @@ const (
 	diagHostLen = 8 // size of struct inet_diag_hostcond without its address
 )
 
-// diagCondition encodes one condition of a kernel filter. If ip is nil, any address matches.
-func diagCondition(side diagSide, port uint16, family byte, ip []byte) []byte {
+// socketFilterCondition encodes one condition of a kernel filter. If ip is nil, any address matches.
+func socketFilterCondition(side socketSide, port uint16, family byte, ip []byte) []byte {
 	b := []byte{byte(side), byte(diagOpLen + diagHostLen + len(ip)), 0, 0, family, byte(8 * len(ip)), 0, 0}
 	b = binary.NativeEndian.AppendUint32(b, uint32(port))
 	return append(b, ip...)
@@ -164,12 +164,14 @@ func anyOfFilter(conditions [][]byte) []byte {
 	}
 	var program []byte
 	for i, b := range conditions {
-		// On a mismatch, skip the jump that follows. The last condition has no such jump, so it
-		// lands 4 bytes past the end.
+		// If the condition does not match, the filter skips the jump instruction after it. The last
+		// condition has no jump instruction, so the filter lands 4 bytes past the end, which
+		// rejects the socket.
 		binary.NativeEndian.PutUint16(b[2:], uint16(len(b)+diagOpLen))
 		program = append(program, b...)
 		if left -= len(b) + diagOpLen; i < len(conditions)-1 {
-			// Jump over the rest of the program, in which the last condition has no jump.
+			// If the condition matches, the filter jumps to its end, which accepts the socket. The
+			// last condition has no such jump instruction.
 			program = append(program, diagJump, diagOpLen)
 			program = binary.NativeEndian.AppendUint16(program, uint16(left))
 		}
@@ -221,7 +223,7 @@ const destroyBatchSize = 128
 // not an error.
 func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	for some := range slices.Chunk(socks, destroyBatchSize) {
-		done, err := destroyInOneCall(ctx, c, some)
+		done, err := destroySocketBatch(ctx, c, some)
 		destroyed += done
 		if err != nil {
 			return destroyed, err
@@ -230,7 +232,7 @@ func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (de
 	return destroyed, nil
 }
 
-func destroyInOneCall(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
+func destroySocketBatch(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	msgs := make([]netlink.Message, len(socks))
 	for i, s := range socks {
 		data := make([]byte, diagReqLen)

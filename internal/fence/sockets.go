@@ -30,7 +30,7 @@ const maxDestroyPasses = 3
 // the firewall gate first, so that clients cannot reconnect to this server.
 //
 // It needs CAP_NET_ADMIN and CONFIG_INET_DIAG_DESTROY, and returns EOPNOTSUPP without the latter.
-func DestroyClientSockets(ctx context.Context, scope Scope) (int, error) {
+func DestroyClientSockets(ctx context.Context, scope TrafficScope) (int, error) {
 	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(scope.Ports, diagLocal)}, maxDestroyPasses, scope.isClient)
 	if err != nil {
 		return n, fmt.Errorf("destroy client sockets on ports %v (%d were destroyed): %w", scope.Ports, n, err)
@@ -38,7 +38,7 @@ func DestroyClientSockets(ctx context.Context, scope Scope) (int, error) {
 	return n, nil
 }
 
-func (s Scope) isClient(c diagSocket) bool {
+func (s TrafficScope) isClient(c diagSocket) bool {
 	return s.coversAddr(c.Local.Addr()) && !s.isNodeTraffic(c.Local.Addr(), c.Remote.Addr())
 }
 

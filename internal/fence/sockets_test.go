@@ -15,13 +15,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-func destroyClients(l *lab, scope Scope) (n int) {
+func destroyClients(l *lab, scope TrafficScope) (n int) {
 	l.host.t.Helper()
 	l.host.mustRun(func() (err error) { n, err = DestroyClientSockets(l.host.t.Context(), scope); return err })
 	return n
 }
 
-func mustListClients(l *lab, scope Scope) (socks []Socket) {
+func mustListClients(l *lab, scope TrafficScope) (socks []Socket) {
 	l.host.t.Helper()
 	l.host.mustRun(func() (err error) { socks, err = listClients(l.host.t.Context(), scope); return err })
 	return socks
@@ -29,7 +29,7 @@ func mustListClients(l *lab, scope Scope) (socks []Socket) {
 
 // listClients lists the client connections on the database ports: those that
 // DestroyClientSockets would destroy.
-func listClients(ctx context.Context, scope Scope) (clients []Socket, err error) {
+func listClients(ctx context.Context, scope TrafficScope) (clients []Socket, err error) {
 	err = dialAndListSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(scope.Ports, diagLocal)}, func(s diagSocket) {
 		if scope.isClient(s) {
 			clients = append(clients, s.Socket)
@@ -133,7 +133,7 @@ func TestValidate_RejectsUnsafePortsAndAddresses(t *testing.T) {
 	bad.LocalNodeAddrs = append(bad.LocalNodeAddrs, netip.MustParseAddr("::ffff:10.0.0.1"))
 	bad.Peers["db3"] = []netip.Addr{own4}
 	bad.Peers["db4"] = []netip.Addr{peer4}
-	err := GateConfig{Cluster: "no such name", Scope: bad}.Validate()
+	err := GateConfig{Cluster: "no such name", TrafficScope: bad}.Validate()
 	for _, want := range []string{"cluster name", "ports []", "::ffff:10.0.0.1", "10.77.1.1", "10.77.1.2"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the errors do not mention %q:\n%v", want, err)
@@ -176,7 +176,7 @@ func BenchmarkRenewalVariants(b *testing.B) {
 		"element only": func(bt *nftBatch) { bt.flushSet(gateOpenSet); bt.addElements(gateOpenSet, gateOpenElement(time.Hour)) },
 		"rule only": func(bt *nftBatch) {
 			bt.flushRules(chainLeaseEnd)
-			for _, r := range leaseEndRules(Leased, end) {
+			for _, r := range leaseExpiryRules(Leased, end) {
 				bt.addRule(r)
 			}
 		},

@@ -18,7 +18,8 @@ import (
 // It needs CAP_NET_ADMIN and CONFIG_INET_DIAG_DESTROY, and returns EOPNOTSUPP without the latter.
 func ResetStalledConns(ctx context.Context, peer netip.Addr, ports []uint16, idleLimit time.Duration) (int, error) {
 	q := diagQuery{states: AnyConnected, filter: portFilter(ports, diagLocal, diagRemote), includeTCPInfo: true}
-	// Use a single pass, because the owner of a lost connection reconnects immediately.
+	// Scan the sockets only once, because a client whose connection is reset reconnects
+	// immediately.
 	n, err := resetSockets(ctx, q, 1, func(s diagSocket) bool {
 		return s.Remote.Addr() == peer && (s.retransmitting || idleLimit > 0 && s.sinceLastData() >= idleLimit)
 	})

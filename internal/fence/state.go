@@ -35,7 +35,7 @@ func (g *Gate) State(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("read gate %s: %w", g.table, err)
 	}
-	return seen.state(g.cfg.Scope), nil
+	return seen.state(g.cfg.TrafficScope), nil
 }
 
 // observedGate is the firewall gate as read from the kernel.
@@ -59,8 +59,8 @@ type observedGate struct {
 	blockedSources      []netip.AddrPort
 }
 
-// mode returns the stricter of the modes that the set element and chain "until" allow, and its
-// remaining time.
+// mode returns the effective mode of the firewall gate and its remaining time. The nftables set
+// "open" and the chain "until" each allow a mode, and the stricter one applies.
 func (s observedGate) mode() (Mode, time.Duration) {
 	switch {
 	case !s.isComplete:
@@ -84,7 +84,7 @@ func (s observedGate) mode() (Mode, time.Duration) {
 	return s.leaseChainMode, remaining
 }
 
-func (s observedGate) state(scope Scope) State {
+func (s observedGate) state(scope TrafficScope) State {
 	mode, remaining := s.mode()
 	st := State{Mode: mode, Remaining: remaining, BlockedReplicas: s.blockedReplicas(scope), Blocked: slices.Clone(s.blockedSources)}
 	slices.SortFunc(st.Blocked, netip.AddrPort.Compare)
@@ -93,7 +93,7 @@ func (s observedGate) state(scope Scope) State {
 
 // blockedReplicas returns the nodes that must not replicate from this server: those with at least
 // one address in the nftables sets of blocked replicas.
-func (s observedGate) blockedReplicas(scope Scope) []cluster.NodeName {
+func (s observedGate) blockedReplicas(scope TrafficScope) []cluster.NodeName {
 	var nodes []cluster.NodeName
 	for _, name := range scope.peerNames() {
 		if slices.ContainsFunc(scope.Peers[name], func(a netip.Addr) bool { return slices.Contains(s.blockedReplicaAddrs, a) }) {
@@ -104,7 +104,7 @@ func (s observedGate) blockedReplicas(scope Scope) []cluster.NodeName {
 }
 
 // toDesiredState returns the desired state that would result in this observed firewall gate.
-func (s observedGate) toDesiredState(scope Scope) desiredState {
+func (s observedGate) toDesiredState(scope TrafficScope) desiredState {
 	mode, remaining := s.mode()
 	w := desiredState{mode: mode, blockedReplicas: s.blockedReplicas(scope), blockedSources: s.blockedSources}
 	switch mode {
@@ -118,7 +118,7 @@ func (s observedGate) toDesiredState(scope Scope) desiredState {
 
 // matchesDesired reports whether the firewall gate has the desired mode, blocked replicas and
 // blocked sources. A gate that has closed because its lease expired also matches.
-func (s observedGate) matchesDesired(w desiredState, scope Scope) bool {
+func (s observedGate) matchesDesired(w desiredState, scope TrafficScope) bool {
 	mode, _ := s.mode()
 	ended := mode == Closed && (w.mode == Leased || w.mode.isPausingClients()) // the lease expired, or was never renewed
 	return (mode == w.mode || ended) &&
@@ -127,7 +127,7 @@ func (s observedGate) matchesDesired(w desiredState, scope Scope) bool {
 }
 
 func sameElements[T comparable](a, b []T) bool {
-	return len(withMembership(a, b, false)) == 0 && len(withMembership(b, a, false)) == 0
+	return len(withItemsAddedOrRemoved(a, b, false)) == 0 && len(withItemsAddedOrRemoved(b, a, false)) == 0
 }
 
 // observe reads the whole firewall gate from the kernel. A missing table is not an error.
@@ -136,7 +136,7 @@ func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 		s, err := g.observeOnce(ctx)
 		switch {
 		case errors.Is(err, nlconn.ErrDumpInterrupted):
-			continue // ctx limits the retries, because each dump checks it
+			continue // retry the read; each dump checks ctx, so the loop ends with ctx
 		case errors.Is(err, unix.ENOENT):
 			return observedGate{}, nil // the table was removed before or during the read
 		}
@@ -159,16 +159,16 @@ func (g *Gate) observeOnce(ctx context.Context) (observedGate, error) {
 	if err != nil {
 		return s, fmt.Errorf("list the nftables chains: %w", err)
 	}
-	s.isComplete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules, g.cfg.Scope) && hasExpectedChains(chains)
-	s.leaseChainMode, s.leaseWallEnd = parseLeaseEndChain(rules)
-	if err := g.observeSets(ctx, &s); err != nil {
+	s.isComplete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules, g.cfg.TrafficScope) && hasExpectedChains(chains)
+	s.leaseChainMode, s.leaseWallEnd = parseLeaseExpiryChain(rules)
+	if err := g.readKernelSets(ctx, &s); err != nil {
 		return s, fmt.Errorf("list the nftables set elements: %w", err)
 	}
 	s.readAtWallClock = time.Now()
 	return s, nil
 }
 
-func (g *Gate) observeSets(ctx context.Context, s *observedGate) (err error) {
+func (g *Gate) readKernelSets(ctx context.Context, s *observedGate) (err error) {
 	each := func(setName string, take func(kernelElement)) {
 		if err != nil {
 			return
@@ -196,7 +196,7 @@ func (g *Gate) observeSets(ctx context.Context, s *observedGate) (err error) {
 			}
 		})
 		each(blockedSourcesSet+f.familySuffix, func(e kernelElement) {
-			if a, ok := readSourceKey(e.key, int(f.addrLen)); ok {
+			if a, ok := decodeAddrPortKey(e.key, int(f.addrLen)); ok {
 				s.blockedSources = append(s.blockedSources, a)
 			}
 		})
@@ -206,7 +206,7 @@ func (g *Gate) observeSets(ctx context.Context, s *observedGate) (err error) {
 	return err
 }
 
-func readSourceKey(key []byte, addrLen int) (netip.AddrPort, bool) {
+func decodeAddrPortKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 	if len(key) < addrLen+2 {
 		return netip.AddrPort{}, false
 	}
@@ -216,7 +216,7 @@ func readSourceKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 
 // hasExpectedRules reports whether the rules have the expected chains, order, comments and
 // expressions. It ignores chain "until".
-func hasExpectedRules(got []kernelRule, scope Scope) bool {
+func hasExpectedRules(got []kernelRule, scope TrafficScope) bool {
 	type key struct{ chain, comment, exprs string }
 	byChain := func(chainName string) (want, have []key) {
 		for _, r := range gateRules(scope) {
@@ -252,9 +252,9 @@ func hasExpectedChains(got []chain) bool {
 	return true
 }
 
-// parseLeaseEndChain returns the mode that chain "until" allows, and its end time. Unexpected rules
+// parseLeaseExpiryChain returns the mode that chain "until" allows, and its end time. Unexpected rules
 // count as Closed.
-func parseLeaseEndChain(rules []kernelRule) (Mode, time.Time) {
+func parseLeaseExpiryChain(rules []kernelRule) (Mode, time.Time) {
 	var until []kernelRule
 	for _, r := range rules {
 		if r.chain == chainLeaseEnd {
@@ -266,7 +266,7 @@ func parseLeaseEndChain(rules []kernelRule) (Mode, time.Time) {
 		same := func(got kernelRule, want rule) bool {
 			return got.comment == want.comment && got.exprNameList == exprNames(want.exprs)
 		}
-		if !slices.EqualFunc(until, leaseEndRules(m, time.Time{}), same) {
+		if !slices.EqualFunc(until, leaseExpiryRules(m, time.Time{}), same) {
 			continue
 		}
 		if m == ReadOnly || m == AllTrafficPaused {

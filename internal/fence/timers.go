@@ -30,7 +30,7 @@ type ConnTimers struct {
 }
 
 // ListConnTimers lists the client connections on the database ports, with their timers.
-func ListConnTimers(ctx context.Context, scope Scope) (all []ConnTimers, err error) {
+func ListConnTimers(ctx context.Context, scope TrafficScope) (all []ConnTimers, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		w := ConnTimers{Socket: s.Socket, Timer: s.timer, Expires: int64(s.timerExpiresMs)}
 		if w.HasInfo = len(s.tcpInfo) >= tcpInfoMinLen; w.HasInfo {
@@ -47,7 +47,7 @@ func ListConnTimers(ctx context.Context, scope Scope) (all []ConnTimers, err err
 
 // forEachClient calls f for each established client connection on the database ports. If info is
 // true, each includes its struct tcp_info.
-func forEachClient(ctx context.Context, scope Scope, info bool, f func(diagSocket)) error {
+func forEachClient(ctx context.Context, scope TrafficScope, info bool, f func(diagSocket)) error {
 	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), includeTCPInfo: info}
 	return dialAndListSockets(ctx, q, func(s diagSocket) {
 		if scope.isClient(s) {

@@ -22,13 +22,13 @@ type Tampering struct {
 	RepairErr error           // nil if the gate was restored
 }
 
-// Tampered returns a channel that reports every external change to the firewall gate, after the
+// ExternalChanges returns a channel that reports every external change to the firewall gate, after the
 // repair. A slow reader loses reports, but repairs still happen. Detach and Remove close the
 // channel.
 //
 // If the kernel supports the owner flag (Linux 6.9), no other process can change the gate, not even
 // by flushing the ruleset, so nothing is reported.
-func (g *Gate) Tampered() <-chan Tampering { return g.tamperingReports }
+func (g *Gate) ExternalChanges() <-chan Tampering { return g.tamperingReports }
 
 // repair restores the desired state of the firewall gate. It does not extend the lease by the time
 // that has passed.
@@ -47,12 +47,12 @@ func (g *Gate) repair(by string) {
 	}
 }
 
-// recheck reads the firewall gate from the kernel after notifications were lost, and repairs it if
+// recheckAndRepairRules reads the firewall gate from the kernel after notifications were lost, and repairs it if
 // it differs from the desired state.
-func (g *Gate) recheck() {
+func (g *Gate) recheckAndRepairRules() {
 	g.mu.Lock()
 	seen, err := g.observe(context.Background())
-	asWanted := err == nil && seen.matchesDesired(g.desired, g.cfg.Scope)
+	asWanted := err == nil && seen.matchesDesired(g.desired, g.cfg.TrafficScope)
 	g.mu.Unlock()
 	if !asWanted {
 		g.repair("unknown: notifications were lost")
@@ -78,7 +78,8 @@ func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatc
 		_ = conn.Close()
 		return nil, fmt.Errorf("subscribe to nftables changes: %w", err)
 	}
-	// A host with many rules sends many notifications. Losing some only causes a recheck.
+	// Enlarge the socket buffer, because a host with many nftables rules sends many notifications.
+	// If some are lost anyway, the firewall gate is just read again.
 	_ = conn.SetReadBuffer(1 << 20)
 	return &rulesetWatcher{table: table, gateNetlinkPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
 }
@@ -126,7 +127,7 @@ func (s *rulesetWatcher) handleNotification(m netlink.Message, touched *bool) (b
 		return "", false
 	}
 	ended, *touched = *touched, false
-	return transactionAuthor(m), ended
+	return describeCommittingProcess(m), ended
 }
 
 func (s *rulesetWatcher) stop() {
@@ -153,8 +154,8 @@ func (s *rulesetWatcher) affectsTable(m netlink.Message) bool {
 	return false
 }
 
-// transactionAuthor returns the name and PID of the process that committed a transaction.
-func transactionAuthor(newGen netlink.Message) string {
+// describeCommittingProcess returns the name and PID of the process that committed a transaction.
+func describeCommittingProcess(newGen netlink.Message) string {
 	if len(newGen.Data) < 4 {
 		return "unknown"
 	}

@@ -24,7 +24,7 @@ type KeepaliveMonitor struct {
 
 // NewKeepaliveMonitor returns a monitor for this host's database ports. isPrimary reports whether
 // this node is the primary.
-func NewKeepaliveMonitor(scope fence.Scope, isPrimary func() bool) *KeepaliveMonitor {
+func NewKeepaliveMonitor(scope fence.TrafficScope, isPrimary func() bool) *KeepaliveMonitor {
 	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, listConnTimers: func(ctx context.Context) ([]fence.ConnTimers, error) {
 		return fence.ListConnTimers(ctx, scope)
 	}}

@@ -41,7 +41,7 @@ func BenchmarkKeepaliveMonitor(b *testing.B) {
 			p := &KeepaliveMonitor{now: clock.Now, isPrimary: func() bool { return true }}
 			seen := 0
 			p.listConnTimers = func(ctx context.Context) ([]fence.ConnTimers, error) {
-				all, err := fence.ListConnTimers(ctx, fence.Scope{Ports: []uint16{probedPort}})
+				all, err := fence.ListConnTimers(ctx, fence.TrafficScope{Ports: []uint16{probedPort}})
 				seen = len(all)
 				return all, err
 			}

@@ -23,7 +23,7 @@ const synRetransmitDelay = time.Second
 // does not answer their SYN packets, because it would have to reset those connections later. The
 // packets are forwarded to the new primary instead.
 type PendingConns struct {
-	Scope fence.Scope
+	Scope fence.TrafficScope
 	At    []netip.AddrPort
 	Gate  func() *fence.Gate // returns the firewall gate; if it returns nil, nothing is paused
 

@@ -96,7 +96,7 @@ type Holder struct {
 // New returns a Holder without any VIPs.
 func New(o Options) *Holder {
 	lasts := lease.SafeExpiryWait(max(o.AssignmentTTL, o.Settings.Lease), o.Settings) + kernelExpiryDelay
-	return &Holder{Options: o, interval: o.AssignmentTTL / 8, resetConns: fence.ResetLocalAddrConns, now: clock.Now, wake: make(chan struct{}, 1),
+	return &Holder{Options: o, interval: o.AssignmentTTL / 8, resetConns: fence.ResetConnsOnLocalAddrs, now: clock.Now, wake: make(chan struct{}, 1),
 		assignments:     readers.VIPAssignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
 		unmanagedClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }

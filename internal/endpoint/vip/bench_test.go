@@ -180,7 +180,7 @@ func (h *host) newClosedGate(t testing.TB) (g *fence.Gate) {
 	h.runInNamespace(func() {
 		var err error
 		g, err = fence.Open(context.Background(), fence.GateConfig{Cluster: "shop",
-			Scope: fence.Scope{Ports: []uint16{port}}}, slog.New(slog.DiscardHandler))
+			TrafficScope: fence.TrafficScope{Ports: []uint16{port}}}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Error(err)
 		}

@@ -31,7 +31,7 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 	var callers *SYNForwarder
 	must(t, l.RunOnHost("db1", func() (err error) {
 		if gate, err = fence.Open(t.Context(), fence.GateConfig{Cluster: "callers",
-			Scope: fence.Scope{Ports: []uint16{dbPort}}}, slog.New(slog.DiscardHandler)); err != nil {
+			TrafficScope: fence.TrafficScope{Ports: []uint16{dbPort}}}, slog.New(slog.DiscardHandler)); err != nil {
 			return err
 		}
 		callers, err = NewSYNForwarder(serviceAddrs())

@@ -98,7 +98,7 @@ func leaveAgentResources(t *testing.T) {
 		}
 
 		gate, err := fence.Open(t.Context(), fence.GateConfig{Cluster: name,
-			Scope: fence.Scope{Ports: []uint16{uint16(3306 + i)}, LocalNodeAddrs: []netip.Addr{addr("10.76.0.11")},
+			TrafficScope: fence.TrafficScope{Ports: []uint16{uint16(3306 + i)}, LocalNodeAddrs: []netip.Addr{addr("10.76.0.11")},
 				Peers: map[cluster.NodeName][]netip.Addr{"db2": {addr("10.76.0.12")}}}}, log)
 		if err != nil {
 			t.Fatal(err)

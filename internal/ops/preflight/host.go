@@ -62,7 +62,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	if h.Config.IsWitness() {
 		return seen, nil
 	}
-	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: fenceScope(h.Config)}
+	gate := fence.GateConfig{Cluster: h.Config.Cluster, TrafficScope: fenceScope(h.Config)}
 	switch err := fence.CheckGateSupport(ctx, gate); {
 	case errors.Is(err, fence.ErrMissingKernelFeature):
 		seen.MissingGateFeature = oneLine(err)
@@ -154,9 +154,9 @@ func (h Host) clockSource() string {
 func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 
 // fenceScope returns the database ports and the node addresses that the firewall gate applies to.
-func fenceScope(c *config.Config) fence.Scope {
+func fenceScope(c *config.Config) fence.TrafficScope {
 	own := c.ServerConfigOf(c.Node)
-	s := fence.Scope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
+	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		s.Ports = append(s.Ports, uint16(own.ExtraPort))
