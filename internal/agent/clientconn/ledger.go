@@ -70,12 +70,12 @@ type ConnectionTracker struct {
 	openLister func() (connLister, error)
 
 	mu             sync.Mutex
-	primary        cluster.NodeName  // the node that serves clients, as far as this node knows
-	primaryChanged chan struct{}     // closed when another node becomes the primary
-	feed           *conntable.Feed   // this node's own connections, while it is the primary
-	primaryCopy    *conntable.Mirror // the connections of the last other primary
-	copiedFrom     cluster.NodeName  // the node from which primaryCopy was received
-	staleReason    string            // why the copy of the primary's connections is outdated
+	primary        cluster.NodeName     // the node that serves clients, as far as this node knows
+	primaryChanged chan struct{}        // closed when another node becomes the primary
+	feed           *conntable.Publisher // this node's own connections, while it is the primary
+	primaryCopy    *conntable.Mirror    // the connections of the last other primary
+	copiedFrom     cluster.NodeName     // the node from which primaryCopy was received
+	staleReason    string               // why the copy of the primary's connections is outdated
 }
 
 // NewConnectionTracker returns a Ledger that tracks no client connections yet.
@@ -131,7 +131,7 @@ func (k *ConnectionTracker) Run(ctx context.Context) {
 
 // runScans scans this host's connections periodically until ctx is cancelled.
 func (k *ConnectionTracker) runScans(ctx context.Context) {
-	feed := conntable.NewFeed(k.Limit)
+	feed := conntable.NewPublisher(k.Limit)
 	k.setChangeFeed(feed)
 	full := ""
 	defer func() {
@@ -167,7 +167,7 @@ func (k *ConnectionTracker) runScans(ctx context.Context) {
 
 		backoff.Reset()
 		wait = k.nextScanDelay(took)
-		if now := k.describeOverflow(feed.Overflow()); now != full {
+		if now := k.describeOverflow(feed.OmittedConnCount()); now != full {
 			full = now
 			k.SetCondition(cluster.ConnectionLedgerFull, full)
 		}
@@ -181,7 +181,7 @@ func (k *ConnectionTracker) nextScanDelay(took time.Duration) time.Duration {
 }
 
 // scanOnce scans the connections once and returns the CPU time that it used.
-func (k *ConnectionTracker) scanOnce(ctx context.Context, feed *conntable.Feed, list connLister) (time.Duration, error) {
+func (k *ConnectionTracker) scanOnce(ctx context.Context, feed *conntable.Publisher, list connLister) (time.Duration, error) {
 	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
 	before := threadCPUTime()
@@ -212,7 +212,7 @@ func threadCPUTime() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-func (k *ConnectionTracker) setChangeFeed(f *conntable.Feed) {
+func (k *ConnectionTracker) setChangeFeed(f *conntable.Publisher) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.feed = f

@@ -90,7 +90,7 @@ const ms = cluster.Instant(time.Millisecond)
 // setLedgerCopy gives a ledger a copy with one connection of db1.
 func setLedgerCopy(k *ConnectionTracker, c conntable.Connection) {
 	copied := conntable.NewMirror(10)
-	copied.Apply(conntable.Frame{StartsSnapshot: true, Added: []conntable.AgedConnection{{Connection: c}}}, clock.Now())
+	copied.Apply(conntable.Frame{StartsSnapshot: true, Added: []conntable.ConnectionWithAge{{Connection: c}}}, clock.Now())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.primaryCopy, k.copiedFrom = copied, "db1"

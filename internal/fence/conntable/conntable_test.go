@@ -33,7 +33,7 @@ func testConns(from, to int) (all []Connection) {
 	return all
 }
 
-func mustScan(t *testing.T, f *Feed, at cluster.Instant, there ...Connection) {
+func mustScan(t *testing.T, f *Publisher, at cluster.Instant, there ...Connection) {
 	t.Helper()
 	err := f.Update(at, func(saw func(Connection)) error {
 		for _, c := range there {
@@ -72,7 +72,7 @@ type feedReader struct {
 	lastScan uint64
 }
 
-func (r *feedReader) catchUp(t *testing.T, f *Feed, now cluster.Instant) {
+func (r *feedReader) catchUp(t *testing.T, f *Publisher, now cluster.Instant) {
 	t.Helper()
 	frames, newest, _, _ := f.FramesAfter(r.lastScan, now)
 	r.lastScan = newest
@@ -93,7 +93,7 @@ func (r *feedReader) catchUp(t *testing.T, f *Feed, now cluster.Instant) {
 }
 
 func TestMirror_MatchesLatestConnectionScan(t *testing.T) {
-	f, r := NewFeed(100), feedReader{mirror: NewMirror(100)}
+	f, r := NewPublisher(100), feedReader{mirror: NewMirror(100)}
 	r.catchUp(t, f, 0)
 	wantState(t, r.mirror.State(), "beyond 0 at 0") // no scan has run yet
 
@@ -139,7 +139,7 @@ func TestMirror_MatchesLatestConnectionScan(t *testing.T) {
 }
 
 func TestTable_OmitsNewestConnectionsWhenFull(t *testing.T) {
-	f, r := NewFeed(3), feedReader{mirror: NewMirror(2)}
+	f, r := NewPublisher(3), feedReader{mirror: NewMirror(2)}
 	mustScan(t, f, 1*ms, testConns(1, 3)...)
 	mustScan(t, f, 2*ms, testConns(1, 6)...)
 	wantState(t, f.State(), "1@1000000 2@1000000 3@2000000 beyond 2 at 2000000")
@@ -186,7 +186,7 @@ func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
 
 func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
 	good := Frame{StartsSnapshot: true, Removed: []Connection{testConn(1)},
-		Added: []AgedConnection{{Connection: testConn(2), Age: time.Second}}}.Append(nil)
+		Added: []ConnectionWithAge{{Connection: testConn(2), Age: time.Second}}}.Append(nil)
 	for name, tt := range map[string]struct {
 		wire      []byte
 		wantState string
@@ -211,7 +211,7 @@ func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
 
 func FuzzFrame(f *testing.F) {
 	for _, frame := range []Frame{{}, {StartsSnapshot: true, HasMoreFrames: true, Overflow: 3},
-		{Removed: testConns(1, 3), Added: []AgedConnection{{Connection: testConn(2), Age: time.Second}}}} {
+		{Removed: testConns(1, 3), Added: []ConnectionWithAge{{Connection: testConn(2), Age: time.Second}}}} {
 		f.Add(frame.Append(nil)[4:])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -229,7 +229,7 @@ func FuzzFrame(f *testing.F) {
 
 // BenchmarkFeedUpdate measures one scan of 10,000 connections, of which 1% change between scans.
 func BenchmarkFeedUpdate(b *testing.B) {
-	f := NewFeed(50_000)
+	f := NewPublisher(50_000)
 	all := testConns(1, 10_001)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {

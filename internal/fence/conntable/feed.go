@@ -7,13 +7,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxRetainedScans is how many connection scans a reader of the Feed may lag behind before it gets
-// a full snapshot.
+// maxRetainedScans is the number of connection scans whose changes the Feed keeps. A reader that
+// lags further behind gets a full snapshot.
 const maxRetainedScans = 16
 
-// Feed maintains a connection table and publishes its changes to readers. A slow reader never
+// Publisher maintains a connection table and publishes its changes to readers. A slow reader never
 // delays the scans.
-type Feed struct {
+type Publisher struct {
 	mu        sync.Mutex
 	table     *Table
 	overflow  int
@@ -24,12 +24,14 @@ type Feed struct {
 	closed    bool
 }
 
-// NewFeed returns an empty feed for up to limit connections.
-func NewFeed(limit int) *Feed { return &Feed{table: NewTable(limit), updated: make(chan struct{})} }
+// NewPublisher returns an empty feed for up to limit connections.
+func NewPublisher(limit int) *Publisher {
+	return &Publisher{table: NewTable(limit), updated: make(chan struct{})}
+}
 
 // Update calls scan, which must report every current connection, and updates the table. If scan
 // fails, the table stays unchanged. Readers are blocked during the call.
-func (f *Feed) Update(at cluster.Instant, scan func(saw func(Connection)) error) error {
+func (f *Publisher) Update(at cluster.Instant, scan func(saw func(Connection)) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.table.BeginScan(at)
@@ -45,9 +47,9 @@ func (f *Feed) Update(at cluster.Instant, scan func(saw func(Connection)) error)
 	return nil
 }
 
-// retainChange stores a change for readers that lag slightly. The total size of the retained
-// changes never exceeds the table's limit.
-func (f *Feed) retainChange(c Change) {
+// retainChange stores the changes of one connection scan for readers that lag slightly. It discards
+// the oldest changes, so that they never hold more connections than the table's limit.
+func (f *Publisher) retainChange(c Change) {
 	f.changes = append(f.changes, c)
 	size := 0
 	for i := len(f.changes) - 1; i >= 0; i-- {
@@ -59,13 +61,13 @@ func (f *Feed) retainChange(c Change) {
 	}
 }
 
-func (f *Feed) wakeReaders() {
+func (f *Publisher) wakeReaders() {
 	close(f.updated)
 	f.updated = make(chan struct{})
 }
 
 // Close signals to the readers that no more changes will follow.
-func (f *Feed) Close() {
+func (f *Publisher) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
@@ -75,7 +77,7 @@ func (f *Feed) Close() {
 // FramesAfter returns the frames for all changes after the scan with the number lastScan, or a full
 // snapshot if lastScan is 0. Ages are computed at the time now. It also returns the number of the
 // latest scan and a channel that is closed at the next update. open is false after Close.
-func (f *Feed) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame, newest uint64,
+func (f *Publisher) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame, newest uint64,
 	updated <-chan struct{}, open bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,8 +93,8 @@ func (f *Feed) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame
 	return frames, f.scanCount, f.updated, !f.closed
 }
 
-// Overflow returns how many connections the latest scan omitted because the table was full.
-func (f *Feed) Overflow() int {
+// OmittedConnCount returns how many connections the latest scan omitted because the table was full.
+func (f *Publisher) OmittedConnCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.overflow
@@ -106,7 +108,7 @@ type State struct {
 }
 
 // State returns a snapshot of the feed's table.
-func (f *Feed) State() State {
+func (f *Publisher) State() State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return State{Entries: f.table.Entries(), Overflow: f.overflow, At: f.scannedAt}

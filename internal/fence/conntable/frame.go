@@ -27,11 +27,11 @@ type Frame struct {
 	HasMoreFrames  bool // more frames of the same scan follow
 	Overflow       int
 	Removed        []Connection
-	Added          []AgedConnection
+	Added          []ConnectionWithAge
 }
 
-// AgedConnection is a connection and the time since it was first seen.
-type AgedConnection struct {
+// ConnectionWithAge is a connection and the time since it was first seen.
+type ConnectionWithAge struct {
 	Connection
 	Age time.Duration
 }
@@ -61,7 +61,7 @@ func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
 		f.Removed, gone = gone[:n], gone[n:]
 		m := min(len(added), maxFrameConnections-n)
 		for _, e := range added[:m] {
-			f.Added = append(f.Added, AgedConnection{Connection: e.Connection, Age: now.Sub(e.FirstSeen)})
+			f.Added = append(f.Added, ConnectionWithAge{Connection: e.Connection, Age: now.Sub(e.FirstSeen)})
 		}
 		added = added[m:]
 		f.HasMoreFrames = len(gone)+len(added) > 0
@@ -125,14 +125,14 @@ func ReadFrame(r io.Reader) (Frame, error) {
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return Frame{}, fmt.Errorf("read a frame of %d bytes: %w", n, eofToUnexpected(err))
+		return Frame{}, fmt.Errorf("read a frame of %d bytes: %w", n, toUnexpectedEOF(err))
 	}
 	return decodeFrame(body)
 }
 
-// eofToUnexpected converts io.EOF to io.ErrUnexpectedEOF, so that a truncated frame does not look
+// toUnexpectedEOF converts io.EOF to io.ErrUnexpectedEOF, so that a truncated frame does not look
 // like the normal end of the stream.
-func eofToUnexpected(err error) error {
+func toUnexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
@@ -170,7 +170,7 @@ func decodeFrame(b []byte) (f Frame, err error) {
 	}
 
 	for range counts[2] {
-		var a AgedConnection
+		var a ConnectionWithAge
 		var age uint64
 		if a.Connection, b, err = decodeConnection(b); err != nil {
 			return f, err

@@ -36,7 +36,7 @@ func BenchmarkConnTableScan(b *testing.B) {
 			}))
 
 			before := heapAlloc()
-			feed := conntable.NewFeed(50_000)
+			feed := conntable.NewPublisher(50_000)
 			must(b, l.RunOnHost("db1", func() error {
 				c, err := fence.NewConnectionLister(serviceAddrs())
 				if err != nil {
