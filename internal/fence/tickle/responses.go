@@ -74,7 +74,7 @@ func newRawListener(local netip.Addr) (rawListener, error) {
 	if err == nil {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, responseBufferSize)
 	}
-	if err != nil && !errors.Is(err, unix.EPERM) { // without a larger buffer, some responses are lost and those clients get all packets
+	if err != nil && !errors.Is(err, unix.EPERM) { // EPERM is harmless: with a smaller buffer, some clients just get extra packets
 		_ = unix.Close(fd)
 		return rawListener{}, err
 	}

@@ -57,7 +57,7 @@ type Options struct {
 
 const (
 	defaultPacketsPerSecond = 100_000
-	burstSize               = 64 // packets, sent or skipped, between two clock checks
+	burstSize               = 64 // packets that are sent or skipped between two checks of the rate limit
 	// sendTimeout limits the wait for space in the socket's send buffer.
 	sendTimeout = 10 * time.Millisecond
 )
@@ -95,7 +95,7 @@ func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 	if p.packetsPerSecond == 0 {
 		p.packetsPerSecond = defaultPacketsPerSecond
 	}
-	for round, n := range tickleSequence() {
+	for round, n := range tickleACKSegments() {
 		for i, c := range all {
 			if (round*len(all)+i)%burstSize == 0 {
 				if err := p.wait(ctx); err != nil {
@@ -132,7 +132,7 @@ type segmentFields struct {
 	flags    byte
 }
 
-func tickleSequence() []segmentFields {
+func tickleACKSegments() []segmentFields {
 	const half = 1 << 31
 	return []segmentFields{{0, 0, ackFlag}, synAck(), {half, half, ackFlag}, {0, half, ackFlag}, {half, 0, ackFlag}}
 }

@@ -108,7 +108,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 		}
 		defer tracker.closeSockets()
 		for _, i := range want {
-			if err := from.send(known[i], tickleSequence()[0]); err != nil {
+			if err := from.send(known[i], tickleACKSegments()[0]); err != nil {
 				return err
 			}
 		}
