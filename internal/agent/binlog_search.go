@@ -34,7 +34,7 @@ func (h *databaseHost) watchBinlogPositionSearch(ctx context.Context, a *Agent) 
 		if r.Primary == self && hasWaitingReceiver(self, facts) {
 			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
 		}
-		if logs.WasBacklogReadSince(before) {
+		if logs.HasLaggingReaderAdvancedSince(before) {
 			advanced = clock.Now()
 		}
 		h.isScanningBinlog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)

@@ -15,7 +15,7 @@ func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	if p.Alive() {
 		return 0
 	}
-	bytes, _ := hoststat.ServerIO(p.expectedDataDir())
+	bytes, _ := hoststat.ServerIOBytes(p.expectedDataDir())
 	return bytes
 }
 
@@ -25,7 +25,7 @@ func (p *serverProcess) awaitRecovery(ctx context.Context) {
 		if _, listens := p.find(ctx); listens {
 			return
 		}
-		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Sleep(ctx, 5*processSearchInterval) {
+		if _, runs := hoststat.ServerIOBytes(p.expectedDataDir()); !runs || !clock.Sleep(ctx, 5*processSearchInterval) {
 			return
 		}
 	}

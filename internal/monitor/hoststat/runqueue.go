@@ -28,7 +28,7 @@ const maxRunnablePerCPU = 3
 func (q *RunQueue) IsLong() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.samples[q.nextSampleIndex] = q.isLongNow()
+	q.samples[q.nextSampleIndex] = q.isCPUOverloaded()
 	q.nextSampleIndex = (q.nextSampleIndex + 1) % len(q.samples)
 	n := 0
 	for _, long := range q.samples {
@@ -39,7 +39,7 @@ func (q *RunQueue) IsLong() bool {
 	return 2*n >= len(q.samples)
 }
 
-func (q *RunQueue) isLongNow() bool {
+func (q *RunQueue) isCPUOverloaded() bool {
 	read, processors := q.readLoadAvg, q.cpuCount
 	if read == nil {
 		read = func() ([]byte, error) { return os.ReadFile("/proc/loadavg") }
@@ -48,7 +48,7 @@ func (q *RunQueue) isLongNow() bool {
 	text, err := read()
 	fields := bytes.Fields(text)
 	if err != nil || len(fields) < 4 {
-		return false // assume a short run queue, so the shorter hang timeout applies
+		return false // assume no CPU overload, so that a hung server is detected sooner
 	}
 	running, _, _ := bytes.Cut(fields[3], []byte("/"))
 	n, err := strconv.Atoi(string(running))

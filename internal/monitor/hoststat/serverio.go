@@ -6,10 +6,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// ServerIO returns the number of bytes that the database server running in dataDir has read and
+// ServerIOBytes returns the number of bytes that the database server running in dataDir has read and
 // written. It also finds a server that is not listening, for example during crash recovery or
 // shutdown.
-func ServerIO(dataDir string) (bytes uint64, found bool) {
+func ServerIOBytes(dataDir string) (bytes uint64, found bool) {
 	dir, err := filepath.EvalSymlinks(dataDir)
 	if err != nil {
 		return 0, false

@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// SampleServerThreads samples the given threads of a database server, and also the threads that are
-// blocked in a system call that writes or syncs a log file or removes a file. For such a thread,
-// the activity (detect.ThreadTask) derived from the system call replaces the given one, unless the
+// SampleServerThreads samples the given threads of a database server. It also samples every thread
+// that is blocked while it writes or syncs a log file or removes a file. For a blocked thread, the
+// system call determines the reported activity (detect.ThreadTask), unless the caller says that the
 // thread is ending a killed session.
 func SampleServerThreads(pid int, dataDir string, given map[int]detect.ThreadTask) map[int]detect.ThreadSample {
 	process, err := procfs.NewProc(pid)
