@@ -12,13 +12,13 @@ import (
 )
 
 // candidatePositionReader reads the position of a switchover's candidate with the probe account.
-type candidatePositionReader struct{ *probe.PositionReader }
+type candidatePositionReader struct{ *probe.GTIDPositionReader }
 
 func (a *Agent) newCandidatePositionReader(n cluster.NodeName) executor.ReplicaPositionReader {
 	now := a.activeConfig()
 	server := now.config.ServerConfigOf(n)
 	target := a.probeTarget(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
-	return candidatePositionReader{probe.NewPositionReader(target, server.Flavor)}
+	return candidatePositionReader{probe.NewGTIDPositionReader(target, server.Flavor)}
 }
 
 // Executed implements executor.ReplicaPositionReader.

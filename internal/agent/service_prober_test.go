@@ -40,7 +40,7 @@ func activeRecord(epoch cluster.Epoch, active cluster.NodeName) cluster.Record {
 func TestServiceProber_IgnoresFailuresUntilActiveNodeHasResponded(t *testing.T) {
 	var record cluster.Record
 	p, service := newTestServiceProber(t, func() cluster.Record { return record })
-	expect := func(situation string, r cluster.Record, want probe.Class) {
+	expect := func(situation string, r cluster.Record, want probe.ResultClass) {
 		t.Helper()
 		record = r
 		if got := p.Probe(t.Context(), detect.PortProbe); got.Class != want {

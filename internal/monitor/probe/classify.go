@@ -24,7 +24,7 @@ const (
 
 // classifyProbeError returns the class of a probe error and a description. The description names
 // the cause and contains nothing that varies between attempts.
-func classifyProbeError(err error) (Class, string) {
+func classifyProbeError(err error) (ResultClass, string) {
 	var fromServer *mysql.MySQLError
 	switch {
 	case err == nil:
@@ -56,7 +56,7 @@ func classifyProbeError(err error) (Class, string) {
 	return ClassLocalError, err.Error()
 }
 
-func classifyServerError(e *mysql.MySQLError) (Class, string) {
+func classifyServerError(e *mysql.MySQLError) (ResultClass, string) {
 	if e.Number == flavor.CodeHostBlocked {
 		return ClassHostBlocked, "the server blocks this host (max_connect_errors)"
 	}

@@ -53,7 +53,7 @@ func TestProbe_ClassifiesNetworkFailures(t *testing.T) {
 	const short = 50 * time.Millisecond
 	for name, tt := range map[string]struct {
 		target     probe.Target
-		host, port probe.Class
+		host, port probe.ResultClass
 	}{
 		"host and port respond": {probe.Target{Address: loopback, Port: port},
 			probe.ClassOK, probe.ClassOK},

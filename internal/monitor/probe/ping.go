@@ -26,7 +26,7 @@ type pinger struct {
 func (p *pinger) isIPv4() bool { return p.address.Unmap().Is4() }
 
 // ping sends one echo request and waits until the host replies or ctx is done.
-func (p *pinger) ping(ctx context.Context) (Class, string) {
+func (p *pinger) ping(ctx context.Context) (ResultClass, string) {
 	if err := p.openSocket(); err != nil {
 		return classifyProbeError(err) // there may be no route to the host
 	}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func (p *Prober) probePort(ctx context.Context) (Class, string) {
+func (p *Prober) probePort(ctx context.Context) (ResultClass, string) {
 	return classifyProbeError(CheckPort(ctx, netip.AddrPortFrom(p.target.Address, p.target.Port).String()))
 }
 

@@ -7,18 +7,18 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// PositionReader reads the GTID position of another node's server over one connection. The probe
+// GTIDPositionReader reads the GTID position of another node's server over one connection. The probe
 // account needs no privilege for that.
-type PositionReader struct {
+type GTIDPositionReader struct {
 	query   string
 	dialer  *greetingDialer
 	pool    *sql.DB
 	openErr error // the error from opening the connection pool
 }
 
-// NewPositionReader returns a reader for a server of the given flavor. It does not connect yet.
-func NewPositionReader(t Target, flavor string) *PositionReader {
-	r := &PositionReader{query: "SELECT @@global.gtid_binlog_state", dialer: new(greetingDialer)}
+// NewGTIDPositionReader returns a reader for a server of the given flavor. It does not connect yet.
+func NewGTIDPositionReader(t Target, flavor string) *GTIDPositionReader {
+	r := &GTIDPositionReader{query: "SELECT @@global.gtid_binlog_state", dialer: new(greetingDialer)}
 	if flavor == "mysql" {
 		r.query = "SELECT @@global.gtid_executed"
 	}
@@ -28,7 +28,7 @@ func NewPositionReader(t Target, flavor string) *PositionReader {
 
 // Read returns the GTID set of the server's binary log. The set is valid only if the result's class
 // is ClassOK.
-func (r *PositionReader) Read(ctx context.Context) (position gtid.Set, result Result) {
+func (r *GTIDPositionReader) Read(ctx context.Context) (position gtid.Set, result Result) {
 	var text string
 	err := r.openErr
 	if err == nil {
@@ -42,7 +42,7 @@ func (r *PositionReader) Read(ctx context.Context) (position gtid.Set, result Re
 }
 
 // Close closes the connection.
-func (r *PositionReader) Close() {
+func (r *GTIDPositionReader) Close() {
 	if r.pool != nil {
 		r.pool.Close()
 	}

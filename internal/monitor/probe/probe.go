@@ -20,28 +20,28 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Class is the category of a probe result.
-type Class string
+// ResultClass is the category of a probe result.
+type ResultClass string
 
 // The classes of probe results.
 const (
-	ClassOK                 Class = "answered"
-	ClassTimeout            Class = "no-answer"            // the probe timed out
-	ClassRefused            Class = "refused"              // the connection was refused or reset
-	ClassUnreachable        Class = "unreachable"          // a router or the local host reports no route
-	ClassTooManyConnections Class = "too-many-connections" // the server has reached its connection limit
-	ClassAccessDenied       Class = "denied"               // the server responds but rejects the account
-	ClassHostBlocked        Class = "blocked"              // the server responds but blocks this host
-	ClassServerError        Class = "server-error"         // the server responds with another error
-	ClassLocalError         Class = "unavailable"          // this host lacks the privilege or a socket to send the probe
-	ClassNotApplicable      Class = "not-applicable"       // no response is expected now, and earlier results no longer count
+	ClassOK                 ResultClass = "answered"
+	ClassTimeout            ResultClass = "no-answer"            // the probe timed out
+	ClassRefused            ResultClass = "refused"              // the connection was refused or reset
+	ClassUnreachable        ResultClass = "unreachable"          // a router or the local host reports no route
+	ClassTooManyConnections ResultClass = "too-many-connections" // the server has reached its connection limit
+	ClassAccessDenied       ResultClass = "denied"               // the server responds but rejects the account
+	ClassHostBlocked        ResultClass = "blocked"              // the server responds but blocks this host
+	ClassServerError        ResultClass = "server-error"         // the server responds with another error
+	ClassLocalError         ResultClass = "unavailable"          // this host lacks the privilege or a socket to send the probe
+	ClassNotApplicable      ResultClass = "not-applicable"       // the target is not expected to respond now; earlier results are discarded
 )
 
 // Result is the result of one probe. A result of class ClassLocalError or ClassNotApplicable says
 // nothing about the target.
 type Result struct {
 	Layer   detect.ProbeKind
-	Class   Class
+	Class   ResultClass
 	SentAt  cluster.Instant // when the probe was sent
 	Latency time.Duration   // time until the response or the timeout
 	Detail  string          // error description, which is the same whenever the cause is the same
@@ -151,7 +151,7 @@ func (p *Prober) ProbeKinds() []detect.ProbeKind {
 
 // Probe runs one probe of the given kind and returns within the timeout for that kind.
 func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
-	var run func(context.Context) (Class, string)
+	var run func(context.Context) (ResultClass, string)
 	var timeout time.Duration
 	switch layer {
 	case detect.HostProbe:

@@ -44,7 +44,7 @@ func startServer(t *testing.T) *dbtest.Server {
 	return s
 }
 
-func wantClass(t *testing.T, what string, r probe.Result, class probe.Class) {
+func wantClass(t *testing.T, what string, r probe.Result, class probe.ResultClass) {
 	t.Helper()
 	if r.Class != class {
 		t.Errorf("%s, %s: %s (%s), want %s", what, r.Layer, r.Class, r.Detail, class)

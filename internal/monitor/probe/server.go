@@ -64,7 +64,7 @@ func openPool(t Target, dialer *greetingDialer) (*sql.DB, error) {
 
 // probe waits until the server responds or ctx is done. If the query of an earlier probe is still
 // pending, it waits for that query instead of sending another.
-func (a *queryProber) probe(ctx context.Context) (Class, string) {
+func (a *queryProber) probe(ctx context.Context) (ResultClass, string) {
 	q := a.getOrStartQuery()
 	select {
 	case <-q.done:
