@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func candidateEntries() []Entry {
+func candidateReasons() []Entry {
 	return []Entry{
 		{cluster.RejectedNeverPromote, Normal, "The node is configured never to be promoted.",
 			"The configuration has never: true for this node.",

@@ -35,31 +35,31 @@ type Entry struct {
 	Remedy      string         `json:"you"`      // what the operator should do
 }
 
-// Chapter groups the entries of one kind of reason.
-type Chapter struct {
+// Category groups the entries of one kind of reason.
+type Category struct {
 	Title   string
 	Intro   string
 	Entries []Entry
 }
 
-// Chapters returns the whole catalogue of reason codes, grouped by kind.
-func Chapters() []Chapter {
-	return []Chapter{
-		{"Why a primary was replaced", "These are the reasons for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
-		{"Failover and switchover steps, and other changes of the record", "Each of these reasons appears as one line in `baton history EPOCH --verbose`.", recordChangeEntries()},
-		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitEntries()},
-		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
-		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
-		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
-		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", conditionEntries()},
-		{"Health checks of a service", "Only a service cluster reports these reasons.", serviceEntries()},
+// Categories returns the whole catalogue of reason codes, grouped by kind.
+func Categories() []Category {
+	return []Category{
+		{"Why a primary was replaced", "These are the reasons for a new epoch, shown in the history and in `baton status`.", failoverReasons()},
+		{"Failover and switchover steps, and other changes of the record", "Each of these reasons appears as one line in `baton history EPOCH --verbose`.", clusterRecordChangeReasons()},
+		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitReasons()},
+		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateReasons()},
+		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillReasons()},
+		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessReasons()},
+		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", conditionReasons()},
+		{"Health checks of a service", "Only a service cluster reports these reasons.", serviceReasons()},
 	}
 }
 
 // Explain returns the entry for a reason. For an unknown reason, such as one from a newer version,
 // it returns a placeholder entry and false.
 func Explain(r cluster.Reason) (entry Entry, ok bool) {
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		if i := slices.IndexFunc(c.Entries, func(entry Entry) bool { return entry.Reason == r }); i >= 0 {
 			return c.Entries[i], true
 		}

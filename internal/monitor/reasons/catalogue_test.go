@@ -63,7 +63,7 @@ func TestCatalogue_HasOneEntryPerReason(t *testing.T) {
 		t.Fatalf("only %d reasons were found in the source", len(want))
 	}
 	rows := make(map[cluster.Reason]int)
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		for _, r := range c.Entries {
 			rows[r.Reason]++
 		}
@@ -83,7 +83,7 @@ func TestCatalogue_HasOneEntryPerReason(t *testing.T) {
 }
 
 func TestCatalogue_EntriesAreWellFormed(t *testing.T) {
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		for _, r := range c.Entries {
 			for name, text := range map[string]string{"summary": r.Summary, "evidence": r.Evidence, "action": r.BatonAction, "remedy": r.Remedy} {
 				switch {
@@ -115,7 +115,7 @@ func TestCatalogue_EntriesAreWellFormed(t *testing.T) {
 func TestCatalogue_MentionsOnlyExistingCommands(t *testing.T) {
 	commands := []string{"run", "init", "status", "switchover", "failover", "explain", "pause", "resume", "maintenance",
 		"rejoin", "history", "lost", "conns", "store", "config", "restart", "version", "lab"}
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		for _, r := range c.Entries {
 			for _, text := range []string{r.Summary, r.Evidence, r.BatonAction, r.Remedy, c.Intro} {
 				for _, part := range strings.Split(text, "`baton ")[1:] {

@@ -4,7 +4,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func failoverEntries() []Entry {
+func failoverReasons() []Entry {
 	return []Entry{
 		{cluster.PrimaryResigned, Notice, "The primary's agent gave up the primary role.",
 			"The agent saw its server process die or its host shut down, or the agent was stopped. The agent fenced its host and reported the fencing before it requested an election.",
@@ -60,7 +60,7 @@ func failoverEntries() []Entry {
 	}
 }
 
-func recordChangeEntries() []Entry {
+func clusterRecordChangeReasons() []Entry {
 	return []Entry{
 		{cluster.Bootstrapped, Normal, "The cluster was bootstrapped with its first record.",
 			"Every node had reported. One server was writable or was the only one with data, and the others replicated from it or were empty. If there was no such server, an election is held.",
@@ -161,7 +161,7 @@ func recordChangeEntries() []Entry {
 	}
 }
 
-func backFillEntries() []Entry {
+func backFillReasons() []Entry {
 	return []Entry{
 		{cluster.BackFilled, Normal, "The new primary has all transactions from the failed primary's binary log.",
 			"The old server was dead but its agent responded. Before it started to serve, the new primary replicated the end of the old binary log, up to the last complete transaction.",

@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func conditionEntries() []Entry {
+func conditionReasons() []Entry {
 	return []Entry{
 		{cluster.ServerDown, Warning, "The database server on this node does not respond.",
 			"The server process is missing, starting, exiting or hung; the detail says which case applies. The reason has the same meaning when a node is rejected in an election.",

@@ -52,7 +52,7 @@ func (p docPage) Render() string {
 	var b strings.Builder
 	b.WriteString(p.head)
 	p.writeIndex(&b)
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		c = c.Localize(p.language)
 		entries := p.describe(c.Entries)
 		if len(entries) == 0 {
@@ -93,7 +93,7 @@ func markCode(text string) string {
 // writeIndex lists the warnings and critical reasons by symptom, most severe first. It omits the
 // reasons for rejecting a candidate, which are not separate problems.
 func (p docPage) writeIndex(b *strings.Builder) {
-	all := slices.Concat(failoverEntries(), recordChangeEntries(), waitEntries(), backFillEntries(), conditionEntries(), serviceEntries())
+	all := slices.Concat(failoverReasons(), clusterRecordChangeReasons(), waitReasons(), backFillReasons(), conditionReasons(), serviceReasons())
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
 	for _, r := range p.describe(all) {
 		if r.Severity == Critical || r.Severity == Warning {

@@ -34,7 +34,7 @@ func (r Entry) Localize(language string) Entry {
 }
 
 // Localize returns the chapter and its entries in the given language; see Entry.Localize.
-func (c Chapter) Localize(language string) Chapter {
+func (c Category) Localize(language string) Category {
 	if language != "zh" {
 		return c
 	}

@@ -20,7 +20,7 @@ var (
 // TestChineseTranslation_CoversEveryCatalogueEntry fails if an entry, or a command in an entry, is missing from the
 // translation.
 func TestChineseTranslation_CoversEveryCatalogueEntry(t *testing.T) {
-	for _, c := range Chapters() {
+	for _, c := range Categories() {
 		chinese := c.Localize("zh")
 		checkSameIdentifiers(t, c.Title, c.Title+" "+c.Intro, chinese.Title+" "+chinese.Intro)
 		checkIsChinese(t, c.Title, chinese.Title)
@@ -67,7 +67,7 @@ func TestChinese_TranslatesEachReasonOnce(t *testing.T) {
 func TestLocalize_DefaultsToEnglish(t *testing.T) {
 	row, _ := Explain(cluster.ServerDown)
 	for _, language := range []string{"", "en", "fr"} {
-		if row.Localize(language) != row || Critical.Localize(language) != "critical" || Chapters()[0].Localize(language).Title != Chapters()[0].Title {
+		if row.Localize(language) != row || Critical.Localize(language) != "critical" || Categories()[0].Localize(language).Title != Categories()[0].Title {
 			t.Errorf("%q changes the texts", language)
 		}
 	}

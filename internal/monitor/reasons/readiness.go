@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func readinessEntries() []Entry {
+func readinessReasons() []Entry {
 	return []Entry{
 		{cluster.NoStoreQuorum, Critical, "The store would lose its quorum with the primary's host.",
 			"Without that host, no remaining node would reach a majority of the store's voting members.",

@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Describe returns the entry for a reason as the operator of a database or service cluster reads
-// it, in the given language (see Entry.Localize).
+// Describe returns the documentation of a reason code in the given language (see Entry.Localize).
+// If service is true, it uses the wording for a service cluster instead of a database cluster.
 func Describe(r cluster.Reason, service bool, language string) Entry {
 	entry, _ := Explain(r)
 	if entry = entry.Localize(language); !service {
@@ -24,8 +24,8 @@ func Describe(r cluster.Reason, service bool, language string) Entry {
 	return entry
 }
 
-// serviceEntries returns the reasons that only a service cluster reports.
-func serviceEntries() []Entry {
+// serviceReasons returns the reasons that only a service cluster reports.
+func serviceReasons() []Entry {
 	return []Entry{
 		{cluster.CheckFailed, Warning, "A health check of the service fails on this node.",
 			"A check in service.checks failed `fall` times in a row, and has not passed `rise` times since. The detail gives the check and its result. The reason has the same meaning in the history, and when a node is rejected in an election.",

@@ -25,7 +25,7 @@ var databaseOnlyReasons = []cluster.Reason{
 }
 
 // A new reason must be listed in databaseOnlyReasons, or read correctly for a service.
-func TestDescribe_ServiceTextsHaveNoDatabaseWords(t *testing.T) {
+func TestDescribe_ServiceTextsUseNoDatabaseTerminology(t *testing.T) {
 	// In these entries, the words are about the store or about copying a file.
 	otherMeaning := map[cluster.Reason][]string{
 		cluster.StoreSlow: {"write", "写入"}, cluster.StoreNearlyFull: {"writes", "写入"}, cluster.NewerSchema: {"写入"},

@@ -6,7 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ServiceWordsZH replaces the Chinese words of a database cluster with those of a service cluster.
+// ServiceWordsZH rewrites Chinese text for a service cluster. It replaces database terms, such as
+// "primary", with service terms, such as "active node".
 var ServiceWordsZH = strings.NewReplacer("主库", "主用节点", "从库", "备用节点", "数据库", "服务", "数据节点", "节点", "语句", "请求")
 
 var serviceEntriesZH = map[cluster.Reason]translation{
