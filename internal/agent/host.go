@@ -131,7 +131,7 @@ func newExecutor(a *Agent, h *hostComponents) *executor.Host {
 	c := a.Config
 	return &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
-		Time: executor.RealRuntime{}, BeginTimelineEvent: a.recorder.TimeStep,
+		Time: executor.RealRuntime{}, BeginTimelineEvent: a.recorder.StartStepTimer,
 		Sockets:      clientSockets{fencedTrafficScope(c)},
 		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: serviceAddresses(c), Gate: h.firewall},
 		OnFenced: func(e cluster.Epoch) {

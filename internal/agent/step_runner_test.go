@@ -38,7 +38,7 @@ func newStubStepRunner() *stepRunner {
 	no := func() bool { return false }
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: clock.Now})
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealRuntime{}, BeginTimelineEvent: recorder.TimeStep,
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealRuntime{}, BeginTimelineEvent: recorder.StartStepTimer,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
 		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},

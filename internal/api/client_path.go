@@ -114,7 +114,7 @@ func summarizeARPNeighbours(hosts []convergence.Host) (n arpNeighbourSummary) {
 }
 
 func (n arpNeighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase {
-	updated := estimatePhaseFromHistory("neighbours that accept the announcement", timeline.VerificationDelay, past, "switch observed by another node")
+	updated := estimatePhaseFromHistory("neighbours that accept the announcement", timeline.RoutingVerificationDelay, past, "switch observed by another node")
 	updated.Source += fmt.Sprintf(", as seen from other nodes; the neighbours are %s", strings.Join(n.hosts, ", "))
 	if len(n.hostsIgnoringAnnouncements) > 0 {
 		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.hostsIgnoringAnnouncements, ", "))

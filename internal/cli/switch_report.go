@@ -24,7 +24,7 @@ const historyTimeout = 2 * time.Second
 // is set, all its steps.
 func (e *Env) printPrimaryChangeReport(b *strings.Builder, s timeline.Switch, verbose bool) {
 	if verbose {
-		_ = e.timelineStyle().Waterfall(b, s) // writing to a strings.Builder cannot fail
+		_ = e.timelineStyle().WriteWaterfallReport(b, s) // writing to a strings.Builder cannot fail
 		return
 	}
 	_ = e.timelineStyle().Summary(b, s)

@@ -89,7 +89,7 @@ func printDemoResult(out io.Writer, s timeline.Switch, v Verdict, verbose bool) 
 	text := timeline.TextRenderer{Width: demoWidth}
 	report := text.Summary
 	if verbose {
-		report = text.Waterfall
+		report = text.WriteWaterfallReport
 	}
 	if err := report(out, s); err != nil {
 		return err

@@ -51,7 +51,7 @@ func (s *webUI) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *page
 		}
 	}
 	var b bytes.Buffer
-	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).Waterfall(&b, one); err != nil {
+	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).WriteWaterfallReport(&b, one); err != nil {
 		return fmt.Errorf("render the switch as text: %w", err)
 	}
 	view.Text, v.View = b.String(), view

@@ -21,7 +21,7 @@ const unknownOffsetBound = time.Duration(math.MaxInt64)
 // No node can observe a write to the store before its writer made it. Each pair of a write and an
 // observation therefore bounds the offset between two clocks from one side. Writes in both
 // directions bound it from both sides, and the remaining interval is the accuracy of the alignment.
-func alignClocks(sources []*clockSource, changes []Change) {
+func alignClocks(sources []*nodeBootTimeline, changes []Change) {
 	first := changes[0].Rev
 	ref := referenceClockSource(sources, first)
 	for _, src := range sources {
@@ -38,12 +38,12 @@ func alignClocks(sources []*clockSource, changes []Change) {
 	// change, as timed by the node that made the change, or else by the first node that observed
 	// it. If neither has saved its timeline yet, use the next change with a known time, or else the
 	// earliest event.
-	at, seen := recordChangeTime(sources, first)
+	at, seen := clusterRecordChangeTime(sources, first)
 	for _, c := range changes[1:] {
 		if seen {
 			break
 		}
-		at, seen = recordChangeTime(sources, c.Rev)
+		at, seen = clusterRecordChangeTime(sources, c.Rev)
 	}
 
 	if !seen {
@@ -54,8 +54,8 @@ func alignClocks(sources []*clockSource, changes []Change) {
 	}
 }
 
-// recordChangeTime returns the time of a cluster record change on the reference clock.
-func recordChangeTime(sources []*clockSource, rev cluster.Revision) (at cluster.Instant, seen bool) {
+// clusterRecordChangeTime returns the time of a cluster record change on the reference clock.
+func clusterRecordChangeTime(sources []*nodeBootTimeline, rev cluster.Revision) (at cluster.Instant, seen bool) {
 	for _, src := range sources {
 		m, ok := src.observations[rev]
 		if !ok || src.alignment.Unaligned {
@@ -71,7 +71,7 @@ func recordChangeTime(sources []*clockSource, rev cluster.Revision) (at cluster.
 	return at, seen
 }
 
-func firstEventTime(sources []*clockSource) cluster.Instant {
+func firstEventTime(sources []*nodeBootTimeline) cluster.Instant {
 	var at cluster.Instant
 	seen := false
 	for _, src := range sources {
@@ -87,7 +87,7 @@ func firstEventTime(sources []*clockSource) cluster.Instant {
 // referenceClockSource returns the node timeline whose clock the others are aligned to: that of the
 // node that made the first cluster record change, or else of the node that made the most store
 // changes. The sources are sorted, so every node breaks ties in the same way.
-func referenceClockSource(sources []*clockSource, first cluster.Revision) *clockSource {
+func referenceClockSource(sources []*nodeBootTimeline, first cluster.Revision) *nodeBootTimeline {
 	best, most := sources[0], -1
 	for _, src := range sources {
 		made := 0
@@ -109,11 +109,11 @@ func referenceClockSource(sources []*clockSource, first cluster.Revision) *clock
 
 // clockOffset returns how far src's clock is ahead of ref's, the accuracy of that estimate, and
 // whether an estimate exists.
-func clockOffset(sources []*clockSource, ref, src *clockSource) (off, within time.Duration, ok bool) {
-	atMost, least := tightestOffsetBound(sources, ref, src), tightestOffsetBound(sources, src, ref)
+func clockOffset(sources []*nodeBootTimeline, ref, src *nodeBootTimeline) (off, within time.Duration, ok bool) {
+	atMost, least := minClockOffsetUpperBound(sources, ref, src), minClockOffsetUpperBound(sources, src, ref)
 	switch {
 	case atMost == unknownOffsetBound && least == unknownOffsetBound:
-		off, ok = medianObservationOffset(ref, src)
+		off, ok = estimateMedianClockOffset(ref, src)
 		return off, 0, ok
 	case least == unknownOffsetBound:
 		return atMost, 0, true
@@ -124,31 +124,32 @@ func clockOffset(sources []*clockSource, ref, src *clockSource) (off, within tim
 	atLeast := -least
 	width := atMost - atLeast
 	if width > partitionDelayThreshold.Duration() {
-		// The node observed the others' writes late because it was partitioned. Its own writes are
-		// reliable, because it made them while it was connected.
+		// The two bounds are far apart, because the node was partitioned and saw the other nodes'
+		// store writes late. Use only the bound from its own writes, which it made while it was
+		// connected.
 		return atLeast, 0, true
 	}
 	return atLeast + width/2, (width / 2).Abs(), true
 }
 
-// tightestOffsetBound returns the tightest upper bound on how far b's clock is ahead of a's, either
+// minClockOffsetUpperBound returns the tightest upper bound on how far b's clock is ahead of a's, either
 // directly or through one other node.
-func tightestOffsetBound(sources []*clockSource, a, b *clockSource) time.Duration {
-	best := directOffsetBound(a, b)
+func minClockOffsetUpperBound(sources []*nodeBootTimeline, a, b *nodeBootTimeline) time.Duration {
+	best := directClockOffsetUpperBound(a, b)
 	for _, via := range sources {
 		if via == a || via == b {
 			continue
 		}
-		if x, y := directOffsetBound(a, via), directOffsetBound(via, b); x != unknownOffsetBound && y != unknownOffsetBound {
+		if x, y := directClockOffsetUpperBound(a, via), directClockOffsetUpperBound(via, b); x != unknownOffsetBound && y != unknownOffsetBound {
 			best = min(best, x+y)
 		}
 	}
 	return best
 }
 
-// directOffsetBound returns an upper bound on how far b's clock is ahead of a's. It relies on the
+// directClockOffsetUpperBound returns an upper bound on how far b's clock is ahead of a's. It relies on the
 // fact that b cannot observe a write before a has made it.
-func directOffsetBound(a, b *clockSource) time.Duration {
+func directClockOffsetUpperBound(a, b *nodeBootTimeline) time.Duration {
 	best := unknownOffsetBound
 	for rev, wrote := range a.observations {
 		if saw, ok := b.observations[rev]; ok && wrote.isWriter {
@@ -158,10 +159,10 @@ func directOffsetBound(a, b *clockSource) time.Duration {
 	return best
 }
 
-// medianObservationOffset estimates the clock offset by assuming that two nodes observed the same
+// estimateMedianClockOffset estimates the clock offset by assuming that two nodes observed the same
 // store changes simultaneously. It is the fallback if the timelines of all nodes that wrote these
 // changes are missing.
-func medianObservationOffset(a, b *clockSource) (time.Duration, bool) {
+func estimateMedianClockOffset(a, b *nodeBootTimeline) (time.Duration, bool) {
 	var diffs []time.Duration
 	for rev, m := range a.observations {
 		if o, ok := b.observations[rev]; ok {

@@ -52,7 +52,7 @@ func TestBackFill_ResultAppearsInMergedFailoverTimeline(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	var text strings.Builder
-	if err := (TextRenderer{Width: 200}).Waterfall(&text, s); err != nil ||
+	if err := (TextRenderer{Width: 200}).WriteWaterfallReport(&text, s); err != nil ||
 		!strings.Contains(text.String(), "data loss  2 transactions recovered from the binary log of db1: 0-1-7..8; no transaction in the binary log of db1 was lost") {
 		t.Errorf("%s%v", &text, err)
 	}

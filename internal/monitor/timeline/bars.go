@@ -75,7 +75,7 @@ func chooseTimeScale(s Switch, rs []waterfallRow) timeScale {
 	return timeScale{length: max(length, Millis(time.Microsecond))}
 }
 
-// ticks returns round times for the axis: zero and at most n more.
+// ticks returns the tick positions of the time axis: 0 and up to n multiples of a rounded interval.
 func (sc timeScale) ticks(n int) []Millis {
 	step := sc.tickInterval(n)
 	var ticks []Millis
@@ -85,8 +85,8 @@ func (sc timeScale) ticks(n int) []Millis {
 	return ticks
 }
 
-// tickInterval returns the smallest of 1, 2, 5, 10, 20 … microseconds that fits into the scale at
-// most n times.
+// tickInterval returns the distance between two ticks of the time axis. It is the smallest value in
+// the series 1, 2, 5, 10, 20 … microseconds that divides the axis into at most n intervals.
 func (sc timeScale) tickInterval(n int) Millis {
 	for base := Millis(time.Microsecond); ; base *= 10 {
 		for _, mul := range []Millis{1, 2, 5} {
@@ -199,7 +199,7 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 	if r.span.Outcome == OutcomeUnfinished || r.end > sc.length {
 		return indent + strings.Repeat(full, width-1-from) + off
 	}
-	begin, end := sc.columnInEighths(r.start, width), sc.columnInEighths(r.end, width)
+	begin, end := sc.fractionalColumn(r.start, width), sc.fractionalColumn(r.end, width)
 	whole, rest := end/8-from, end%8
 	if end-begin < 8 {
 		whole, rest = 0, end-begin // use one character, even if the short bar crosses a column boundary
@@ -213,8 +213,8 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 	return indent + strings.Repeat(full, whole) + string([]rune("▏▎▍▌▋▊▉")[rest-1])
 }
 
-// columnInEighths returns the position of a time on the scale, in eighths of a character.
-func (sc timeScale) columnInEighths(at Millis, width int) int {
+// fractionalColumn returns the position of a time on the scale, in eighths of a character.
+func (sc timeScale) fractionalColumn(at Millis, width int) int {
 	return int(int64(max(at, 0)) * int64(width) * 8 / int64(sc.length))
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RecordDataLossCheck records why the new primary may lack acknowledged writes.
-// Without risks, it records that the election found none.
+// RecordDataLossCheck records in the timeline why the new primary may lack acknowledged writes. If
+// risks is empty, it records that the election found no risk of data loss.
 func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 	if len(risks) == 0 {
 		r.RecordInstantStep(StepDataLossCheck, OutcomeFalseAlarm, "")
@@ -28,7 +28,8 @@ func (s Switch) DataLoss() string {
 	case s.Kind == KindBootstrap, s.Service:
 		return ""
 	case s.BackFill != nil:
-		// The back-fill's result replaces only the risk of asynchronous replication.
+		// The result of recovering transactions from the old primary's binlog (back-fill) replaces
+		// the warning about asynchronous replication. The other data loss risks are still reported.
 		risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.Asynchronous)) })
 		if len(risks) > 0 {
 			return "possible: " + strings.Join(risks, "; ") + "; " + Sanitize(s.BackFill.String())

@@ -46,7 +46,7 @@ func TestWaterfall_MatchesGolden(t *testing.T) {
 		} {
 			t.Run(name+" "+variant, func(t *testing.T) {
 				var b bytes.Buffer
-				if err := text.Waterfall(&b, s); err != nil {
+				if err := text.WriteWaterfallReport(&b, s); err != nil {
 					t.Fatal(err)
 				}
 				compareGolden(t, name+"."+variant+".txt", b.Bytes())
@@ -58,7 +58,7 @@ func TestWaterfall_MatchesGolden(t *testing.T) {
 func TestWaterfall_PlainIsASCIIAndFitsWidth(t *testing.T) {
 	for _, width := range []int{0, 60, 80, 132, 200} {
 		var b bytes.Buffer
-		if err := (TextRenderer{Width: width}).Waterfall(&b, mustMerge(t, crashScenario(skewedClocks()).parts())); err != nil {
+		if err := (TextRenderer{Width: width}).WriteWaterfallReport(&b, mustMerge(t, crashScenario(skewedClocks()).parts())); err != nil {
 			t.Fatal(err)
 		}
 		limit := width
@@ -87,7 +87,7 @@ func TestWaterfall_ShowsClientRouting(t *testing.T) {
 	w.recordStep("db2", EndpointStep("app"), 220, 240, OutcomeOK, "")
 	w.recordStep("db2", EndpointStep("proxy"), 230, 250, OutcomeOK, "2 attempts, it finds db2 UP")
 	var b bytes.Buffer
-	if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
+	if err := (TextRenderer{}).WriteWaterfallReport(&b, mustMerge(t, w.parts())); err != nil {
 		t.Fatal(err)
 	}
 	want := "\nclient routing\n  seen-from db3: 10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10\n                 answers with 02:00:0a:4d:00:0c, 0.3 ms\n  seen-from w1: failed: nobody answers for 10.77.0.10\n  endpoint proxy: 2 attempts, it finds db2 UP\n\n"
@@ -106,7 +106,7 @@ func TestWaterfall_HidesTransientFailure(t *testing.T) {
 		w.recordStep("db1", StepApplyRelayLog, 3000, 3000+tt.took, OutcomeFailed, "the session is broken")
 		w.recordStep("db1", StepApplyRelayLog, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OutcomeOK, "")
 		var b bytes.Buffer
-		if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
+		if err := (TextRenderer{}).WriteWaterfallReport(&b, mustMerge(t, w.parts())); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Contains(b.String(), "the session is broken") != tt.shown {

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// clockSource holds everything that one node recorded about a failover or switchover with one
+// nodeBootTimeline holds everything that one node recorded about a failover or switchover with one
 // monotonic clock, that is, during one boot of its host.
-type clockSource struct {
+type nodeBootTimeline struct {
 	node               cluster.NodeName
 	bootID             string
 	recordObservations map[cluster.Revision]RecordObservation
@@ -39,7 +39,7 @@ func Merge(parts []NodePart) (Switch, bool) {
 	for _, p := range parts {
 		parts = append(parts[:len(parts):len(parts)], p.EarlierBoots...)
 	}
-	sources := groupByClock(parts)
+	sources := groupByNodeAndClock(parts)
 	changes := orderedRecordChanges(sources)
 	if len(changes) == 0 {
 		return Switch{}, false
@@ -47,17 +47,17 @@ func Merge(parts []NodePart) (Switch, bool) {
 	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(parts),
 		Service: slices.ContainsFunc(parts, func(p NodePart) bool { return p.Service })}
 	alignClocks(sources, changes)
-	assignChangeTimes(sources, changes)
+	assignRecordChangeTimes(sources, changes)
 	for _, src := range sources {
 		src.measureWatchDelay(changes)
 		s.Nodes = append(s.Nodes, src.alignment)
 		s.Spans = append(s.Spans, src.alignedSteps()...)
 	}
 
-	if s.Service { // The election records its data loss check in every kind of cluster.
+	if s.Service { // a service has no data, so hide the election's data loss check
 		s.Spans = slices.DeleteFunc(s.Spans, func(sp Span) bool { return sp.Step == StepDataLossCheck })
 	}
-	slices.SortFunc(s.Spans, compareSpans)
+	slices.SortFunc(s.Spans, compareStepSpans)
 	slices.SortFunc(s.Nodes, func(a, b ClockAlignment) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Late, b.Late))
 	})
@@ -67,9 +67,9 @@ func Merge(parts []NodePart) (Switch, bool) {
 	return s, true
 }
 
-// groupByClock groups the per-node timelines by node and clock. If a timeline exists in two
+// groupByNodeAndClock groups the per-node timelines by node and clock. If a timeline exists in two
 // versions, it uses the newer one.
-func groupByClock(parts []NodePart) []*clockSource {
+func groupByNodeAndClock(parts []NodePart) []*nodeBootTimeline {
 	type key struct {
 		node  cluster.NodeName
 		epoch cluster.Epoch
@@ -84,12 +84,12 @@ func groupByClock(parts []NodePart) []*clockSource {
 		}
 	}
 
-	var sources []*clockSource
+	var sources []*nodeBootTimeline
 	for k, p := range newest {
-		i := slices.IndexFunc(sources, func(s *clockSource) bool { return s.node == k.node && s.bootID == k.clock })
+		i := slices.IndexFunc(sources, func(s *nodeBootTimeline) bool { return s.node == k.node && s.bootID == k.clock })
 		if i < 0 {
 			i = len(sources)
-			sources = append(sources, &clockSource{
+			sources = append(sources, &nodeBootTimeline{
 				node: k.node, bootID: k.clock, recordObservations: map[cluster.Revision]RecordObservation{}, observations: map[cluster.Revision]storeObservation{},
 				alignment: ClockAlignment{Node: k.node},
 			})
@@ -97,13 +97,13 @@ func groupByClock(parts []NodePart) []*clockSource {
 		sources[i].addNodeTimeline(p)
 	}
 
-	slices.SortFunc(sources, func(a, b *clockSource) int {
+	slices.SortFunc(sources, func(a, b *nodeBootTimeline) int {
 		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.bootID, b.bootID))
 	})
 	return sources
 }
 
-func (s *clockSource) addNodeTimeline(p NodePart) {
+func (s *nodeBootTimeline) addNodeTimeline(p NodePart) {
 	for _, b := range p.Beacons {
 		s.observations[b.Rev] = storeObservation{b.At, b.WrittenHere}
 	}
@@ -120,7 +120,7 @@ func (s *clockSource) addNodeTimeline(p NodePart) {
 
 // orderedRecordChanges returns the cluster record changes that any node observed, in revision
 // order.
-func orderedRecordChanges(sources []*clockSource) []Change {
+func orderedRecordChanges(sources []*nodeBootTimeline) []Change {
 	known := map[cluster.Revision]RecordObservation{}
 	for _, src := range sources {
 		for rev, sight := range src.recordObservations {
@@ -137,9 +137,9 @@ func orderedRecordChanges(sources []*clockSource) []Change {
 	return changes
 }
 
-// assignChangeTimes sets the time of each cluster record change. It uses the time from the node
+// assignRecordChangeTimes sets the time of each cluster record change. It uses the time from the node
 // that made the change, or else the earliest observation.
-func assignChangeTimes(sources []*clockSource, changes []Change) {
+func assignRecordChangeTimes(sources []*nodeBootTimeline, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
 		at, seen, own := Millis(0), false, false
@@ -160,7 +160,7 @@ func assignChangeTimes(sources []*clockSource, changes []Change) {
 }
 
 // measureWatchDelay computes how late the cluster record changes reached this node.
-func (s *clockSource) measureWatchDelay(changes []Change) {
+func (s *nodeBootTimeline) measureWatchDelay(changes []Change) {
 	var late []Millis
 	for _, c := range changes {
 		if m, ok := s.observations[c.Rev]; ok && !m.isWriter && !c.TimeUnknown {
@@ -177,7 +177,7 @@ func (s *clockSource) measureWatchDelay(changes []Change) {
 	}
 }
 
-func (s *clockSource) alignedSteps() []Span {
+func (s *nodeBootTimeline) alignedSteps() []Span {
 	if s.alignment.Unaligned {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (s *clockSource) alignedSteps() []Span {
 	return spans
 }
 
-func compareSpans(a, b Span) int {
+func compareStepSpans(a, b Span) int {
 	return cmp.Or(
 		cmp.Compare(a.Start, b.Start), cmp.Compare(a.Node, b.Node), cmp.Compare(b.Took, a.Took),
 		cmp.Compare(a.Step, b.Step), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Phase, b.Phase),

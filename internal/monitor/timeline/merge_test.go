@@ -356,7 +356,7 @@ func FuzzStoredTimelines_NeverCausePanic(f *testing.F) {
 		q.Node, q.Epoch = "other", p.Epoch+cluster.Epoch(rand.New(rand.NewSource(seed)).Intn(3))
 		for _, s := range GroupByPrimaryChange([]NodePart{p, q}) {
 			var sink countingWriter
-			if err := (TextRenderer{Unicode: true}).Waterfall(&sink, s); err != nil {
+			if err := (TextRenderer{Unicode: true}).WriteWaterfallReport(&sink, s); err != nil {
 				t.Fatal(err)
 			}
 			if err := WriteSVG(&sink, s); err != nil {

@@ -58,16 +58,16 @@ func extractMilestones(s Switch) []Milestone {
 		// Prefer the time at which the old primary detected its own failure. Use another node's
 		// detection only if the old primary recorded none, or if it was replaced for being
 		// unreachable.
-		sp, ok := firstCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepDetectFailure && s.stopsWrites(sp) })
+		sp, ok := firstCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepDetectFailure && s.stepStopsWrites(sp) })
 		if !ok || isUnreachableReason(s.Reason) {
-			sp, ok = firstCompletedSpan(s.Spans, func(sp Span) bool {
-				return sp.Step == StepDetectFailure && (s.stopsWrites(sp) || s.showsLostContact(sp))
+			sp, ok = firstCompletedStep(s.Spans, func(sp Span) bool {
+				return sp.Step == StepDetectFailure && (s.stepStopsWrites(sp) || s.stepShowsPrimaryUnreachable(sp))
 			})
 		}
 		span(MilestoneFailureDetected, sp, ok)
 		add(MilestoneFailureConfirmed, first.At, first.By, first.Detail)
 	}
-	sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepDrain })
+	sp, ok := lastCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepDrain })
 	span(MilestoneDrained, sp, ok)
 	for i, c := range s.Changes {
 		switch {
@@ -75,7 +75,7 @@ func extractMilestones(s Switch) []Milestone {
 		case c.Phase == cluster.PhaseElecting:
 			add(MilestoneFenced, c.At, c.By, cmp.Or(c.Evidence, string(c.Why)))
 		case c.Phase == cluster.PhasePromoting:
-			if sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepElectionPromise && sp.Epoch == c.Epoch }); ok {
+			if sp, ok := lastCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepElectionPromise && sp.Epoch == c.Epoch }); ok {
 				span(MilestoneVotesReceived, sp, true)
 			}
 			add(MilestoneCandidateChosen, c.At, c.By, cmp.Or(c.Evidence, string(c.Primary)))
@@ -90,10 +90,10 @@ func extractMilestones(s Switch) []Milestone {
 		{MilestoneRelayLogApplied, StepApplyRelayLog}, {MilestonePromoted, StepPromote}, {MilestoneLeaseAcquired, StepAcquireLease}, {MilestoneFirewallOpened, StepOpenFirewallGate},
 		{MilestoneVIPBound, StepBindVIPs}, {MilestoneEndpointsVerified, StepVerifyEndpoints}, {MilestoneFirstWriteAcked, StepWriteEpochMarker},
 	} {
-		sp, ok := s.newPrimaryStep(m.step)
+		sp, ok := s.findStepOfNewPrimary(m.step)
 		span(m.name, sp, ok)
 	}
-	sp, ok = lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepStartReplication && sp.Node != s.To })
+	sp, ok = lastCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepStartReplication && sp.Node != s.To })
 	span(MilestoneReplicasAttached, sp, ok)
 
 	slices.SortStableFunc(ms, func(a, b Milestone) int { return cmp.Compare(a.At, b.At) })
@@ -105,33 +105,33 @@ func extractMilestones(s Switch) []Milestone {
 	return ms
 }
 
-// newPrimaryStep returns the given step as the new primary completed it during this failover or
+// findStepOfNewPrimary finds when the new primary completed the given step during this failover or
 // switchover. It ignores repetitions after the cluster has returned to the steady phase, such as
-// rebinding a VIP that was removed externally. A step after that point is used only if there is no
-// earlier one, as when a rolled-back switchover reopens the firewall gate.
-func (s Switch) newPrimaryStep(step Step) (Span, bool) {
+// rebinding a VIP that was removed externally. It uses such a late step only if there is no earlier
+// one, as when a rolled-back switchover reopens the firewall gate.
+func (s Switch) findStepOfNewPrimary(step Step) (Span, bool) {
 	here := func(sp Span) bool { return sp.Step == step && sp.Node == s.To }
 	steady := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseSteady })
 	if steady < 0 {
-		return lastCompletedSpan(s.Spans, here)
+		return lastCompletedStep(s.Spans, here)
 	}
-	if sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return here(sp) && sp.Start <= s.Changes[steady].At }); ok {
+	if sp, ok := lastCompletedStep(s.Spans, func(sp Span) bool { return here(sp) && sp.Start <= s.Changes[steady].At }); ok {
 		return sp, ok
 	}
-	return firstCompletedSpan(s.Spans, here)
+	return firstCompletedStep(s.Spans, here)
 }
 
-func firstCompletedSpan(spans []Span, match func(Span) bool) (Span, bool) {
-	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() < b.End() })
+func firstCompletedStep(spans []Span, match func(Span) bool) (Span, bool) {
+	return selectSuccessfulStep(spans, match, func(a, b Span) bool { return a.End() < b.End() })
 }
 
-func lastCompletedSpan(spans []Span, match func(Span) bool) (Span, bool) {
-	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() > b.End() })
+func lastCompletedStep(spans []Span, match func(Span) bool) (Span, bool) {
+	return selectSuccessfulStep(spans, match, func(a, b Span) bool { return a.End() > b.End() })
 }
 
-// bestSuccessfulSpan returns the best successful step among those that match. The function better
-// compares two steps.
-func bestSuccessfulSpan(spans []Span, match func(Span) bool, better func(a, b Span) bool) (best Span, found bool) {
+// selectSuccessfulStep returns the successful timeline step that satisfies match and ranks first
+// according to the comparison function better.
+func selectSuccessfulStep(spans []Span, match func(Span) bool, better func(a, b Span) bool) (best Span, found bool) {
 	for _, sp := range spans {
 		if match(sp) && sp.Outcome == OutcomeOK && (!found || better(sp, best)) {
 			best, found = sp, true

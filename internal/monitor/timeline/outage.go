@@ -26,7 +26,7 @@ func (s *Switch) measureOutage() {
 		}
 	}
 
-	if at, ok := s.servingTime(); ok {
+	if at, ok := s.servingStartTime(); ok {
 		s.Serving = &at
 	}
 	if s.Kind == KindBootstrap { // there was no previous primary, so there is no outage
@@ -67,9 +67,9 @@ func (s Switch) lastWriteTime() (at Millis, known bool) {
 	for _, sp := range s.Spans {
 		switch {
 		case sp.Start > over:
-		case s.stopsWrites(sp):
+		case s.stepStopsWrites(sp):
 			own = append(own, sp.Start)
-		case s.showsLostContact(sp):
+		case s.stepShowsPrimaryUnreachable(sp):
 			others = append(others, sp.Start)
 		}
 	}
@@ -96,8 +96,8 @@ func (s Switch) fencedTime() Millis {
 	return Millis(maxDuration)
 }
 
-// stopsWrites reports whether the old primary accepted no writes from the start of the given step.
-func (s Switch) stopsWrites(sp Span) bool {
+// stepStopsWrites reports whether the old primary accepted no writes from the start of the given step.
+func (s Switch) stepStopsWrites(sp Span) bool {
 	if sp.Node != s.From || sp.Outcome == OutcomeFalseAlarm {
 		return false
 	}
@@ -123,10 +123,10 @@ func (s Switch) isInAbortedAttempt(sp Span) bool {
 	})
 }
 
-// showsLostContact reports whether the step shows that another node lost contact with the old
+// stepShowsPrimaryUnreachable reports whether the step shows that another node lost contact with the old
 // primary. A failure detection step of zero duration does not count, because it is a node's report
 // about its own server.
-func (s Switch) showsLostContact(sp Span) bool {
+func (s Switch) stepShowsPrimaryUnreachable(sp Span) bool {
 	return sp.Node != s.From && sp.Step == StepDetectFailure && sp.Outcome != OutcomeFalseAlarm && sp.Took > 0
 }
 
@@ -136,12 +136,12 @@ func isUnreachableReason(why cluster.Reason) bool {
 	return why == cluster.LeaseExpired || why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 }
 
-// servingTime returns when the new primary completed the last step that clients need.
-func (s Switch) servingTime() (Millis, bool) {
-	gate, found := s.newPrimaryStep(StepOpenFirewallGate)
+// servingStartTime returns when the new primary completed the last step that clients need.
+func (s Switch) servingStartTime() (Millis, bool) {
+	gate, found := s.findStepOfNewPrimary(StepOpenFirewallGate)
 	at := gate.End()
 	for _, step := range []Step{StepAcquireLease, StepSetWritable, StepBindVIPs} {
-		if sp, ok := s.newPrimaryStep(step); ok {
+		if sp, ok := s.findStepOfNewPrimary(step); ok {
 			at = max(at, sp.End())
 		}
 	}
@@ -151,7 +151,7 @@ func (s Switch) servingTime() (Millis, bool) {
 // firstWriteTime returns when the first write completed on the new primary. If commits wait for a
 // replica, this is later than when clients could connect.
 func (s Switch) firstWriteTime(serving Millis) Millis {
-	if sp, ok := s.newPrimaryStep(StepWriteEpochMarker); ok {
+	if sp, ok := s.findStepOfNewPrimary(StepWriteEpochMarker); ok {
 		return max(serving, sp.End())
 	}
 	return serving

@@ -91,7 +91,7 @@ func TestOutage_LastsFromLastWriteToFirstWrite(t *testing.T) {
 			}
 			for _, width := range []int{60, 200} {
 				var b strings.Builder
-				if err := (TextRenderer{Width: width}).Waterfall(&b, s); err != nil || strings.Contains(b.String(), "follow ") {
+				if err := (TextRenderer{Width: width}).WriteWaterfallReport(&b, s); err != nil || strings.Contains(b.String(), "follow ") {
 					t.Errorf("%v; a step that ended before the switch must not be shown:\n%s", err, b.String())
 				}
 			}
@@ -125,7 +125,7 @@ func TestOutage_StartsWhenWritesStall(t *testing.T) {
 	}
 }
 
-func TestOutage_NoneIfSwitchoverIsRolledBackEarly(t *testing.T) {
+func TestOutage_IsNotReportedIfSwitchoverIsRolledBackEarly(t *testing.T) {
 	w := newSteadyCluster()
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
 	back := func(p cluster.Phase) cluster.Record {

@@ -19,7 +19,7 @@ const (
 	maxClockSyncPoints      = 64
 	maxEarlierBoots         = 2 // number of earlier host boots kept in an epoch's timeline
 
-	maxEventAgeBeforeFailover  = time.Minute // older events do not belong to a failover or switchover
+	maxEventAgeBeforeFailover  = time.Minute // events longer ago than this are not part of a new failover or switchover
 	maxEventDelayAfterFailover = time.Minute // later steps do not belong to the finished failover or switchover
 )
 
@@ -87,7 +87,7 @@ func (r *Recorder) addObservation(s RecordObservation) {
 		// A node learns of its own cluster record write twice: from the store's response and from
 		// the watch. The earlier one gives the more accurate time, and only the response comes with
 		// the reason.
-		r.attachWriteReason(s)
+		r.attachRecordChangeReason(s)
 		return
 	}
 
@@ -100,7 +100,7 @@ func (r *Recorder) addObservation(s RecordObservation) {
 		if !wasSteady || newEpoch {
 			r.steadyAt, r.steadyAtStartup = s.At, s.InitialRead
 			if p := r.findTimeline(r.epoch); p != nil {
-				r.restoreSteadyTime(p)
+				r.restoreSteadyPhaseStart(p)
 			}
 		}
 		if s.InitialRead || (wasSteady && !newEpoch && s.At.Sub(r.steadyAt) > maxEventDelayAfterFailover) {
@@ -121,7 +121,7 @@ func (r *Recorder) addObservation(s RecordObservation) {
 	}
 }
 
-func (r *Recorder) attachWriteReason(s RecordObservation) {
+func (r *Recorder) attachRecordChangeReason(s RecordObservation) {
 	p := r.findTimeline(s.Record.Epoch)
 	if p == nil || !s.WrittenHere {
 		return
@@ -137,7 +137,7 @@ func (r *Recorder) attachWriteReason(s RecordObservation) {
 // attachPrecedingEvents adds the events that led to a new failover or switchover to its timeline.
 func (r *Recorder) attachPrecedingEvents(p *epochTimeline, at cluster.Instant) {
 	p.Beacons = slices.Clone(r.clockSyncPoints)
-	for _, e := range append(r.detachOpenStalls(), r.unassignedEvents...) {
+	for _, e := range append(r.takeOngoingWriteStalls(), r.unassignedEvents...) {
 		// Keep fencing steps of any age: a partitioned node fences itself long before it sees the
 		// new cluster record. Also keep write stalls and suspected failures that have not ended,
 		// however old they are.
@@ -152,9 +152,9 @@ func (r *Recorder) attachPrecedingEvents(p *epochTimeline, at cluster.Instant) {
 	}
 }
 
-// detachOpenStalls removes the write stalls that have not ended from the timelines of earlier
+// takeOngoingWriteStalls removes the write stalls that have not ended from the timelines of earlier
 // epochs and returns them, because they led to the next failover.
-func (r *Recorder) detachOpenStalls() (stalls []*recordedEvent) {
+func (r *Recorder) takeOngoingWriteStalls() (stalls []*recordedEvent) {
 	for _, p := range r.epochTimelines {
 		before := len(p.events)
 		p.events = slices.DeleteFunc(p.events, func(e *recordedEvent) bool {
@@ -222,7 +222,7 @@ func (r *Recorder) BeginStepAt(step Step, at cluster.Instant, detail string) *Ru
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := &recordedEvent{Event: Event{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
-	r.assignEvent(e)
+	r.assignEventToTimeline(e)
 	return &RunningStep{recorder: r, event: e}
 }
 
@@ -251,9 +251,9 @@ func (r *Recorder) RecordInstantStep(step Step, outcome Outcome, detail string) 
 	r.BeginStep(step, "").End(outcome, detail)
 }
 
-// assignEvent adds an event to the failover or switchover that is in progress or has just ended.
+// assignEventToTimeline adds an event to the failover or switchover that is in progress or has just ended.
 // Otherwise it keeps the event unassigned, because it may belong to the next one.
-func (r *Recorder) assignEvent(e *recordedEvent) {
+func (r *Recorder) assignEventToTimeline(e *recordedEvent) {
 	if !r.hasSeenClusterRecord {
 		return
 	}
@@ -262,7 +262,7 @@ func (r *Recorder) assignEvent(e *recordedEvent) {
 	if !steady && p == nil {
 		p = r.findOrCreateTimeline(r.epoch)
 	}
-	if steady && (p == nil || e.At.Sub(r.steadyAt) > maxEventDelayAfterFailover || startsNextFailover(e.Step)) {
+	if steady && (p == nil || e.At.Sub(r.steadyAt) > maxEventDelayAfterFailover || belongsToNextFailover(e.Step)) {
 		r.addUnassignedEvent(e)
 		return
 	}
@@ -291,9 +291,9 @@ func (r *Recorder) addUnassignedEvent(e *recordedEvent) {
 	r.unassignedEvents = append(r.unassignedEvents, e)
 }
 
-// startsNextFailover reports whether a step that occurs in the steady phase belongs to the next
+// belongsToNextFailover reports whether a step that occurs in the steady phase belongs to the next
 // failover and not to the previous failover or switchover.
-func startsNextFailover(s Step) bool {
+func belongsToNextFailover(s Step) bool {
 	return s == StepDetectFailure || s == StepConfirmFailure || isFenceStep(s)
 }
 
@@ -374,9 +374,9 @@ func (r *Recorder) insertTimeline(p *epochTimeline) {
 	}
 }
 
-// TimeStep records the start of a step and returns a function that ends it. The step counts as
+// StartStepTimer records the start of a step and returns a function that ends it. The step counts as
 // failed if that function is given an error.
-func (r *Recorder) TimeStep(step Step) (end func(error)) {
+func (r *Recorder) StartStepTimer(step Step) (end func(error)) {
 	span := r.BeginStep(step, "")
 	return func(err error) {
 		if err != nil {

@@ -18,7 +18,7 @@ func (r *Recorder) RestoreTimeline(p NodePart) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p.Clock != r.Clock {
-		r.keepEarlierBoot(p)
+		r.keepTimelineOfEarlierBoot(p)
 		return false
 	}
 	own := r.findTimeline(p.Epoch)
@@ -39,7 +39,7 @@ func (r *Recorder) RestoreTimeline(p NodePart) bool {
 		before = append(before, &recordedEvent{Event: e, ended: true, owner: own})
 	}
 	own.events = append(before, own.events...)
-	r.restoreSteadyTime(own)
+	r.restoreSteadyPhaseStart(own)
 	return true
 }
 
@@ -56,24 +56,24 @@ func mergeByRevision[T any](earlier, later []T, rev func(T) cluster.Revision) []
 	return all
 }
 
-// restoreSteadyTime restores the time at which the epoch reached the steady phase, if that happened
+// restoreSteadyPhaseStart restores the time at which the epoch reached the steady phase, if that happened
 // before this agent started. It then checks the unassigned events again, because they may belong to
 // the end of that epoch's failover or switchover.
-func (r *Recorder) restoreSteadyTime(p *epochTimeline) {
+func (r *Recorder) restoreSteadyPhaseStart(p *epochTimeline) {
 	if !r.hasSeenClusterRecord || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.steadyAtStartup {
 		return
 	}
-	r.steadyAtStartup, r.steadyAt = false, p.steadyTime()
+	r.steadyAtStartup, r.steadyAt = false, p.steadyPhaseStart()
 	pendingEvents := r.unassignedEvents
 	r.unassignedEvents = nil
 	for _, e := range pendingEvents {
-		r.assignEvent(e)
+		r.assignEventToTimeline(e)
 	}
 }
 
-// steadyTime returns when this node first observed the steady phase in the epoch, or else the time
+// steadyPhaseStart returns when this node first observed the steady phase in the epoch, or else the time
 // of the timeline's latest entry.
-func (p *epochTimeline) steadyTime() cluster.Instant {
+func (p *epochTimeline) steadyPhaseStart() cluster.Instant {
 	var at cluster.Instant
 	for _, s := range p.Observations {
 		if s.Record.Phase == cluster.PhaseSteady && !s.InitialRead {
@@ -87,9 +87,9 @@ func (p *epochTimeline) steadyTime() cluster.Instant {
 	return at
 }
 
-// keepEarlierBoot keeps the timeline from an earlier boot of this host, so that it is saved with
+// keepTimelineOfEarlierBoot keeps the timeline from an earlier boot of this host, so that it is saved with
 // the current boot's timeline of the same epoch, if there is one.
-func (r *Recorder) keepEarlierBoot(p NodePart) {
+func (r *Recorder) keepTimelineOfEarlierBoot(p NodePart) {
 	all := append(p.EarlierBoots, p)
 	all[len(all)-1].EarlierBoots = nil
 	if len(all) > maxEarlierBoots {

@@ -14,20 +14,20 @@ const (
 	hookStepPrefix           = "hook "
 )
 
-// RouteCheckStep returns the step in which node n checks where clients are routed, as any other
-// host on its network would see it. The step's detail is the result, and its duration includes the
-// request to n.
+// RouteCheckStep returns the name of the timeline step in which node n checks, from its own
+// network, which server clients reach. The step's detail is the result, and its duration includes
+// the request to n.
 func RouteCheckStep(n cluster.NodeName) Step { return Step(routeCheckStepPrefix + n) }
 
-// EndpointStep returns the step in which an endpoint is pointed to the new primary and verified.
-// The step's detail is the endpoint's own status.
+// EndpointStep returns the name of the timeline step in which an endpoint is pointed to the new
+// primary and verified. The step's detail is the status that the endpoint reports.
 func EndpointStep(name string) Step { return Step(endpointStepPrefix + name) }
 
-// EndpointStatusStep returns the step for a status that an endpoint reports after it was updated,
-// for example that a resolver's cache has expired.
+// EndpointStatusStep returns the name of the timeline step that records a later status of an
+// updated endpoint, for example that a DNS resolver's cache has expired.
 func EndpointStatusStep(name string) Step { return Step(endpointStatusStepPrefix + name) }
 
-// HookStep returns the step in which a user-defined hook runs.
+// HookStep returns the name of the timeline step in which a user-defined hook runs.
 func HookStep(name string) Step { return Step(hookStepPrefix + name) }
 
 func (s Step) isHook() bool { return strings.HasPrefix(string(s), hookStepPrefix) }

@@ -46,9 +46,9 @@ func (s Switch) totalDuration() Millis {
 	return *s.Serving - s.Began
 }
 
-// ElectionDuration returns the time of a failover from when the old primary had certainly stopped
-// serving until the new one was serving. It excludes the time to reach that certainty, which
-// depends on the type of failure.
+// ElectionDuration returns the time from the start of a failover's election until the new primary
+// was serving. It excludes failure detection and fencing, whose duration depends on the type of
+// failure.
 func ElectionDuration(s Switch) (Millis, bool) {
 	i := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseElecting })
 	if i < 0 || s.Kind != KindFailover || !s.Ended || s.Serving == nil || *s.Serving < s.Changes[i].At {
@@ -57,10 +57,10 @@ func ElectionDuration(s Switch) (Millis, bool) {
 	return *s.Serving - s.Changes[i].At, true
 }
 
-// MilestoneDuration returns a function that measures completed failovers or switchovers of the
-// given kind. The function sums the time from the previous milestone to each of the given
-// milestones. Only milestones that clients wait for count as previous, because replicas attach and
-// the epoch marker transaction is written in parallel with them.
+// MilestoneDuration returns a function that measures how long a completed failover or switchover of
+// the given kind took to reach the given milestones. Each milestone is timed from the one before
+// it, and the times are added. Milestones that clients do not wait for, such as attaching the
+// replicas or writing the epoch marker, are skipped because they run in parallel.
 func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bool) {
 	return func(s Switch) (took Millis, known bool) {
 		if s.Kind != kind || !s.Ended || s.Serving == nil {
@@ -101,10 +101,10 @@ func FailoverDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	}
 }
 
-// VerificationDelay returns the time from when the new primary was serving until the last of the
+// RoutingVerificationDelay returns the time from when the new primary was serving until the last of the
 // other nodes confirmed that clients are routed to it, including the request to that node. Nodes
 // that did not confirm it are ignored.
-func VerificationDelay(s Switch) (took Millis, known bool) {
+func RoutingVerificationDelay(s Switch) (took Millis, known bool) {
 	if s.Serving == nil || !s.Ended {
 		return 0, false
 	}
@@ -120,7 +120,7 @@ func VerificationDelay(s Switch) (took Millis, known bool) {
 // routes clients to it, in any failover or switchover.
 func StepDuration(step Step) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
-		sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == step && sp.Node == s.To })
+		sp, ok := lastCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == step && sp.Node == s.To })
 		return sp.Took, ok
 	}
 }

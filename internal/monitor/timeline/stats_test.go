@@ -70,7 +70,7 @@ func TestMilestoneDuration_IgnoresParallelSteps(t *testing.T) {
 	if sum != s.Took {
 		t.Errorf("the phases add up to %s, but the total is %s", sum.Duration(), s.Took.Duration())
 	}
-	if got, ok := VerificationDelay(s); !ok || got != ms(10) {
+	if got, ok := RoutingVerificationDelay(s); !ok || got != ms(10) {
 		t.Errorf("the verification delay is %s (%v), want 10ms", got.Duration(), ok)
 	}
 }

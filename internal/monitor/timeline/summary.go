@@ -68,7 +68,7 @@ func shortenWithEllipsis(text string, width int) string {
 // Each node saves its timeline periodically, so this is false for a moment after a failover or
 // switchover has ended.
 func (s Switch) HasCompleteSummary() bool {
-	_, hasFirstWrite := s.newPrimaryStep(StepWriteEpochMarker)
+	_, hasFirstWrite := s.findStepOfNewPrimary(StepWriteEpochMarker)
 	_, hasLastWrite := s.lastWriteTime()
 	_, hasLossChecks := s.dataLossRisks()
 	if s.Service {

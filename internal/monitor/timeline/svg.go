@@ -53,7 +53,7 @@ func WriteSVG(w io.Writer, s Switch) error {
 	for i, r := range rs {
 		y := svgChartTop + i*svgRowHeight
 		if r.change != nil {
-			p.writeRecordChange(r, y)
+			p.writeClusterRecordChange(r, y)
 		} else {
 			p.writeStepBar(r, y)
 		}
@@ -111,7 +111,7 @@ func (p *svgChart) writeAxis() {
 	}
 }
 
-func (p *svgChart) writeRecordChange(r waterfallRow, y int) {
+func (p *svgChart) writeClusterRecordChange(r waterfallRow, y int) {
 	c, x, mid := r.change, p.xPosition(r.start), float64(y)+svgRowHeight/2.0
 	p.printf(`<line class="change" x1="%d" x2="%.1f" y1="%.1f" y2="%.1f"/>`, svgChartLeft, x, mid, mid)
 	p.printf(`<line class="change" x1="%.1f" x2="%.1f" y1="%.1f" y2="%d"/>`, x, x, mid, p.height-12)

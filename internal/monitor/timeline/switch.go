@@ -69,8 +69,8 @@ type Switch struct {
 type Change struct {
 	Rev cluster.Revision `json:"rev"`
 	RecordSummary
-	// Why and Evidence explain this cluster record change. The Reason and Detail of the cluster
-	// record explain the whole failover or switchover.
+	// The fields Why and Evidence give the reason for this single change of the cluster record. In
+	// contrast, the record's own Reason and Detail fields explain the whole failover or switchover.
 	Why      cluster.Reason `json:"why,omitempty"`
 	Evidence string         `json:"evidence,omitempty"`
 	At       Millis         `json:"at_ms"`

@@ -87,14 +87,14 @@ func (s Switch) Title() string {
 	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.newPrimaryText(), "-"))
 }
 
-// Waterfall writes the full report of one failover or switchover, including its waterfall chart.
-func (t TextRenderer) Waterfall(w io.Writer, s Switch) error {
+// WriteWaterfallReport writes the full report of one failover or switchover, including its waterfall chart.
+func (t TextRenderer) WriteWaterfallReport(w io.Writer, s Switch) error {
 	var b strings.Builder
 	fmt.Fprintln(&b, t.colorize(ansiBold, s.Title()))
 	t.writeSummary(&b, s)
 	t.writeMilestones(&b, s)
 	t.writeWaterfallBars(&b, s)
-	t.writeRecordChanges(&b, s)
+	t.writeClusterRecordChanges(&b, s)
 	t.writeClientRouting(&b, s)
 	t.writeCandidateChoice(&b, s)
 	t.writeClockAccuracy(&b, s)
@@ -129,7 +129,7 @@ func (t TextRenderer) writeMilestones(b *strings.Builder, s Switch) {
 	tw.Flush()
 }
 
-func (t TextRenderer) writeRecordChanges(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeClusterRecordChanges(b *strings.Builder, s Switch) {
 	t.writeHeading(b, "record changes")
 	for _, c := range s.Changes {
 		head := fmt.Sprintf("%9s  epoch %d %s", FormatDuration((c.At - s.Began).Duration()), c.Epoch, c.Phase)

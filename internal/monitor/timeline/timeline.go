@@ -168,16 +168,16 @@ type RejectedCandidate struct {
 	Detail string           `json:"detail,omitempty"`
 }
 
-type nodePartJSON NodePart
+type nodeTimelineJSON NodePart
 
 // MarshalJSON encodes the node's timeline, including the unknown fields that a newer version wrote.
 func (p NodePart) MarshalJSON() ([]byte, error) {
-	return cluster.MarshalWithUnknownFields(nodePartJSON(p), p.unknownFields)
+	return cluster.MarshalWithUnknownFields(nodeTimelineJSON(p), p.unknownFields)
 }
 
 // UnmarshalJSON decodes the node's timeline and preserves unknown fields.
 func (p *NodePart) UnmarshalJSON(b []byte) error {
-	unknown, err := cluster.UnmarshalWithUnknownFields(b, (*nodePartJSON)(p))
+	unknown, err := cluster.UnmarshalWithUnknownFields(b, (*nodeTimelineJSON)(p))
 	p.unknownFields = unknown
 	return err
 }

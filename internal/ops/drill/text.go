@@ -36,7 +36,7 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 	writeList(&b, "Recommendations", r.Advice)
 	for _, s := range r.Switches { // failover timelines are printed last, because they are long
 		fmt.Fprintln(&b)
-		_ = t.Waterfall(&b, s) // writing to a Builder cannot fail
+		_ = t.WriteWaterfallReport(&b, s) // writing to a Builder cannot fail
 	}
 	return b.String()
 }
