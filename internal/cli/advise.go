@@ -72,7 +72,7 @@ type clientAdvice struct {
 }
 
 func (e *Env) recommendClientSettings(ctx context.Context, kind string, longest time.Duration) error {
-	if _, err := advise.ForClient(kind, advise.ClusterInfo{}); err != nil {
+	if _, err := advise.RecommendClientSettings(kind, advise.ClusterInfo{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
 	known, err := e.gatherAdviceInput(ctx)
@@ -81,7 +81,7 @@ func (e *Env) recommendClientSettings(ctx context.Context, kind string, longest 
 	}
 
 	known.facts.LongestStatement = longest
-	a, err := advise.ForClient(kind, known.facts)
+	a, err := advise.RecommendClientSettings(kind, known.facts)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	}
 
 	for _, place := range advise.Sections() {
-		all := d.SettingsIn(place.Where)
+		all := d.SettingsAtLocation(place.Where)
 		if len(all) == 0 {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 // testAdvisedDSN uses the plain driver with the parameters that baton advise client prints.
 func testAdvisedDSN(run subtestRunner) {
 	run("advised DSN of the plain driver", "", func(f *fixture) {
-		advice, err := advise.ForClient("go", advise.ClusterInfo{})
+		advice, err := advise.RecommendClientSettings("go", advise.ClusterInfo{})
 		f.must(err)
 		parameters := regexp.MustCompile(`/shop(\?[^"]+)"`).FindStringSubmatch(advice.Snippet)
 		if parameters == nil {

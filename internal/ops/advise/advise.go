@@ -73,8 +73,8 @@ type Advice struct {
 	Assumed []string `json:"assumed,omitempty"`
 }
 
-// SettingsIn returns the settings that are configured in the location w.
-func (a Advice) SettingsIn(w SettingLocation) []Setting {
+// SettingsAtLocation returns the settings that are configured in the location w.
+func (a Advice) SettingsAtLocation(w SettingLocation) []Setting {
 	return slices.DeleteFunc(slices.Clone(a.Settings), func(s Setting) bool { return s.Where != w })
 }
 
@@ -101,12 +101,12 @@ type Kind struct {
 
 // ClientKinds returns all supported kinds of clients.
 func ClientKinds() []Kind {
-	return slices.Concat(javaKinds(), pythonKinds(), phpKinds(), scriptingLanguageKinds(), goKinds())
+	return slices.Concat(javaClientKinds(), pythonClientKinds(), phpClientKinds(), scriptingClientKinds(), goClientKinds())
 }
 
-// ForClient returns the recommended settings for a kind of client in the given cluster.
-func ForClient(kind string, facts ClusterInfo) (Advice, error) {
-	k, err := findKind(kind)
+// RecommendClientSettings returns the recommended settings for a kind of client in the given cluster.
+func RecommendClientSettings(kind string, facts ClusterInfo) (Advice, error) {
+	k, err := findClientKind(kind)
 	if err != nil {
 		return Advice{}, err
 	}
@@ -123,8 +123,8 @@ func ForClient(kind string, facts ClusterInfo) (Advice, error) {
 	return a, nil
 }
 
-// findKind looks up a client kind by its name or an alias, ignoring case and punctuation.
-func findKind(name string) (Kind, error) {
+// findClientKind looks up a client kind by its name or an alias, ignoring case and punctuation.
+func findClientKind(name string) (Kind, error) {
 	normalize := func(s string) string {
 		return strings.NewReplacer("-", "", "_", "", "/", "", " ", "", ".", "", ":", "").Replace(strings.ToLower(s))
 	}

@@ -35,7 +35,7 @@ func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 		"go":          {"timeout": "2s", "readTimeout": "32s", "SetConnMaxLifetime": "9m", "SetConnMaxIdleTime": "3m"},
 		"baton":       {"timeout": "2s", "readTimeout": "32s", "Wait": "10s"},
 	} {
-		a, err := ForClient(kind, fastProfileFacts)
+		a, err := RecommendClientSettings(kind, fastProfileFacts)
 		if err != nil {
 			t.Error(err)
 			continue
@@ -50,13 +50,13 @@ func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 	}
 }
 
-// TestSnippet_RejectsReadOnlyServer checks that the snippets contain the initial statement. `make
+// TestClientConfigSnippet_RejectsReadOnlyServer checks that the snippets contain the initial statement. `make
 // bench-clients` tests its effect on real servers.
-func TestSnippet_RejectsReadOnlyServer(t *testing.T) {
+func TestClientConfigSnippet_RejectsReadOnlyServer(t *testing.T) {
 	const statement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 	for kind, line := range map[string]string{"hikari": "connection-init-sql: " + statement, "druid": "connection-init-sqls: " + statement,
 		"tomcat": "init-sql: " + statement, "sqlalchemy": `"init_command": "` + statement + `",`, "pymysql": `init_command="` + statement + `",`} {
-		a, err := ForClient(kind, ClusterInfo{})
+		a, err := RecommendClientSettings(kind, ClusterInfo{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,16 +69,16 @@ func TestSnippet_RejectsReadOnlyServer(t *testing.T) {
 func TestClientAdvice_ResolvesDriverAliases(t *testing.T) {
 	for name, want := range map[string]string{"HikariCP": "hikari", "Connector/J": "connectorj", "node": "mysql2", "PHP": "mysqli",
 		"MySQLdb": "mysqlclient", "golang": "go", "DBD::mysql": "perl", "mariadb_java": "mariadb-java"} {
-		if a, err := ForClient(name, ClusterInfo{}); err != nil || a.Kind != want {
+		if a, err := RecommendClientSettings(name, ClusterInfo{}); err != nil || a.Kind != want {
 			t.Errorf("%s resolved to %q: %v", name, a.Kind, err)
 		}
 	}
 
-	_, err := ForClient("hikarri", ClusterInfo{})
+	_, err := RecommendClientSettings("hikarri", ClusterInfo{})
 	if err == nil || !strings.Contains(err.Error(), "did you mean hikari?") || !strings.Contains(err.Error(), "mariadb-java") {
 		t.Errorf("misspelled name: got error %v", err)
 	}
-	if _, err = ForClient("cobol", ClusterInfo{}); err == nil || strings.Contains(err.Error(), "did you mean") {
+	if _, err = RecommendClientSettings("cobol", ClusterInfo{}); err == nil || strings.Contains(err.Error(), "did you mean") {
 		t.Errorf("unrelated name: got error %v", err)
 	}
 }
@@ -103,7 +103,7 @@ func TestTimeouts_PoolClosesBeforeWaitTimeout(t *testing.T) {
 // TestClientTimeouts_GrowWithLeaseDuration uses the lease of the profile wan and a statement that takes an
 // hour.
 func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
-	a, err := ForClient("pymysql", ClusterInfo{Lease: 10 * time.Second, LongestStatement: time.Hour})
+	a, err := RecommendClientSettings("pymysql", ClusterInfo{Lease: 10 * time.Second, LongestStatement: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
 // TestSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets all settings.
 func TestSnippet_ContainsAllSettings(t *testing.T) {
 	for _, k := range ClientKinds() {
-		a, err := ForClient(k.Name, typicalFacts())
+		a, err := RecommendClientSettings(k.Name, typicalFacts())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestSnippet_FormatsIPv6PerDriver(t *testing.T) {
 	six := ClusterInfo{PrimaryAddresses: []ConnectAddress{{Host: "fd77::50", Port: 3306}}}
 	for kind, want := range map[string]string{"connectorj": "jdbc:mysql://[fd77::50]:3306/", "go": "tcp([fd77::50]:3306)",
 		"mysqli": "'[fd77::50]'", "pdo": "host=[fd77::50];", "perl": "host=[fd77::50];", "pymysql": `host="fd77::50"`} {
-		if a, err := ForClient(kind, six); err != nil || !strings.Contains(a.Snippet, want) {
+		if a, err := RecommendClientSettings(kind, six); err != nil || !strings.Contains(a.Snippet, want) {
 			t.Errorf("%s: no %s in its snippet (%v)", kind, want, err)
 		}
 	}

@@ -98,7 +98,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 // follow in a later section.
 func writeKindSection(t *testing.T, b *strings.Builder, k Kind) {
 	t.Helper()
-	a, err := ForClient(k.Name, typicalFacts())
+	a, err := RecommendClientSettings(k.Name, typicalFacts())
 	if err != nil {
 		t.Fatal(err)
 	}

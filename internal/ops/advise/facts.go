@@ -12,7 +12,8 @@ import (
 // ClusterInfo describes the cluster that clients connect to. A zero field is unknown, and a typical
 // value is assumed for it.
 type ClusterInfo struct {
-	// Lease is timing.lease, the time for which a failed primary may still count as alive.
+	// Lease is the primary's lease duration (timing.lease). A failover may have to wait this long
+	// after the primary fails.
 	Lease time.Duration
 	// WaitTimeout is the wait_timeout of the servers. If their values differ, it is the smallest
 	// one.
@@ -22,7 +23,8 @@ type ClusterInfo struct {
 	// PrimaryAddresses point to the primary, the preferred one first. Readers point to the
 	// replicas.
 	PrimaryAddresses, Readers []ConnectAddress
-	// Proxies are endpoints whose name and kind are known, but whose client address is not.
+	// Proxies lists the cluster's proxy endpoints by name and kind. Baton does not know at which
+	// address clients reach them.
 	Proxies []string
 	// Agents are the hosts whose agents serve HTTP on AgentPort.
 	Agents    []string

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func goKinds() []Kind {
+func goClientKinds() []Kind {
 	quick := AntiPattern{"a readTimeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 	live := AntiPattern{"checkConnLiveness=false", "the pool would return connections that the server has closed"}
 	resend := AntiPattern{"rejectReadOnly=true", "after error 1290 it resends the whole request, so what a procedure or a multi-statement request has committed is applied twice"}
@@ -17,7 +17,7 @@ func goKinds() []Kind {
 			settings: func(r timeouts) []Setting {
 				return append(append([]Setting{
 					r.connect.durationSetting(URL, "timeout"), r.read.durationSetting(URL, "readTimeout"), r.write.durationSetting(URL, "writeTimeout"),
-					primaryOnlyParameter(),
+					rejectReadOnlyDSNParameter(),
 				}, goPoolSettings(r)...), r.socketKeepalive.socketOptions()...)
 			},
 			avoid: []AntiPattern{live, quick, resend}, language: "go", snippet: func(a Advice) string {
@@ -61,9 +61,10 @@ db := sql.OpenDB(connector)
 	}
 }
 
-// primaryOnlyParameter is rejectReadOnlySetting as a parameter of the DSN. The driver sends parameters that
-// it does not know as SET key = value on each new connection.
-func primaryOnlyParameter() Setting {
+// rejectReadOnlyDSNParameter returns a DSN parameter that makes a connection to a read-only server
+// fail (see rejectReadOnlySetting). The Go driver sends an unknown parameter as SET key = value on
+// each new connection.
+func rejectReadOnlyDSNParameter() Setting {
 	s := rejectReadOnlySetting(URL, "")
 	s.Key, s.Value, _ = strings.Cut(strings.TrimPrefix(s.Value, "SET "), " = ")
 	return s
@@ -71,7 +72,7 @@ func primaryOnlyParameter() Setting {
 
 // dsnQuery returns the parameters of the DSN. The driver unescapes values, but not keys.
 func dsnQuery(a Advice) string {
-	parameters := a.SettingsIn(URL)
+	parameters := a.SettingsAtLocation(URL)
 	for i := range parameters {
 		parameters[i].Value = url.QueryEscape(parameters[i].Value)
 	}
@@ -99,7 +100,7 @@ func goPoolSettings(r timeouts) []Setting {
 }
 
 func goPoolCode(a Advice) (text string) {
-	for _, s := range a.SettingsIn(Pool) {
+	for _, s := range a.SettingsAtLocation(Pool) {
 		text += fmt.Sprintf("db.%s(%s)\n", s.Key, goDurationExpr(s.Value))
 	}
 	return text

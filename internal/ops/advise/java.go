@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func javaKinds() []Kind {
+func javaClientKinds() []Kind {
 	failover := AntiPattern{"jdbc:mysql://db1,db2/…, jdbc:mysql:replication: and jdbc:mysql:loadbalance:",
 		"the driver would choose a server itself, and could write to a replica or to an old primary"}
 	reconnect := AntiPattern{"autoReconnect=true",
@@ -107,7 +107,7 @@ func springSnippet(pool string) func(Advice) string {
 	return func(a Advice) string {
 		var b strings.Builder
 		fmt.Fprintf(&b, "spring:\n  datasource:\n    url: %s\n    username: app\n    password: ${DB_PASSWORD}\n    %s:\n", jdbcURL("mysql", a), pool)
-		for _, s := range a.SettingsIn(Pool) {
+		for _, s := range a.SettingsAtLocation(Pool) {
 			fmt.Fprintf(&b, "      %s: %s\n", kebabCase(s.Key), s.Value)
 		}
 		return b.String() + jvmFlagsComment(a, "# ")
@@ -116,7 +116,7 @@ func springSnippet(pool string) func(Advice) string {
 
 func jdbcURL(driver string, a Advice) string {
 	url := fmt.Sprintf("jdbc:%s://%s/shop", driver, a.Connect.HostPort())
-	if params := queryString(a.SettingsIn(URL)); params != "" {
+	if params := queryString(a.SettingsAtLocation(URL)); params != "" {
 		url += "?" + params
 	}
 	return url
@@ -125,7 +125,7 @@ func jdbcURL(driver string, a Advice) string {
 // jvmFlagsComment returns a comment with the JVM flags for the DNS cache. -D cannot set security
 // properties, so it uses the legacy names of the two properties.
 func jvmFlagsComment(a Advice, comment string) string {
-	if len(a.SettingsIn(JVM)) == 0 {
+	if len(a.SettingsAtLocation(JVM)) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%sand start the JVM with -Dsun.net.inetaddr.ttl=%s -Dsun.net.inetaddr.negative.ttl=%s\n", comment,

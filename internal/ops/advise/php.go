@@ -2,7 +2,7 @@ package advise
 
 import "fmt"
 
-func phpKinds() []Kind {
+func phpClientKinds() []Kind {
 	persistent := AntiPattern{"persistent connections (p:host, PDO::ATTR_PERSISTENT)",
 		"PHP passes them to the next request with the previous request's session state; a new connection in a local network takes only a millisecond"}
 	quick := AntiPattern{"a read timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
@@ -17,14 +17,14 @@ func phpKinds() []Kind {
 			avoid: []AntiPattern{persistent, reconnect, quick}, language: "php", snippet: func(a Advice) string {
 				return phpConnectSnippet(a, "mysqli", fillPlaceholders(`$db = mysqli_init();
 {options}            $db->real_connect('{host}', 'app', getenv('DB_PASSWORD'), 'shop', {port});
-            return $db;`, "options", formatSettings(a.SettingsIn(Driver), "            $db->options(%s, %s);"), "host", a.Connect.BracketedHost(),
+            return $db;`, "options", formatSettings(a.SettingsAtLocation(Driver), "            $db->options(%s, %s);"), "host", a.Connect.BracketedHost(),
 					"port", fmt.Sprint(a.Connect.Port)), "mysqli_report(MYSQLI_REPORT_ERROR | MYSQLI_REPORT_STRICT);\n", "mysqli_sql_exception")
 			}},
 
 		{Name: "pdo", Title: "PHP PDO (pdo_mysql)", Aliases: []string{"php-pdo", "pdo_mysql", "laravel"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{r.connect.secondsSetting(Driver, "PDO::ATTR_TIMEOUT"),
-					r.read.secondsSetting(Driver, "mysqlnd.net_read_timeout").withCall("ini_set")}, r.systemKeepalive.sysctlSettings()...)
+					r.read.secondsSetting(Driver, "mysqlnd.net_read_timeout").withSetterFunction("ini_set")}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{persistent, quick}, language: "php", snippet: func(a Advice) string {
 				return phpConnectSnippet(a, "PDO", fillPlaceholders(`return new PDO('mysql:host={host};port={port};dbname=shop', 'app', getenv('DB_PASSWORD'), [

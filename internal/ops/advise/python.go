@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-func pythonKinds() []Kind {
+func pythonClientKinds() []Kind {
 	quick := AntiPattern{"a read_timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 	ping := AntiPattern{"ping(reconnect=True) within a transaction", "the transaction is lost on the new connection, but the program continues without noticing"}
 
@@ -33,7 +33,7 @@ engine = create_engine(
 def keep_alive(connection, record):
     fd = connection.fileno() if hasattr(connection, "fileno") else connection._sock.fileno()
     with socket.socket(fileno=os.dup(fd)) as s:  # a duplicate shares the connection's socket options
-{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "pool", formatSettings(a.SettingsIn(Pool), "    %s=%s,"),
+{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "pool", formatSettings(a.SettingsAtLocation(Pool), "    %s=%s,"),
 					"args", formatSettings(pythonConnectArgs(a), "        %q: %s,"), "options", socketOptions(a, "        s"))
 			}},
 
@@ -59,7 +59,7 @@ func pythonDriverSettings(r timeouts) []Setting {
 // pythonConnectArgs returns the driver settings that are not socket options, with their values as
 // Python literals.
 func pythonConnectArgs(a Advice) (all []Setting) {
-	for _, s := range a.SettingsIn(Driver) {
+	for _, s := range a.SettingsAtLocation(Driver) {
 		if s.Call == "" {
 			if _, err := strconv.Atoi(s.Value); err != nil {
 				s.Value = strconv.Quote(s.Value)
@@ -72,7 +72,7 @@ func pythonConnectArgs(a Advice) (all []Setting) {
 
 func socketOptions(a Advice, socket string) string {
 	text := socket + ".setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)\n"
-	for _, s := range a.SettingsIn(Driver) {
+	for _, s := range a.SettingsAtLocation(Driver) {
 		if s.Call == setsockopt {
 			text += fmt.Sprintf("%s.setsockopt(socket.IPPROTO_TCP, socket.%s, %s)\n", socket, s.Key, s.Value)
 		}

@@ -50,7 +50,8 @@ func deriveTimeouts(f ClusterInfo) (r timeouts) {
 	longest := cmp.Or(f.LongestStatement, defaultLongestStatement)
 	r.waitTimeout = cmp.Or(f.WaitTimeout, defaultWaitTimeout)
 
-	// One second is enough for the election, the promotion and moving the address.
+	// Estimate the outage as the lease plus one second for the election, the promotion and the VIP
+	// move.
 	outage := ceilSeconds(lease + time.Second)
 
 	// The kernel retransmits an unanswered SYN after 1, 3 and 7 s. After that, a new attempt
@@ -85,7 +86,8 @@ func deriveTimeouts(f ClusterInfo) (r timeouts) {
 	return r
 }
 
-// newTimeLimit returns a timeLimit. If another duration is given, why is a format string for it.
+// newTimeLimit returns a recommended timeout with its explanation. If the optional duration is
+// given, the explanation is a format string into which that duration is inserted.
 func newTimeLimit(value time.Duration, why string, other ...time.Duration) timeLimit {
 	for _, d := range other {
 		why = fmt.Sprintf(why, formatDuration(d))
@@ -104,7 +106,7 @@ func (r timeouts) serverSetting() Setting {
 	return l.secondsSetting(Server, "wait_timeout")
 }
 
-// atLeast raises the limit to the minimum that a driver accepts.
+// atLeast raises the recommended timeout to the minimum that the client driver accepts.
 func (l timeLimit) atLeast(least time.Duration) timeLimit {
 	if l.value < least {
 		return timeLimit{least, l.reason + fmt.Sprintf(" (the minimum is %s)", formatDuration(least))}
@@ -170,8 +172,8 @@ func fixedSetting(where SettingLocation, key, value, reason string) Setting {
 	return Setting{Where: where, Key: key, Value: value, Reason: reason}
 }
 
-// withCall sets the function that applies the setting.
-func (s Setting) withCall(call string) Setting {
+// withSetterFunction sets the function that applies the setting.
+func (s Setting) withSetterFunction(call string) Setting {
 	s.Call = call
 	return s
 }

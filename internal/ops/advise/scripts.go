@@ -2,7 +2,7 @@ package advise
 
 import "fmt"
 
-func scriptingLanguageKinds() []Kind {
+func scriptingClientKinds() []Kind {
 	reconnect := func(what string) AntiPattern {
 		return AntiPattern{what, "an open transaction is lost, but the program continues without noticing"}
 	}
@@ -21,8 +21,8 @@ func scriptingLanguageKinds() []Kind {
 					fixedSetting(Pool, "connectionLimit", "10", "as many as your program needs"),
 					fixedSetting(Pool, "maxIdle", "9", "idleTimeout applies only if this is less than connectionLimit"),
 					idle.millisSetting(Pool, "idleTimeout"),
-					r.read.millisSetting(Driver, "timeout").withCall("query"),
-					rejectReadOnlySetting(Pool, "connection").withCall("pool.on"),
+					r.read.millisSetting(Driver, "timeout").withSetterFunction("query"),
+					rejectReadOnlySetting(Pool, "connection").withSetterFunction("pool.on"),
 				}
 			},
 			avoid:    []AntiPattern{quick, {"createPoolCluster with all servers", "it would write to a replica or to an old primary"}},
@@ -80,7 +80,7 @@ production:
   database: shop
   username: app
   password: <%= ENV["DB_PASSWORD"] %>
-{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", formatSettings(append(a.SettingsIn(Driver), a.SettingsIn(Pool)...), "  %s: %s"))
+{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", formatSettings(append(a.SettingsAtLocation(Driver), a.SettingsAtLocation(Pool)...), "  %s: %s"))
 			}},
 
 		{Name: "perl", Title: "Perl DBD::mysql", Aliases: []string{"DBD::mysql", "dbi"},
@@ -106,7 +106,7 @@ sub connect_db {
         $pause = $pause * 2 < {most} ? $pause * 2 : {most};
     }
 }
-`, "host", a.Connect.BracketedHost(), "port", fmt.Sprint(a.Connect.Port), "dsn", formatSettings(a.SettingsIn(URL), "            . ';%s=%s'"),
+`, "host", a.Connect.BracketedHost(), "port", fmt.Sprint(a.Connect.Port), "dsn", formatSettings(a.SettingsAtLocation(URL), "            . ';%s=%s'"),
 					"for", formatSeconds(a.Retry.TotalMS), "first", formatSeconds(a.Retry.InitialMS), "most", formatSeconds(a.Retry.MaxMS))
 			}},
 	}

@@ -48,7 +48,7 @@ func (b *Bench) configureClient(s *benchCase, sysctls map[string]string) error {
 func advisedDriverSettings(kinds []string, facts advise.ClusterInfo, sysctls map[string]string) (map[string]map[string]string, error) {
 	settings := map[string]map[string]string{}
 	for _, kind := range kinds {
-		advice, err := advise.ForClient(kind, facts)
+		advice, err := advise.RecommendClientSettings(kind, facts)
 		if err != nil {
 			return nil, fmt.Errorf("settings for %s: %w", kind, err)
 		}
