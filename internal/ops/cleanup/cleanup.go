@@ -52,7 +52,8 @@ type Report struct {
 	DryRun  bool       `json:"dry_run,omitempty"`
 	Removed []Resource `json:"removed"`
 	Kept    []Resource `json:"kept"`
-	// ReadOnly means that a server on this host is now reachable and is read-only.
+	// ReadOnly is true if the cleanup has made a read-only database server on this host reachable
+	// for clients again.
 	ReadOnly bool `json:"read_only,omitempty"`
 }
 

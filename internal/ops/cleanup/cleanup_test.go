@@ -190,7 +190,7 @@ func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
 	}
 }
 
-func TestClean_OfOneClusterKeepsOtherCluster(t *testing.T) {
+func TestClean_KeepsResourcesOfOtherClusters(t *testing.T) {
 	enterTestNamespace(t)
 	before := networkState(t)
 	leaveAgentResources(t)
@@ -223,7 +223,7 @@ endpoints: [{name: uplinks, nodes: [w1], route: {}}]}`, name, vip))
 	}
 }
 
-func TestClean_AsksEachClusterAboutItsServer(t *testing.T) {
+func TestClean_ChecksPerClusterWhetherServerIsWritable(t *testing.T) {
 	enterTestNamespace(t)
 	leaveAgentResources(t)
 	for _, port := range []string{":3306", ":3307"} {
