@@ -62,7 +62,7 @@ func trackClients(before clientSample, after []clientSample, faultAt time.Time) 
 func trackClient(c Client, before clientSample, after []clientSample, faultAt time.Time) Client {
 	last := before.primary
 	for _, l := range after {
-		others := 0 // the client's earlier read connections to this server
+		others := 0 // connections that the client already had while this server was a replica
 		if l.primary != before.primary {
 			others, _ = before.connectionCount(l.primary, c.User, c.Host)
 		}
@@ -103,7 +103,7 @@ func (ls *clientSampler) run(ctx context.Context, d *drill) {
 }
 
 func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
-	limited, cancel := context.WithTimeout(ctx, 5*time.Second) // the agent may hang as part of the drill
+	limited, cancel := context.WithTimeout(ctx, 5*time.Second) // limit the request, because the drill's fault may have frozen the agent
 	defer cancel()
 	l := clientSample{startedAt: time.Now()}
 	if d.dbClient != nil {

@@ -28,7 +28,7 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	c.User, c.Passwd, c.Net, c.Addr = o.User, o.Password.Reveal(), "tcp", o.Address
 	c.TLSConfig = "preferred" // the default TLS mode of the mysql and mariadb clients
 	if o.CA != "" {
-		verified, err := verifiedTLS(o.CA)
+		verified, err := tlsConfigWithCA(o.CA)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +58,8 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	return w, nil
 }
 
-// currentConnections returns the connections of this client, as a server lists them.
+// currentConnections returns the user, host and number of this client's open connections, for
+// comparison with the server's process list.
 func (w *dbClient) currentConnections() convergence.Login {
 	own := w.login
 	own.Connections = w.pool.Stats().OpenConnections

@@ -26,13 +26,13 @@ type Options struct {
 	Agent         *api.Client    // client for this host's agent
 	Cluster       string         // cluster name as the operator entered it
 	Fault         string         // the name of a fault that Faults returns
-	FaultDuration time.Duration  // duration of a fault that does not end by itself
+	FaultDuration time.Duration  // how long a lasting fault, such as a hang or a network block, is kept
 
 	Address        string // host:port that the application connects to; empty disables this probe
 	User           string
 	Password       config.Secret
 	CA             string // CA file for the certificate at Address; empty disables verification
-	WriteStatement string // the application's statement; if empty, read_only is checked
+	WriteStatement string // SQL statement that tests writes; if empty, read_only is checked instead
 	HealthURL      string // URL of the application's health check; empty disables this probe
 
 	// Confirm receives a description of the drill. If it returns an error, the drill ends before
@@ -164,7 +164,7 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 		case err != nil:
 			problem = "the agent on this host does not respond: " + err.Error()
 		case !st.IsSettled():
-			problem = "the cluster has not recovered (" + describeUnsettled(st) + "): see `baton status`"
+			problem = "the cluster has not recovered (" + describeAbnormalState(st) + "): see `baton status`"
 		}
 		for _, p := range d.probes {
 			if problem == "" && !p.isStable(stablePeriod) {
@@ -189,8 +189,9 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 	}
 }
 
-// describeUnsettled returns the cluster's headline and the nodes that are not in a normal state.
-func describeUnsettled(st api.Status) string {
+// describeAbnormalState returns the cluster's one-line status, followed by the nodes that are not a
+// primary, a witness or a working replica.
+func describeAbnormalState(st api.Status) string {
 	text := st.Headline()
 	for _, n := range st.Nodes {
 		follows := n.RuntimeRole == api.RoleReplica && n.Receiving

@@ -20,7 +20,7 @@ type Fault struct {
 	Disruptive       bool // clients notice the fault
 	OnPrimaryHost    bool // the command must run on the primary's host
 	NeedsServerStart bool // the server must be started afterwards
-	KeepsAddress     bool // the primary's host keeps its address during the fault
+	KeepsAddress     bool // the primary's host keeps the VIP during the fault
 
 	descriptionFormat string      // format string that takes the primary's name
 	action            faultAction // what the injector process does; empty if none is needed
@@ -83,7 +83,7 @@ func (f Fault) inject(ctx context.Context, d *drill) error {
 	if err != nil {
 		return err
 	}
-	return o.runInInjector(ctx)
+	return o.runInInjectorProcess(ctx)
 }
 
 func (d *drill) switchOver(ctx context.Context) error {

@@ -91,7 +91,7 @@ func (o faultSpec) revert(ctx context.Context) error {
 		if err != nil && !errors.Is(err, proc.ErrGone) {
 			return err
 		}
-		if o.Action == actionHangServer { // Baton kills a hung server and starts it again
+		if o.Action == actionHangServer { // Baton may have killed the hung server, so wait until it runs again
 			return o.startServer(ctx)
 		}
 		return nil
@@ -133,8 +133,8 @@ func IsInjectorProcess() bool { return filepath.Base(os.Args[0]) == InjectorProc
 // revertTimeout is how long the injector tries to revert a fault.
 const revertTimeout = 10 * time.Minute
 
-// injectorStatus is one line of the injector's output.
-type injectorStatus struct {
+// faultInjectorStatus is one line of the injector's output.
+type faultInjectorStatus struct {
 	Injected bool   `json:"broken,omitempty"`
 	Reverted bool   `json:"mended,omitempty"`
 	Error    string `json:"error,omitempty"`
@@ -147,8 +147,8 @@ func RunInjector(in io.Reader, out io.Writer) int {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, syscall.SIGTERM)
-	report := func(t injectorStatus) { _ = json.NewEncoder(out).Encode(t) } // the parent process may have exited
-	fail := func(err error) int { report(injectorStatus{Error: err.Error()}); return 1 }
+	report := func(t faultInjectorStatus) { _ = json.NewEncoder(out).Encode(t) } // the parent process may have exited
+	fail := func(err error) int { report(faultInjectorStatus{Error: err.Error()}); return 1 }
 
 	var o faultSpec
 	lines := bufio.NewReader(in)
@@ -162,7 +162,7 @@ func RunInjector(in io.Reader, out io.Writer) int {
 	if err := o.apply(); err != nil {
 		return fail(errors.Join(err, o.revert(context.Background())))
 	}
-	report(injectorStatus{Injected: true})
+	report(faultInjectorStatus{Injected: true})
 
 	stdinClosed := make(chan struct{})
 	go func() { defer close(stdinClosed); _, _ = io.Copy(io.Discard, lines) }()
@@ -177,13 +177,13 @@ func RunInjector(in io.Reader, out io.Writer) int {
 	if err := o.revert(ctx); err != nil {
 		return fail(err)
 	}
-	report(injectorStatus{Reverted: true})
+	report(faultInjectorStatus{Reverted: true})
 	return 0
 }
 
-// runInInjector starts an injector process and returns when it has reverted the fault. If ctx is
-// done, the injector reverts the fault immediately, and runInInjector waits for that.
-func (o faultSpec) runInInjector(ctx context.Context) error {
+// runInInjectorProcess starts an injector process and returns when it has reverted the fault. If ctx is
+// done, the injector reverts the fault immediately, and runInInjectorProcess waits for that.
+func (o faultSpec) runInInjectorProcess(ctx context.Context) error {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (o faultSpec) runInInjector(ctx context.Context) error {
 	defer stop()
 	_, err = in.Write(append(text, '\n'))
 
-	var last injectorStatus
+	var last faultInjectorStatus
 	for decoder := json.NewDecoder(out); decoder.Decode(&last) == nil; {
 	}
 	_ = in.Close()

@@ -81,7 +81,7 @@ func TestInjector_RevertsFaultWhenInterrupted(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			done := make(chan error, 1)
-			go func() { done <- o.runInInjector(ctx) }()
+			go func() { done <- o.runInInjectorProcess(ctx) }()
 			waitUntil(t, "the server hangs", func() bool { return isStopped(o.Process) })
 			end(cancel, findInjectorPID(t))
 			err := <-done
@@ -119,7 +119,7 @@ func findInjectorPID(t *testing.T) (pid int) {
 func TestInjector_RestartsKilledServer(t *testing.T) {
 	o := startFakeServer(t, actionKillServer)
 	o.Duration = 0
-	if err := o.runInInjector(t.Context()); err != nil {
+	if err := o.runInInjectorProcess(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	again, err := proc.FindBySocket(t.Context(), o.Socket)

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func TestMeasureOutages(t *testing.T) {
+func TestMeasureOutages_FindsStartAndEndOfEachOutage(t *testing.T) {
 	began := time.Unix(1000, 0)
 	at := func(all ...int) (times []time.Time) {
 		for _, ms := range all {

@@ -11,7 +11,7 @@ import (
 )
 
 // The options name no agent, so the drill would panic if it went on.
-func TestDrill_RefusesService(t *testing.T) {
+func TestDrill_RefusesServiceCluster(t *testing.T) {
 	c := &config.Config{Cluster: "edge", Drills: true, Service: config.Service{Ports: []int{80}}}
 	for _, f := range Faults() {
 		_, err := Run(t.Context(), Options{Config: c, Cluster: "edge", Fault: f.Name})

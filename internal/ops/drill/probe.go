@@ -13,7 +13,7 @@ import (
 
 // probeSchedule specifies how often a probe runs, and its timeout.
 type probeSchedule struct {
-	workers  int           // number of concurrent workers; one hung check hides no successes
+	workers  int           // concurrent workers, so that one hung check does not delay the others
 	interval time.Duration // minimum time between the checks of one worker
 	timeout  time.Duration // timeout of one check
 }

@@ -20,7 +20,7 @@ type Report struct {
 	Fault    string           `json:"fault"`
 	What     string           `json:"what"`     // description of the fault
 	At       string           `json:"at"`       // time of the fault, in RFC 3339 format
-	Expected string           `json:"expected"` // expected time without writes
+	Expected string           `json:"expected"` // expected duration of the write outage
 	Took     timeline.Millis  `json:"took_ms"`  // time until full recovery
 	From     cluster.NodeName `json:"from,omitempty"`
 	To       cluster.NodeName `json:"to,omitempty"` // primary after the drill
@@ -42,14 +42,14 @@ type ProbeResult struct {
 	Name     string          `json:"name"`
 	Out      timeline.Millis `json:"out_ms"`     // total duration of all outages
 	Longest  timeline.Millis `json:"longest_ms"` // longest gap between successful checks
-	Usual    timeline.Millis `json:"usual_ms"`   // longest gap before the fault
+	Usual    timeline.Millis `json:"usual_ms"`   // longest gap between successful checks before the fault
 	Outages  []Outage        `json:"outages"`
 	Errors   []ErrorCount    `json:"errors,omitempty"`
 	Answered int             `json:"answered"`
 }
 
-// Outage is a period without a successful check. Open means that it had not ended when the drill
-// ended.
+// Outage is a period without a successful check. Its Open field is true if the outage had not ended
+// when the drill ended.
 type Outage struct {
 	At   timeline.Millis `json:"at_ms"`
 	Took timeline.Millis `json:"took_ms"`

@@ -56,7 +56,7 @@ func TestHTMLReport_PositionsOutagesOnTimelineBar(t *testing.T) {
 }
 
 func TestUnhealthyClusterDescription_NamesNodeOnHold(t *testing.T) {
-	got := describeUnsettled(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
+	got := describeAbnormalState(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
 		{Name: "db1", RuntimeRole: api.RolePrimary}, {Name: "db2", RuntimeRole: api.RoleHeld}, {Name: "db3", RuntimeRole: api.RoleReplica, Receiving: true}}})
 	if got != "steady, primary db1, db2 is held" {
 		t.Errorf("got %s", got)

@@ -96,8 +96,8 @@ func (w ProbeResult) Verdict() string {
 	}
 }
 
-// Waits describes the longest wait for a response. It returns "" if Verdict already gives that
-// figure.
+// Waits returns a text that compares the longest wait for a response during the drill with the
+// normal wait. It returns "" if the text from Verdict already covers that wait.
 func (w ProbeResult) Waits() string {
 	if n := len(w.Outages); n == 1 || n > 1 && w.Outages[n-1].Open {
 		return ""

@@ -7,9 +7,9 @@ import (
 	"os"
 )
 
-// verifiedTLS returns a TLS configuration that requires a certificate signed by the CA in the file
+// tlsConfigWithCA returns a TLS configuration that requires a certificate signed by the CA in the file
 // ca. The driver adds the host that it connects to as the name to verify.
-func verifiedTLS(ca string) (*tls.Config, error) {
+func tlsConfigWithCA(ca string) (*tls.Config, error) {
 	pem, err := os.ReadFile(ca)
 	if err != nil {
 		return nil, fmt.Errorf("--ca: %w", err)
