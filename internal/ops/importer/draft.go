@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// draft is the Baton configuration while it is being built from the imported files.
-type draft struct {
+// configDraft is the Baton configuration while it is being built from the imported files.
+type configDraft struct {
 	flagValues           generate.Options
 	serverUnitOf         func(flavor string) string
 	cluster              string
@@ -25,7 +25,7 @@ type draft struct {
 	addresses            []address
 	keys                 map[string]string // scalar values in YAML syntax, by key path
 	hooks                []hook
-	lists                map[string][]string // more entries of YAML lists, one line each
+	lists                map[string][]string // additional YAML list entries, one line each, keyed by the list's name
 	secrets              map[string]config.Secret
 	replicationAccount   replicationAccount
 	settings             []Setting
@@ -52,7 +52,8 @@ type address struct {
 	ip     netip.Addr
 	device string
 	mac    string
-	// replacedDevice is an interface that an earlier file named instead of device.
+	// replacedDevice is the network interface that an earlier imported file gave for this VIP, if
+	// it differs from the current one.
 	replacedDevice string
 }
 
@@ -60,8 +61,8 @@ type address struct {
 type hook struct {
 	name          string
 	sourceSetting string // name of the imported setting
-	// origin identifies a keepalived script and its block, so that the files of several hosts
-	// result in one hook.
+	// origin identifies the keepalived block and notify script that the hook comes from. It
+	// prevents duplicate hooks when the files of several hosts name the same script.
 	origin     string
 	args       []string
 	phaseEntry string // the before: or after: entry, in YAML syntax
@@ -72,14 +73,14 @@ type hook struct {
 	disabledReason string
 }
 
-func newDraft(o Options) *draft {
-	return &draft{service: newServiceDraft(o), flagValues: o.FlagValues, serverUnitOf: o.ServerUnitOf, keys: map[string]string{}, lists: map[string][]string{},
+func newConfigDraft(o Options) *configDraft {
+	return &configDraft{service: newServiceDraft(o), flagValues: o.FlagValues, serverUnitOf: o.ServerUnitOf, keys: map[string]string{}, lists: map[string][]string{},
 		secrets: map[string]config.Secret{}}
 }
 
 // nodeForHost returns the node for a host name or IP address from an imported file, and creates it
 // if necessary.
-func (d *draft) nodeForHost(host string) *node {
+func (d *configDraft) nodeForHost(host string) *node {
 	host = strings.TrimSpace(host)
 	ip := parseIP(host)
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
@@ -94,7 +95,7 @@ func (d *draft) nodeForHost(host string) *node {
 }
 
 // nodeForServer returns the node for a server that is given as HOST or HOST:PORT.
-func (d *draft) nodeForServer(text string) *node {
+func (d *configDraft) nodeForServer(text string) *node {
 	host, port := splitPort(text)
 	n := d.nodeForHost(host)
 	if port != 0 {
@@ -135,17 +136,17 @@ func portSuffix(port string) string {
 }
 
 // addSecret stores a password that will be written to a file next to the configuration.
-func (d *draft) addSecret(file, text string) { d.secrets[file] = config.NewSecret(text) }
+func (d *configDraft) addSecret(file, text string) { d.secrets[file] = config.NewSecret(text) }
 
 // setReplicationAccount records the replication account. An empty user or password keeps the
 // earlier value.
-func (d *draft) setReplicationAccount(user, password string) {
+func (d *configDraft) setReplicationAccount(user, password string) {
 	d.replicationAccount = replicationAccount{cmp.Or(user, d.replicationAccount.user), cmp.Or(password, d.replicationAccount.password)}
 }
 
 // importDuration sets a configuration key to the setting's value, interpreted in unit. If the value
 // is not a positive number, Baton's default is used.
-func (d *draft) importDuration(s *Setting, key string, unit time.Duration) {
+func (d *configDraft) importDuration(s *Setting, key string, unit time.Duration) {
 	n, err := strconv.ParseFloat(s.Value, 64)
 	if err != nil || n <= 0 {
 		s.Outcome, s.Why = BuiltIn, "0 means no limit; Baton uses its default for "+key
@@ -169,7 +170,7 @@ func formatDuration(t time.Duration) string {
 }
 
 // addMailTarget adds an email notification target.
-func (d *draft) addMailTarget(server, from string, to []string) {
+func (d *configDraft) addMailTarget(server, from string, to []string) {
 	if server == "" || len(to) == 0 {
 		return
 	}
@@ -182,7 +183,7 @@ func (d *draft) addMailTarget(server, from string, to []string) {
 }
 
 // addListEntry adds an entry to a YAML list, unless the file of another host has already added it.
-func (d *draft) addListEntry(list, entry string) {
+func (d *configDraft) addListEntry(list, entry string) {
 	if !slices.Contains(d.lists[list], entry) {
 		d.lists[list] = append(d.lists[list], entry)
 	}

@@ -16,7 +16,7 @@ import (
 const placeholder = "FILL-IN"
 
 // buildResult applies the operator's flags to the draft and generates the configuration.
-func (d *draft) buildResult(files []string) Result {
+func (d *configDraft) buildResult(files []string) Result {
 	for _, n := range d.flagValues.Nodes {
 		d.mergeNode(n)
 	}
@@ -26,14 +26,14 @@ func (d *draft) buildResult(files []string) Result {
 	for _, a := range d.flagValues.Addresses {
 		d.addAddress(address{ip: a.Address, device: a.Interface})
 	}
-	d.disableAddressScripts()
+	d.disableVIPScripts()
 	d.adoptReplicationAccount()
 
 	missing := append(d.missingSettings(), d.questions...)
 	text := d.renderConfig(files)
 	_, found := config.Parse("", text)
 	for _, f := range found.Errors() {
-		f.Line = 0 // the operator has not seen this text, so its line numbers are useless
+		f.Line = 0 // omit the line number: the operator has not seen the generated file yet
 		if !strings.Contains(f.Problem, placeholder) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
 			missing = append(missing, f)
 		}
@@ -43,7 +43,7 @@ func (d *draft) buildResult(files []string) Result {
 
 // mergeNode merges a node from the operator's flags with the data that the imported files contain
 // about that node.
-func (d *draft) mergeNode(given config.Node) {
+func (d *configDraft) mergeNode(given config.Node) {
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
 		return n.ip == given.Address || strings.EqualFold(n.host, string(given.Name)) || deriveName(n.host) == string(given.Name)
 	})
@@ -75,7 +75,7 @@ func deriveName(text string) string {
 }
 
 // assignNodeNames names every unnamed node after its host, or otherwise with a number, such as db1.
-func (d *draft) assignNodeNames() {
+func (d *configDraft) assignNodeNames() {
 	taken := func(name string) bool {
 		return slices.ContainsFunc(d.nodes, func(n *node) bool { return n.name == name })
 	}
@@ -93,7 +93,7 @@ func (d *draft) assignNodeNames() {
 
 // applyHostPatterns applies the imported host name patterns for sites and for hosts that are never
 // promoted.
-func (d *draft) applyHostPatterns() {
+func (d *configDraft) applyHostPatterns() {
 	for _, n := range d.nodes {
 		host := n.host
 		if host == "" {
@@ -123,7 +123,7 @@ func (d *draft) applyHostPatterns() {
 }
 
 // addAddress adds a VIP, or updates its interface if the VIP is already known.
-func (d *draft) addAddress(a address) {
+func (d *configDraft) addAddress(a address) {
 	i := slices.IndexFunc(d.addresses, func(b address) bool { return b.ip == a.ip })
 	switch {
 	case i < 0:
@@ -136,8 +136,8 @@ func (d *draft) addAddress(a address) {
 	}
 }
 
-// disableAddressScripts disables the scripts that would move the VIPs that Baton manages.
-func (d *draft) disableAddressScripts() {
+// disableVIPScripts disables the scripts that would move the VIPs that Baton manages.
+func (d *configDraft) disableVIPScripts() {
 	for i, h := range d.hooks {
 		moves := len(d.addresses) > 0 && strings.HasPrefix(h.sourceSetting, "master_ip_") ||
 			slices.ContainsFunc(d.addresses, func(a address) bool { return strings.Contains(strings.Join(h.args, " "), a.ip.String()) })
@@ -148,7 +148,7 @@ func (d *draft) disableAddressScripts() {
 }
 
 // missingSettings returns the required settings that no input provides.
-func (d *draft) missingSettings() config.Findings {
+func (d *configDraft) missingSettings() config.Findings {
 	var found config.Findings
 	add := func(key, what, hint string) {
 		found = append(found, config.Finding{Key: key, Problem: what, Remedy: hint, Severity: config.Error})
@@ -182,7 +182,7 @@ func (d *draft) missingSettings() config.Findings {
 }
 
 // clusterName returns the cluster name, or "" if it is unknown.
-func (d *draft) clusterName() string {
+func (d *configDraft) clusterName() string {
 	if d.flagValues.Cluster != "" {
 		return d.flagValues.Cluster
 	}
@@ -192,7 +192,7 @@ func (d *draft) clusterName() string {
 // wording holds the texts that differ between a database cluster and a service.
 type wording struct{ nodePrefix, clusterExample, quorumRemedy string }
 
-func (d *draft) wording() wording {
+func (d *configDraft) wording() wording {
 	if d.service != nil {
 		return wording{"lb", "edge", "pass --witness NAME=ADDRESS for any third host, such as a database host. " +
 			"With an external etcd, delete the " + placeholder + " node and set store.endpoints instead. " +

@@ -26,7 +26,7 @@ type failoverTool struct {
 	name string
 	// matches reports whether text looks like a configuration file of this tool.
 	matches func(text string) bool
-	read    func(d *draft, files []inputFile) error
+	read    func(d *configDraft, files []inputFile) error
 }
 
 func supportedTools() []failoverTool {
@@ -81,7 +81,7 @@ type Result struct {
 	Missing config.Findings
 	// Secrets are the password files to write next to the configuration, keyed by file name.
 	Secrets map[string]config.Secret
-	// Hints suggest other flags for these files.
+	// Hints are messages that suggest other command-line flags for importing these files.
 	Hints []string
 }
 
@@ -91,7 +91,7 @@ func Read(o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	d := newDraft(o)
+	d := newConfigDraft(o)
 	for _, t := range supportedTools() {
 		if files := byTool[t.name]; len(files) > 0 {
 			if err := t.read(d, files); err != nil {

@@ -179,7 +179,7 @@ func TestImportRules_CoverDocumentedSettings(t *testing.T) {
 			mysql.pid_file mysql.external_replication_ssl_ca commands.x queries.y`},
 	} {
 		for _, name := range strings.Fields(tt.names) {
-			d := newDraft(Options{})
+			d := newConfigDraft(Options{})
 			d.applyRules(tt.rules, Setting{Name: name, Value: "1"})
 			if s := d.settings[0]; s.Outcome == Unknown || s.Why == "" && s.Key == "" {
 				t.Errorf("%s: %s: %+v", tool, name, s)

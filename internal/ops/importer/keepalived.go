@@ -12,7 +12,7 @@ var keepalivedBlock = regexp.MustCompile(`(?m)^\s*((vrrp_instance|vrrp_sync_grou
 
 func isKeepalived(text string) bool { return keepalivedBlock.MatchString(text) }
 
-func readKeepalived(d *draft, files []inputFile) error {
+func readKeepalived(d *configDraft, files []inputFile) error {
 	if d.service != nil {
 		return readKeepalivedService(d, files)
 	}
@@ -22,10 +22,10 @@ func readKeepalived(d *draft, files []inputFile) error {
 		if err != nil {
 			return err
 		}
-		k := keepalivedImporter{draft: d}
+		k := keepalivedImporter{configDraft: d}
 		for _, s := range found {
 			k.importTopLevel(s)
-			d.suggestService(s)
+			d.suggestServiceImport(s)
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
 	}
@@ -38,7 +38,7 @@ func readKeepalived(d *draft, files []inputFile) error {
 
 // keepalivedImporter imports the keepalived configuration of one host.
 type keepalivedImporter struct {
-	*draft
+	*configDraft
 	smtp, from string
 	to         []string
 }
@@ -109,7 +109,8 @@ func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 	}
 }
 
-// sourceNode returns the node whose address an instance sends from, or nil if it names none.
+// sourceNode returns the node that has the VRRP instance's unicast_src_ip or mcast_src_ip, or nil
+// if the instance sets neither.
 func (k *keepalivedImporter) sourceNode(instance keepalivedStatement) (self *node) {
 	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
 		if ip := parseIP(instance.value(name)); ip.IsValid() {
@@ -229,7 +230,8 @@ func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, ki
 	return &k.hooks[i]
 }
 
-// unusedHookName returns name if no hook has it, and otherwise adds the instance or a number.
+// unusedHookName returns a unique hook name. If name is already taken, it appends the name of the
+// VRRP instance or a number.
 func (k *keepalivedImporter) unusedHookName(name, instance string) string {
 	isTaken := func(name string) bool {
 		return slices.ContainsFunc(k.hooks, func(h hook) bool { return h.name == name })

@@ -13,18 +13,20 @@ import (
 	"time"
 )
 
-// definitionKeywords maps a statement that tracks something to the block that defines it.
+// definitionKeywords maps keepalived's track_script and track_process keywords to the keywords of
+// the blocks that they refer to.
 var definitionKeywords = map[string]string{"track_script": "vrrp_script", "track_process": "vrrp_track_process"}
 
-// isTracked reports whether an instance or a sync group of the service tracks a script or a process.
-func (k *serviceImporter) isTracked(definition keepalivedStatement) bool {
+// isScriptOrProcessTracked reports whether a vrrp_script or vrrp_track_process block is used by one
+// of the service's VRRP instances or sync groups.
+func (k *serviceImporter) isScriptOrProcessTracked(definition keepalivedStatement) bool {
 	groups := slices.DeleteFunc(k.host.blocks("vrrp_sync_group"), func(group keepalivedStatement) bool {
 		return !slices.ContainsFunc(groupMembers(group), k.service.includesInstance)
 	})
 	for _, block := range append(groups, k.selectedInstances(k.host)...) {
 		for _, s := range block.body {
 			if definitionKeywords[s.words[0]] == definition.words[0] &&
-				slices.ContainsFunc(trackedEntries(s), func(e keepalivedStatement) bool { return e.words[0] == definition.arguments() }) {
+				slices.ContainsFunc(trackBlockEntries(s), func(e keepalivedStatement) bool { return e.words[0] == definition.arguments() }) {
 				return true
 			}
 		}
@@ -38,8 +40,9 @@ type trackWeight struct {
 	isReversed bool
 }
 
-// overriddenBy returns the weight with the options in words: weight N [reverse|noreverse].
-func (w trackWeight) overriddenBy(words []string) trackWeight {
+// withOptions returns the VRRP priority weight after applying the keepalived options "weight N
+// [reverse|noreverse]" from the given words.
+func (w trackWeight) withOptions(words []string) trackWeight {
 	for i, word := range words {
 		switch word {
 		case "weight":
@@ -53,7 +56,8 @@ func (w trackWeight) overriddenBy(words []string) trackWeight {
 	return w
 }
 
-// describeChange says how Baton handles an event that keepalived handled with this weight.
+// describeChange returns a note for the operator that Baton ignores this keepalived weight and
+// moves the VIPs when the event occurs. It returns "" if the weight is 0.
 func (w trackWeight) describeChange(event string) string {
 	if w.value == 0 {
 		return ""
@@ -61,8 +65,9 @@ func (w trackWeight) describeChange(event string) string {
 	return fmt.Sprintf("weight %d is dropped: %s moves the VIPs to a healthy standby node, whatever the priorities are", w.value, event)
 }
 
-// importTracked imports one line of track_script or track_process, and the block that it names.
-func (k *serviceImporter) importTracked(settingName, keyword string, tracked keepalivedStatement) {
+// importTrackEntry imports one entry of keepalived's track_script or track_process, together with
+// the block that defines that script or process.
+func (k *serviceImporter) importTrackEntry(settingName, keyword string, tracked keepalivedStatement) {
 	one := Setting{File: tracked.file, Line: tracked.line, Name: settingName, Value: strings.Join(tracked.words, " "), Outcome: NoEquivalent}
 	definitions := k.host.blocks(definitionKeywords[keyword])
 	i := slices.IndexFunc(definitions, func(s keepalivedStatement) bool { return s.arguments() == tracked.words[0] })
@@ -80,7 +85,7 @@ func (k *serviceImporter) importTracked(settingName, keyword string, tracked kee
 		t.translateProcess()
 	}
 	ownWeight, _ := t.block.child("weight")
-	weight := trackWeight{}.overriddenBy(ownWeight.words).overriddenBy(tracked.words[1:])
+	weight := trackWeight{}.withOptions(ownWeight.words).withOptions(tracked.words[1:])
 	if weight.isReversed {
 		t.disable("reverse makes a success count as a failure: write a check that fails instead")
 	}
@@ -95,8 +100,9 @@ func (k *serviceImporter) importTracked(settingName, keyword string, tracked kee
 	k.recordSetting(one)
 }
 
-// addCheck adds a check and returns it. If another host's file has the same block, it returns that
-// check instead, and asks the operator if the two differ.
+// addCheck adds a health check to the configuration and returns it. If the same keepalived block
+// was already imported from another host's file, it returns the existing check instead. If the two
+// differ, it asks the operator to resolve that.
 func (k *serviceImporter) addCheck(c serviceCheck, name string) serviceCheck {
 	i := slices.IndexFunc(k.service.checks, func(other serviceCheck) bool { return other.source == c.source })
 	if i < 0 {
@@ -106,7 +112,7 @@ func (k *serviceImporter) addCheck(c serviceCheck, name string) serviceCheck {
 	}
 	known := k.service.checks[i]
 	if c.Name = known.Name; !reflect.DeepEqual(c, known) {
-		k.ask("service.checks", fmt.Sprintf("%s differs between the hosts, and the configuration has only the first version", c.source),
+		k.requireOperatorDecision("service.checks", fmt.Sprintf("%s differs between the hosts, and the configuration has only the first version", c.source),
 			"make it the same in all files, for example with 127.0.0.1 instead of the host's address, or edit the check "+known.Name)
 	}
 	return known
@@ -118,10 +124,11 @@ type checkTranslator struct {
 	block keepalivedStatement
 
 	check serviceCheck
-	notes []string // the differences in behaviour
+	notes []string // notes on how Baton's check behaves differently from keepalived's
 }
 
-// disable keeps the check out of the configuration. The first reason is reported.
+// disable marks the health check as disabled, so that it is written only as a comment. If it is
+// called more than once, the first reason is kept.
 func (t *checkTranslator) disable(reason string) {
 	t.check.disabledReason = cmp.Or(t.check.disabledReason, reason)
 }
@@ -132,9 +139,9 @@ var devTCPPattern = regexp.MustCompile(`^\s*<\s*/dev/tcp/([\w.:-]+)/(\d+)\s*$`)
 // translateScript translates a vrrp_script block, with keepalived's defaults.
 func (t *checkTranslator) translateScript() {
 	t.reportUnknownKeywords("script", "interval", "timeout", "fall", "rise", "weight", "user", "init_fail")
-	t.check.Every = t.seconds("interval", time.Second)
-	t.check.Timeout = t.seconds("timeout", t.check.Every)
-	t.check.Fall, t.check.Rise = t.count("fall"), t.count("rise")
+	t.check.Every = t.readSeconds("interval", time.Second)
+	t.check.Timeout = t.readSeconds("timeout", t.check.Every)
+	t.check.Fall, t.check.Rise = t.readPositiveInt("fall"), t.readPositiveInt("rise")
 
 	script, _ := t.block.child("script")
 	line := script.arguments()
@@ -163,7 +170,7 @@ func (t *checkTranslator) translateCommand(line string) {
 	}
 	ownUser, _ := t.block.child("user")
 	user := t.host.scriptUser(ownUser.words[1:])
-	t.check.Command = append(commandPrefixFor(user), words...)
+	t.check.Command = append(runAsUserPrefix(user), words...)
 	t.notes = append(t.notes, describeUser(user))
 
 	switch effects := inspectScript(line); {
@@ -200,30 +207,34 @@ func (t *checkTranslator) translateProcess() {
 		}
 		t.check.Command = []string{"pgrep", "-f", "^([^ ]*/)?" + pattern + end}
 	}
-	if _, hasMaximum := t.block.child("quorum_max"); hasMaximum || t.count("quorum") > 1 {
+	if _, hasMaximum := t.block.child("quorum_max"); hasMaximum || t.readPositiveInt("quorum") > 1 {
 		t.disable("it counts processes (quorum): write a command that counts them")
 	}
 
 	t.check.Every = time.Second
-	t.check.Fall = 1 + int(math.Ceil(t.seconds("terminate_delay", t.seconds("delay", 0)).Seconds()))
-	t.check.Rise = 1 + int(math.Ceil(t.seconds("fork_delay", t.seconds("delay", 0)).Seconds()))
+	t.check.Fall = 1 + int(math.Ceil(t.readSeconds("terminate_delay", t.readSeconds("delay", 0)).Seconds()))
+	t.check.Rise = 1 + int(math.Ceil(t.readSeconds("fork_delay", t.readSeconds("delay", 0)).Seconds()))
 	t.notes = append(t.notes, "pgrep looks for the process every second; remove the check if the process listens on the ports of the service, because Baton already watches them")
 }
 
-// seconds returns a duration in the block, or fallback if it is absent, zero or invalid.
-func (t *checkTranslator) seconds(keyword string, fallback time.Duration) time.Duration {
-	if d := time.Duration(t.number(keyword) * float64(time.Second)); d > 0 {
+// readSeconds reads the value of a keyword in the keepalived block as a duration in seconds. It
+// returns fallback if the value is absent, zero or invalid.
+func (t *checkTranslator) readSeconds(keyword string, fallback time.Duration) time.Duration {
+	if d := time.Duration(t.readNumber(keyword) * float64(time.Second)); d > 0 {
 		return d
 	}
 	return fallback
 }
 
-// count returns a number of runs or processes in the block, which is at least 1.
-func (t *checkTranslator) count(keyword string) int { return max(int(t.number(keyword)), 1) }
+// readPositiveInt reads the value of a keyword in the keepalived block, such as fall or rise, as an
+// integer with a minimum of 1.
+func (t *checkTranslator) readPositiveInt(keyword string) int {
+	return max(int(t.readNumber(keyword)), 1)
+}
 
-// number returns a number in the block. It returns 0 if the number is absent, and also reports one
-// that is invalid.
-func (t *checkTranslator) number(keyword string) float64 {
+// readNumber reads the value of a keyword in the keepalived block as a number. It returns 0 if the
+// value is absent or invalid, and adds an invalid value to the import report.
+func (t *checkTranslator) readNumber(keyword string) float64 {
 	const limit = 1e6
 	s, isSet := t.block.child(keyword)
 	n, err := strconv.ParseFloat(s.arguments(), 64)
@@ -238,7 +249,8 @@ func (t *checkTranslator) number(keyword string) float64 {
 	return 0
 }
 
-// reportUnknownKeywords reports the other statements in the block, which are usually typing errors.
+// reportUnknownKeywords adds the unrecognized statements of the keepalived block to the import
+// report. They are usually typing errors.
 func (t *checkTranslator) reportUnknownKeywords(known ...string) {
 	for _, s := range t.block.body {
 		if !slices.Contains(known, s.words[0]) {

@@ -20,7 +20,7 @@ type keepalivedHost struct {
 }
 
 // parseKeepalivedHosts parses a file. A file with conditional lines (@ID …) describes several hosts.
-func (d *draft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost, err error) {
+func (d *configDraft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost, err error) {
 	parse := func(id string) (*keepalivedParser, error) {
 		r := &keepalivedParser{variables: map[string]string{}, configID: id}
 		statements, err := r.parseFile(f)
@@ -41,7 +41,7 @@ func (d *draft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost, err 
 		ids = append(ids, strings.TrimLeft(s.words[0], "@^"))
 	}
 	if slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) != nil }) {
-		for _, n := range d.dataNodes() { // the IDs are host names, and @^ID can apply to a host that no line names
+		for _, n := range d.dataNodes() { // the IDs are host names, so add the other nodes: a negated line (@^ID) applies to them
 			if n.name != "" && !slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) == n }) {
 				ids = append(ids, n.name)
 			}
@@ -93,16 +93,16 @@ func groupMembers(syncGroup keepalivedStatement) (names []string) {
 }
 
 // selectedInstances returns the host's instances that belong to the service.
-func (d *draft) selectedInstances(h *keepalivedHost) []keepalivedStatement {
+func (d *configDraft) selectedInstances(h *keepalivedHost) []keepalivedStatement {
 	return slices.DeleteFunc(h.blocks("vrrp_instance"), func(s keepalivedStatement) bool { return !d.service.includesInstance(s.arguments()) })
 }
 
-func (d *draft) dataNodes() []*node {
+func (d *configDraft) dataNodes() []*node {
 	return slices.DeleteFunc(slices.Clone(d.nodes), func(n *node) bool { return n.role == cluster.WitnessRole })
 }
 
 // dataNodeNamed returns the data node that text names by its name or address, or nil.
-func (d *draft) dataNodeNamed(text string) *node {
+func (d *configDraft) dataNodeNamed(text string) *node {
 	for _, n := range d.dataNodes() {
 		if n.name != "" && n.name == deriveName(text) || n.ip.IsValid() && n.ip == parseIP(text) {
 			return n
@@ -111,10 +111,12 @@ func (d *draft) dataNodeNamed(text string) *node {
 	return nil
 }
 
-// identifyHosts finds the node of each host that has no source address. The evidence is the only
-// node that is not among its unicast peers, a node's name in the file or in its path, or the only
-// node that remains.
-func (d *draft) identifyHosts(hosts []*keepalivedHost) {
+// identifyHosts determines which node each keepalived file belongs to, if the file sets no source
+// address. It tries in this order:
+//   - the only node that is not listed in unicast_peer
+//   - a node whose name appears in the file or in its path
+//   - the only node that has no file yet
+func (d *configDraft) identifyHosts(hosts []*keepalivedHost) {
 	for _, h := range hosts {
 		candidates := d.dataNodes()
 		for _, instance := range d.selectedInstances(h) {
@@ -128,7 +130,7 @@ func (d *draft) identifyHosts(hosts []*keepalivedHost) {
 		}
 		names := slices.Concat([]string{h.configID, baseName(h.path), filepath.Base(filepath.Dir(h.path))}, h.globalDef("router_id"))
 		if h.configID != "" {
-			names = append([]string{h.configID}, h.globalDef("router_id")...) // all hosts share the path
+			names = append([]string{h.configID}, h.globalDef("router_id")...) // the file describes several hosts, so its path identifies none
 		}
 		for _, name := range names {
 			h.node = cmp.Or(h.node, d.dataNodeNamed(name))
@@ -136,12 +138,12 @@ func (d *draft) identifyHosts(hosts []*keepalivedHost) {
 	}
 
 	unknown := slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return h.node != nil })
-	if remaining := d.nodesWithoutFile(hosts); len(unknown) == 1 && len(remaining) == 1 && len(hosts) > 1 {
+	if remaining := d.nodesWithoutConfigFile(hosts); len(unknown) == 1 && len(remaining) == 1 && len(hosts) > 1 {
 		unknown[0].node = remaining[0]
 	}
 }
 
-func (d *draft) nodesWithoutFile(hosts []*keepalivedHost) []*node {
+func (d *configDraft) nodesWithoutConfigFile(hosts []*keepalivedHost) []*node {
 	return slices.DeleteFunc(d.dataNodes(), func(n *node) bool {
 		return slices.ContainsFunc(hosts, func(h *keepalivedHost) bool { return h.node == n })
 	})
@@ -151,10 +153,10 @@ func (d *draft) nodesWithoutFile(hosts []*keepalivedHost) []*node {
 const defaultVRRPPriority = "100"
 
 // importPriorities sets each node's preference to the priority of its first instance.
-func (d *draft) importPriorities(hosts []*keepalivedHost) {
+func (d *configDraft) importPriorities(hosts []*keepalivedHost) {
 	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return len(d.selectedInstances(h)) == 0 })
 	d.identifyHosts(hosts)
-	isComplete := len(d.nodesWithoutFile(hosts)) == 0
+	isComplete := len(d.nodesWithoutConfigFile(hosts)) == 0
 	for _, h := range hosts {
 		for _, instance := range d.selectedInstances(h) {
 			s, _ := instance.child("priority")

@@ -30,7 +30,8 @@ func (s keepalivedStatement) child(keyword string) (keepalivedStatement, bool) {
 	return keepalivedStatement{words: []string{keyword}}, false
 }
 
-// value returns the arguments of a statement in the block, or "" if there is none.
+// value returns the arguments of the statement with the given keyword in this keepalived block, or
+// "" if there is no such statement.
 func (s keepalivedStatement) value(keyword string) string {
 	one, _ := s.child(keyword)
 	return one.arguments()
@@ -40,7 +41,8 @@ func (s keepalivedStatement) value(keyword string) string {
 type keepalivedParser struct {
 	variables         map[string]string     // variables defined by $NAME=VALUE lines
 	hostSpecificLines []keepalivedStatement // conditional lines that apply to only one host
-	// configID selects the conditional lines that are parsed. If it is empty, none are.
+	// configID is the host ID whose conditional lines (@ID …) are parsed. If it is empty, all
+	// conditional lines are skipped.
 	configID      string
 	emptyIncludes []keepalivedStatement // include statements whose pattern matches no file
 	includeDepth  int                   // how many included files are being read

@@ -41,8 +41,8 @@ func splitCommandLine(line string) (words []string, needsShell bool) {
 	return words, needsShell || len(words) > 0 && words[0] == "[["
 }
 
-// scriptUser returns USER or USER:GROUP for a script that names these words as its user. It
-// returns "" if neither the script nor global_defs names a user.
+// scriptUser returns the USER or USER:GROUP that a keepalived script runs as. It uses the given
+// words, or else script_user from global_defs. It returns "" if neither names a user.
 func (h *keepalivedHost) scriptUser(words []string) string {
 	if len(words) == 0 {
 		words = h.globalDef("script_user")
@@ -50,34 +50,38 @@ func (h *keepalivedHost) scriptUser(words []string) string {
 	return strings.Join(words[:min(len(words), 2)], ":")
 }
 
-// commandPrefixFor returns the words that run a command as a user, or nil for root. Unlike runuser
-// and sudo, chroot does not log every run, and unlike setpriv, it looks up the user's group.
-func commandPrefixFor(user string) []string {
+// runAsUserPrefix returns the `chroot --userspec` prefix that runs a command as the given user, or
+// nil for root. It uses chroot because runuser and sudo log every run, and setpriv does not look up
+// the user's group.
+func runAsUserPrefix(user string) []string {
 	if user == "" || user == "root" || user == "root:root" {
 		return nil
 	}
 	return []string{"chroot", "--userspec=" + user, "/"}
 }
 
-// describeUser says as which user Baton runs a script, if that needs the operator's attention.
+// describeUser returns a note for the operator about which user runs an imported script. It returns
+// "" if the script is explicitly configured to run as root.
 func describeUser(user string) string {
 	switch {
 	case user == "":
 		return "it runs as root, even if the user keepalived_script exists"
-	case commandPrefixFor(user) != nil:
+	case runAsUserPrefix(user) != nil:
 		return "chroot --userspec runs it as " + user
 	}
 	return ""
 }
 
-// scriptEffects is what a script does besides checking or notifying.
+// scriptEffects records whether a keepalived script starts or stops a service, or stops keepalived
+// itself.
 type scriptEffects struct {
 	startsService, stopsService, stopsKeepalived bool
-	// unreadableFile is a file of the command that could not be inspected, or "".
+	// unreadableFile is the path of the script file if it could not be read, and otherwise "".
 	unreadableFile string
 }
 
-// The commands that tutorials use to control a service.
+// Regular expressions for the shell commands that keepalived scripts commonly use to start or stop
+// a service.
 const (
 	serviceManager = `(?:\b(?:systemctl|service|docker|supervisorctl)|/etc/(?:rc\.d/)?init\.d/\S+)\s(?:[^\n;|&]*\s)?`
 	killCommand    = `\b(?:killall|pkill|kill)\s+(?:-[^0\s]\S*\s+)*`
@@ -90,7 +94,8 @@ var (
 	stopsKeepalivedPattern = regexp.MustCompile(serviceManager + `(?:stop|kill)\s+keepalived|keepalived(?:\.service)?\s+stop\b|` +
 		killCommand + `[^-\s][^\n;]*keepalived|` + killCommand + `keepalived|keepalived[^\n;]*\bxargs\s+kill`)
 	shellCommentPattern = regexp.MustCompile(`(?m)(?:^|\s)#.*$`)
-	// systemProgramPattern matches the usual programs of the distribution, which are not inspected.
+	// systemProgramPattern matches standard system programs, such as curl and systemctl. The
+	// importer does not read their files as scripts.
 	systemProgramPattern = regexp.MustCompile(`^(?:/usr)?/s?bin/(?:curl|wget|nc|killall|pkill|pgrep|pidof|systemctl|service|test|true|logger|docker)$`)
 	shellPattern         = regexp.MustCompile(`^(?:ba|da)?sh$`)
 )

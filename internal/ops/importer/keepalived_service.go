@@ -13,8 +13,8 @@ import (
 )
 
 // readKeepalivedService imports the keepalived files of the hosts that run a service.
-func readKeepalivedService(d *draft, files []inputFile) error {
-	for _, n := range d.flagValues.Nodes { // first, so that the files can be matched to the nodes
+func readKeepalivedService(d *configDraft, files []inputFile) error {
+	for _, n := range d.flagValues.Nodes { // add the nodes from the flags first, so that each file can be matched to a node
 		d.mergeNode(n)
 	}
 	var hosts []*keepalivedHost
@@ -30,19 +30,20 @@ func readKeepalivedService(d *draft, files []inputFile) error {
 	}
 
 	for _, h := range hosts {
-		k := serviceImporter{keepalivedImporter: keepalivedImporter{draft: d}, host: h}
+		k := serviceImporter{keepalivedImporter: keepalivedImporter{configDraft: d}, host: h}
 		for _, s := range h.statements {
 			k.importServiceStatement(s)
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
 	}
 	d.importPriorities(hosts)
-	d.askForServiceSettings()
+	d.requireServiceDecisions()
 	d.settings = withoutRepeatedSettings(d.settings)
 	return nil
 }
 
-// withoutRepeatedSettings removes the repetitions from a file that was read once for each host.
+// withoutRepeatedSettings removes duplicate settings. They occur when a keepalived file describes
+// several hosts and is parsed once for each.
 func withoutRepeatedSettings(settings []Setting) []Setting {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(settings, func(s Setting) bool {
@@ -61,7 +62,7 @@ func (s *serviceDraft) includesInstance(name string) bool {
 // checkInstanceSelection returns an error if the operator selected an instance that does not exist.
 // It asks for a selection if keepalived moves several instances independently, because all VIPs of a
 // cluster move together.
-func (d *draft) checkInstanceSelection(hosts []*keepalivedHost) error {
+func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 	movesWith := map[string]string{} // for each instance, its sync group or its own name
 	for _, h := range hosts {
 		for _, instance := range h.blocks("vrrp_instance") {
@@ -76,31 +77,32 @@ func (d *draft) checkInstanceSelection(hosts []*keepalivedHost) error {
 		}
 	}
 	if len(d.service.instances) == 0 && len(slices.Compact(slices.Sorted(maps.Values(movesWith)))) > 1 {
-		d.ask("addresses", fmt.Sprintf("keepalived moves the instances %s independently, but all VIPs of a cluster move together", strings.Join(names, ", ")),
+		d.requireOperatorDecision("addresses", fmt.Sprintf("keepalived moves the instances %s independently, but all VIPs of a cluster move together", strings.Join(names, ", ")),
 			fmt.Sprintf("to move them together, pass --vrrp-instance %s. To keep them apart, import each one as its own cluster, "+
 				"such as --vrrp-instance %s, and see docs/multiple-clusters.md", strings.Join(names, ","), names[0]))
 	}
 	return nil
 }
 
-// askForServiceSettings asks for what the files cannot tell, or on what they disagree.
-func (d *draft) askForServiceSettings() {
+// requireServiceDecisions adds questions for the operator about service settings that are missing
+// from the keepalived files, differ between them, or would not work in Baton.
+func (d *configDraft) requireServiceDecisions() {
 	if len(d.service.ports) == 0 {
-		d.ask("service.ports", "keepalived does not know the TCP ports of the service", "pass them, such as --service 80,443")
+		d.requireOperatorDecision("service.ports", "keepalived does not know the TCP ports of the service", "pass them, such as --service 80,443")
 	}
 	if len(d.addresses)+len(d.flagValues.Addresses) == 0 {
-		d.ask("addresses", "no file has a virtual_ipaddress", "pass all included files, or --address ADDRESS@INTERFACE")
+		d.requireOperatorDecision("addresses", "no file has a virtual_ipaddress", "pass all included files, or --address ADDRESS@INTERFACE")
 	}
 	for i, a := range d.addresses {
 		vip := regexp.MustCompile(`(^|[^\w.])` + regexp.QuoteMeta(a.ip.String()) + `($|\W)`)
 		for _, c := range d.service.checks {
 			if c.disabledReason == "" && slices.ContainsFunc(c.Command, vip.MatchString) {
-				d.ask("service.checks", fmt.Sprintf("the check %s uses the VIP %s, so a standby node would test the active node instead of itself", c.Name, a.ip),
+				d.requireOperatorDecision("service.checks", fmt.Sprintf("the check %s uses the VIP %s, so a standby node would test the active node instead of itself", c.Name, a.ip),
 					"use 127.0.0.1 in its command")
 			}
 		}
 		if a.replacedDevice != "" && !slices.ContainsFunc(d.flagValues.Addresses, func(given config.Address) bool { return given.Address == a.ip }) {
-			d.ask(fmt.Sprintf("addresses[%d].interface", i), fmt.Sprintf("the hosts bind %s to different interfaces, %s and %s", a.ip, a.replacedDevice, a.device),
+			d.requireOperatorDecision(fmt.Sprintf("addresses[%d].interface", i), fmt.Sprintf("the hosts bind %s to different interfaces, %s and %s", a.ip, a.replacedDevice, a.device),
 				fmt.Sprintf("pass --address %s@%s, and change the interface in the other host's file after `baton init`", a.ip, a.replacedDevice))
 		}
 	}
@@ -129,8 +131,8 @@ func (k *serviceImporter) importServiceStatement(s keepalivedStatement) {
 		}
 		one.Outcome, one.Why = BuiltIn, "--vrrp-instance selects none of its instances"
 	case "vrrp_script", "vrrp_track_process":
-		if k.isTracked(s) {
-			return // it is imported with the statement that tracks it
+		if k.isScriptOrProcessTracked(s) {
+			return // the block is imported with the track_script or track_process that uses it
 		}
 		one.Outcome, one.Why = BuiltIn, "no imported instance tracks it, so it does not become a health check"
 	case "vrrp_track_file", "track_file":
@@ -158,16 +160,16 @@ func (k *serviceImporter) importServiceBlock(block keepalivedStatement, kind str
 		case "virtual_ipaddress", "virtual_ipaddress_excluded":
 			k.importAddresses(block, s, "docs/migration.md describes how to take it over from keepalived without an outage")
 		case "track_script", "track_process":
-			for _, tracked := range trackedEntries(s) {
-				k.importTracked(one.Name, keyword, tracked)
+			for _, tracked := range trackBlockEntries(s) {
+				k.importTrackEntry(one.Name, keyword, tracked)
 			}
 		case "track_interface":
-			for _, tracked := range trackedEntries(s) {
+			for _, tracked := range trackBlockEntries(s) {
 				k.importTrackedInterface(one.Name, tracked)
 			}
 		case "notify", "notify_master", "notify_backup":
 			k.importServiceNotifyScript(block, s, kind, one)
-		case "priority": // importPriorities needs the files of all hosts
+		case "priority": // importPriorities handles this later, when all hosts' files are read
 		default:
 			if rule, ok := findRule(keepalivedServiceRules(), keyword); ok {
 				one.Outcome, one.Why = rule.outcome, rule.why
@@ -195,8 +197,8 @@ func keepalivedServiceRules() []rule {
 	}
 }
 
-// trackedEntries returns the lines of a block such as track_script.
-func trackedEntries(s keepalivedStatement) []keepalivedStatement {
+// trackBlockEntries returns the lines of a block such as track_script.
+func trackBlockEntries(s keepalivedStatement) []keepalivedStatement {
 	if len(s.words) > 1 && len(s.body) == 0 { // a single entry without braces
 		return []keepalivedStatement{{file: s.file, line: s.line, words: s.words[1:]}}
 	}
@@ -206,7 +208,7 @@ func trackedEntries(s keepalivedStatement) []keepalivedStatement {
 // importTrackedInterface imports one line of track_interface.
 func (k *serviceImporter) importTrackedInterface(name string, tracked keepalivedStatement) {
 	one := Setting{File: tracked.file, Line: tracked.line, Name: name, Value: strings.Join(tracked.words, " ")}
-	if w := (trackWeight{}).overriddenBy(tracked.words); w.isReversed {
+	if w := (trackWeight{}).withOptions(tracked.words); w.isReversed {
 		one.Outcome, one.Why = NoEquivalent, "Baton cannot prefer a node whose interface is down (reverse)"
 	} else {
 		k.addListEntry("detection.track", "{interface: "+generate.Quote(tracked.words[0])+"}")
@@ -224,7 +226,7 @@ func (k *serviceImporter) importServiceNotifyScript(block, s keepalivedStatement
 		return
 	}
 	effects, user := inspectScript(s.words[1]), k.host.scriptUser(s.words[2:])
-	if prefix := commandPrefixFor(user); prefix != nil {
+	if prefix := runAsUserPrefix(user); prefix != nil {
 		s.words = []string{s.words[0], strings.Join(prefix, " ") + " " + s.words[1]}
 	}
 	h := k.importNotifyScript(block, s, kind, one)
@@ -246,8 +248,9 @@ func joinNotes(notes ...string) string {
 
 var proxyNamePattern = regexp.MustCompile(`(?i)nginx|haproxy|proxysql|maxscale|httpd|apache|envoy|traefik`)
 
-// suggestService adds a hint if a script or a process check of a database import names a proxy.
-func (d *draft) suggestService(s keepalivedStatement) {
+// suggestServiceImport adds a hint to use --service if the operator imports a database cluster, but
+// a keepalived check monitors a proxy.
+func (d *configDraft) suggestServiceImport(s keepalivedStatement) {
 	if s.words[0] != "vrrp_script" && s.words[0] != "vrrp_track_process" || len(d.hints) > 0 {
 		return
 	}

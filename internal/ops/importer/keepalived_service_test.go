@@ -59,7 +59,7 @@ func instance(lines ...string) string {
 	return "vrrp_instance VI_1 {\ninterface eth0\nvirtual_ipaddress {\n10.77.0.60/24\n}\n" + strings.Join(lines, "\n") + "\n}\n"
 }
 
-func TestService_TranslatesScripts(t *testing.T) {
+func TestKeepalivedImport_TranslatesScripts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		block, tracking string
 		want            []string
@@ -93,7 +93,7 @@ func TestService_TranslatesScripts(t *testing.T) {
 	}
 }
 
-func TestInspectScript(t *testing.T) {
+func TestInspectScript_FindsCommandsThatStartOrStopService(t *testing.T) {
 	starts, stops, stopsKeepalived := scriptEffects{startsService: true}, scriptEffects{stopsService: true}, scriptEffects{stopsKeepalived: true}
 	stopsBoth := scriptEffects{stopsService: true, stopsKeepalived: true}
 	for script, want := range map[string]scriptEffects{
@@ -129,7 +129,7 @@ func TestInspectScript(t *testing.T) {
 	}
 }
 
-func TestService_DisablesScriptsThatControlServices(t *testing.T) {
+func TestKeepalivedImport_DisablesScriptsThatControlServices(t *testing.T) {
 	result, got := importService(t, nil,
 		"lb1.conf", "vrrp_script a {\nscript DIR/a.sh\n}\nvrrp_script b {\nscript DIR/b.sh\n}\n"+
 			instance("track_script {\na\nb\n}", `notify_backup "systemctl stop nginx"`, "notify DIR/log.sh nobody"),
@@ -142,7 +142,7 @@ func TestService_DisablesScriptsThatControlServices(t *testing.T) {
 	}
 }
 
-func TestService_TranslatesOtherTracking(t *testing.T) {
+func TestKeepalivedImport_TranslatesOtherKindsOfHealthCheck(t *testing.T) {
 	_, got := importService(t, nil, "lb1.conf", `
 global_defs {
   script_user monitor
@@ -179,7 +179,7 @@ vrrp_track_process workers {
 		"no file on this host matches DIR/conf.d/*.conf", "IPVS opens no listening socket", "!(preemption)", "!hunter2", "!error")
 }
 
-func TestService_AssignsPriorities(t *testing.T) {
+func TestKeepalivedImport_AssignsNodePriorities(t *testing.T) {
 	both := []string{"lb1, address: 10.77.0.21, prefer: 150}", "lb2, address: 10.77.0.22, prefer: 100}"}
 	for name, tt := range map[string]struct{ files, want []string }{
 		"source address":    {[]string{"b.conf", instance("unicast_src_ip 10.77.0.22"), "a.conf", instance("priority 150", "unicast_src_ip 10.77.0.21")}, both},
@@ -198,7 +198,7 @@ func TestService_AssignsPriorities(t *testing.T) {
 	}
 }
 
-func TestService_MergesTheFilesOfBothHosts(t *testing.T) {
+func TestKeepalivedImport_MergesFilesOfBothHosts(t *testing.T) {
 	file := func(priority string) string {
 		return "global_defs {\nnotification_email { a@example.com }\nsmtp_server 127.0.0.1\n}\nvrrp_script s { script /bin/true }\n" +
 			instance("priority "+priority, "track_script { s }", "notify /bin/true", "notify_master /bin/true")
@@ -213,7 +213,7 @@ func TestService_MergesTheFilesOfBothHosts(t *testing.T) {
 	wantTexts(t, result.Missing.String(), "vrrp_script s differs between the hosts", "different interfaces, eth0 and ens3")
 }
 
-func TestService_AsksAboutCheckOfVIP(t *testing.T) {
+func TestKeepalivedImport_AsksOperatorIfHealthCheckUsesVIP(t *testing.T) {
 	for address, isVIP := range map[string]bool{"10.77.0.60:80": true, "10.77.0.60": true, "110.77.0.60": false} {
 		result, got := importService(t, nil, "lb1.conf", `vrrp_script s { script "curl http://`+address+`" }`+"\n"+instance("track_script { s }"))
 		if strings.Contains(result.Missing.String(), "the check s uses the VIP") != isVIP {
@@ -222,7 +222,7 @@ func TestService_AsksAboutCheckOfVIP(t *testing.T) {
 	}
 }
 
-func TestService_AsksAboutIndependentInstances(t *testing.T) {
+func TestKeepalivedImport_AsksOperatorAboutIndependentVRRPInstances(t *testing.T) {
 	two := "vrrp_script s { script /bin/true }\n" + instance("track_script { s }") + strings.NewReplacer("VI_1", "VI_2", ".60", ".61").Replace(instance())
 	const question = "moves the instances VI_1, VI_2 independently"
 	result, _ := importService(t, nil, "lb1.conf", two)

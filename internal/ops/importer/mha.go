@@ -56,7 +56,7 @@ func unquote(text string) string {
 	return text
 }
 
-func readMHA(d *draft, files []inputFile) error {
+func readMHA(d *configDraft, files []inputFile) error {
 	// The settings in masterha_default.cnf apply unless the application's file overrides them.
 	var defaults, own []iniSection
 	for _, f := range files {
@@ -113,7 +113,7 @@ func readMHA(d *draft, files []inputFile) error {
 }
 
 // importMHAServer imports a server section such as [server1].
-func (d *draft) importMHAServer(s iniSection) {
+func (d *configDraft) importMHAServer(s iniSection) {
 	get := func(name string) string {
 		for _, one := range s.settings {
 			if one.Name == name {
@@ -168,8 +168,8 @@ func mhaServerRules() []rule {
 
 func mhaRules() []rule {
 	return []rule{
-		{names: "repl_user", action: func(_ *draft, s *Setting) { s.markImported("server.replication.user", s.Value) }},
-		{names: "repl_password", action: func(_ *draft, s *Setting) { s.markImported("server.replication.password_file", "repl.password") }},
+		{names: "repl_user", action: func(_ *configDraft, s *Setting) { s.markImported("server.replication.user", s.Value) }},
+		{names: "repl_password", action: func(_ *configDraft, s *Setting) { s.markImported("server.replication.password_file", "repl.password") }},
 		{names: "port", action: importDefaultPort},
 		{names: "user password", outcome: BuiltIn,
 			why: "`baton setup` creates accounts with fewer privileges; this one is passed only to scripts that log in to servers"},
@@ -187,7 +187,7 @@ func mhaRules() []rule {
 	}
 }
 
-func (d *draft) importMHAScript(s Setting, common func(string) string) {
+func (d *configDraft) importMHAScript(s Setting, common func(string) string) {
 	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), sourceSetting: s.Name, runsOn: "new", timeout: time.Minute}
 	var words []string
 	switch s.Name {

@@ -15,7 +15,7 @@ func isMySync(text string) bool {
 		regexp.MustCompile(`(?m)^mysql\s*:`).MatchString(text)
 }
 
-func readMySync(d *draft, files []inputFile) error {
+func readMySync(d *configDraft, files []inputFile) error {
 	d.keys["server.flavor"] = "mysql" // mysync supports only MySQL
 	for _, f := range files {
 		var doc yaml.Node
@@ -32,7 +32,7 @@ func readMySync(d *draft, files []inputFile) error {
 }
 
 // importYAMLMapping applies the rules to every key of a mapping, recursively.
-func (d *draft) importYAMLMapping(f inputFile, above string, n *yaml.Node) {
+func (d *configDraft) importYAMLMapping(f inputFile, above string, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
 		for value.Kind == yaml.AliasNode {
@@ -53,9 +53,9 @@ func (d *draft) importYAMLMapping(f inputFile, above string, n *yaml.Node) {
 	}
 }
 
-// copyToKey returns a rule action that copies the setting's value to a configuration key.
-func copyToKey(key string) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) {
+// copyToConfigKey returns a rule action that copies the setting's value to a configuration key.
+func copyToConfigKey(key string) func(*configDraft, *Setting) {
+	return func(d *configDraft, s *Setting) {
 		if s.Value == "" {
 			s.Outcome, s.Why = BuiltIn, "it is empty"
 			return
@@ -65,10 +65,10 @@ func copyToKey(key string) func(*draft, *Setting) {
 	}
 }
 
-// copyDurationToKey returns a rule action that copies a value in Go's duration format to a
+// copyDurationToConfigKey returns a rule action that copies a value in Go's duration format to a
 // configuration key.
-func copyDurationToKey(key string) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) {
+func copyDurationToConfigKey(key string) func(*configDraft, *Setting) {
+	return func(d *configDraft, s *Setting) {
 		t, err := time.ParseDuration(s.Value)
 		if err != nil || t <= 0 {
 			s.Outcome, s.Why = BuiltIn, "Baton uses its default for "+key
@@ -79,7 +79,7 @@ func copyDurationToKey(key string) func(*draft, *Setting) {
 	}
 }
 
-func importSemiSync(d *draft, s *Setting) {
+func importSemiSync(d *configDraft, s *Setting) {
 	mode := "async"
 	if isTruthy(s.Value) {
 		mode = "lossless"
@@ -90,31 +90,31 @@ func importSemiSync(d *draft, s *Setting) {
 
 func mySyncRules() []rule {
 	return []rule{
-		{names: "hostname", action: func(d *draft, s *Setting) { d.nodeForHost(s.Value); s.markImported("nodes", "") }},
+		{names: "hostname", action: func(d *configDraft, s *Setting) { d.nodeForHost(s.Value); s.markImported("nodes", "") }},
 		{names: "mysql.port", action: importDefaultPort},
-		{names: "mysql.replication_user", action: func(d *draft, s *Setting) {
+		{names: "mysql.replication_user", action: func(d *configDraft, s *Setting) {
 			d.setReplicationAccount(s.Value, "")
 			s.markImported("server.replication.user", s.Value)
 		}},
-		{names: "mysql.replication_password", action: func(d *draft, s *Setting) {
+		{names: "mysql.replication_password", action: func(d *configDraft, s *Setting) {
 			d.setReplicationAccount("", s.Value)
 			s.markImported("server.replication.password_file", "repl.password")
 		}},
-		{names: "mysql.data_dir", action: copyToKey("server.datadir")},
+		{names: "mysql.data_dir", action: copyToConfigKey("server.datadir")},
 		{names: "semi_sync", action: importSemiSync},
-		{names: "rpl_semi_sync_master_wait_for_slave_count", action: copyToKey("durability.acks")},
-		{names: "failover_cooldown", action: copyDurationToKey("automation.cool_down")},
-		{names: "loglevel", action: func(d *draft, s *Setting) {
+		{names: "rpl_semi_sync_master_wait_for_slave_count", action: copyToConfigKey("durability.acks")},
+		{names: "failover_cooldown", action: copyDurationToConfigKey("automation.cool_down")},
+		{names: "loglevel", action: func(d *configDraft, s *Setting) {
 			s.Value = strings.ToLower(s.Value)
-			copyToKey("log.level")(d, s)
+			copyToConfigKey("log.level")(d, s)
 		}},
-		{names: "critical_disk_usage", action: func(d *draft, s *Setting) {
+		{names: "critical_disk_usage", action: func(d *configDraft, s *Setting) {
 			whole, _, _ := strings.Cut(s.Value, ".")
 			d.keys["health.disk.above"] = whole
 			s.markImported("health.disk.above", whole)
 			s.Why = "operators are notified; the primary stays writable"
 		}},
-		{names: "zookeeper.namespace", action: func(d *draft, s *Setting) {
+		{names: "zookeeper.namespace", action: func(d *configDraft, s *Setting) {
 			if d.cluster == "" {
 				d.cluster = deriveName(path.Base(s.Value))
 			}

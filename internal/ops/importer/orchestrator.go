@@ -72,7 +72,7 @@ func stripJSONComments(text string) string {
 	return string(out)
 }
 
-func readOrchestrator(d *draft, files []inputFile) error {
+func readOrchestrator(d *configDraft, files []inputFile) error {
 	var all []Setting
 	for _, f := range files { // a later file overrides an earlier one, as in orchestrator
 		settings, err := parseJSONSettings(f)
@@ -179,7 +179,7 @@ var orchestratorHooks = map[string]hook{
 	"PostGracefulTakeoverProcesses": {phaseEntry: "before: [steady]", runsOn: "new", timeout: 10 * time.Minute},
 }
 
-func (d *draft) importOrchestratorHooks(s Setting, shell string) {
+func (d *configDraft) importOrchestratorHooks(s Setting, shell string) {
 	h, ok := orchestratorHooks[s.Name]
 	switch {
 	case len(s.list) == 0:
@@ -213,7 +213,7 @@ func kebabCase(name string) string {
 }
 
 // importPromotionFilters imports the patterns for hosts that must never be promoted.
-func importPromotionFilters(d *draft, s *Setting) {
+func importPromotionFilters(d *configDraft, s *Setting) {
 	for _, text := range s.list {
 		p, err := regexp.Compile(text)
 		if err != nil {
@@ -225,14 +225,14 @@ func importPromotionFilters(d *draft, s *Setting) {
 	s.markImported("nodes[].never", "")
 }
 
-func explainAutomaticFailover(_ *draft, s *Setting) {
+func explainAutomaticFailover(_ *configDraft, s *Setting) {
 	if len(s.list) == 0 {
 		s.Why = "it is empty, so only operators started failovers. Baton fails over automatically; `baton pause` disables that"
 	}
 }
 
 // importConsulKey adds an endpoint that writes the Consul key that orchestrator wrote below prefix.
-func importConsulKey(d *draft, s *Setting, prefix string) {
+func importConsulKey(d *configDraft, s *Setting, prefix string) {
 	if s.Value == "" {
 		s.Outcome, s.Why = BuiltIn, "it is not set"
 		return
@@ -254,7 +254,7 @@ func importConsulKey(d *draft, s *Setting, prefix string) {
 	s.Why = "the key " + prefix + "/" + name + " gets the primary's address and port; hostname, port, ipv4 and ipv6 below it are not written"
 }
 
-func importSitePattern(d *draft, s *Setting) {
+func importSitePattern(d *configDraft, s *Setting) {
 	p, err := regexp.Compile(s.Value)
 	if s.Value == "" || err != nil || p.NumSubexp() != 1 {
 		s.Outcome, s.Why = NoEquivalent, "set site: on every node"
@@ -264,22 +264,22 @@ func importSitePattern(d *draft, s *Setting) {
 	s.markImported("nodes[].site", "")
 }
 
-func importDiscoverySeeds(d *draft, s *Setting) {
+func importDiscoverySeeds(d *configDraft, s *Setting) {
 	for _, server := range s.list {
 		d.nodeForServer(server)
 	}
 	s.markImported("nodes", "")
 }
 
-func importDefaultPort(d *draft, s *Setting) {
+func importDefaultPort(d *configDraft, s *Setting) {
 	if s.Value != "" && s.Value != "3306" {
 		d.keys["server.port"] = s.Value
 	}
 	s.markImported("server.port", s.Value)
 }
 
-func importCoolDown(unit time.Duration) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) { d.importDuration(s, "automation.cool_down", unit) }
+func importCoolDown(unit time.Duration) func(*configDraft, *Setting) {
+	return func(d *configDraft, s *Setting) { d.importDuration(s, "automation.cool_down", unit) }
 }
 
 func orchestratorRules(get func(string) string) []rule {
@@ -290,7 +290,7 @@ func orchestratorRules(get func(string) string) []rule {
 		{names: "RecoveryPeriodBlockMinutes", action: importCoolDown(time.Minute)},
 		{names: "PromotionIgnoreHostnameFilters", action: importPromotionFilters},
 		{names: "DataCenterPattern", action: importSitePattern},
-		{names: "ConsulAddress", action: func(d *draft, s *Setting) { importConsulKey(d, s, get("KVClusterMasterPrefix")) }},
+		{names: "ConsulAddress", action: func(d *configDraft, s *Setting) { importConsulKey(d, s, get("KVClusterMasterPrefix")) }},
 		{names: "KVClusterMasterPrefix", outcome: BuiltIn, why: "it is part of the key for ConsulAddress"},
 		{names: "RecoverMasterClusterFilters", outcome: BuiltIn, why: "Baton fails over automatically", action: explainAutomaticFailover},
 		{names: "ProcessesShellCommand", outcome: BuiltIn, why: "the hooks specify the shell if it is not bash"},

@@ -12,7 +12,7 @@ type replicationAccount struct{ user, password string }
 // adoptReplicationAccount imports the account only if the files contain both its name and its
 // clear-text password. Otherwise Baton creates its own account, because a generated password would
 // not match the existing one.
-func (d *draft) adoptReplicationAccount() {
+func (d *configDraft) adoptReplicationAccount() {
 	if a := d.replicationAccount; a.user != "" && a.password != "" {
 		d.keys["server.replication.user"] = generate.Quote(a.user)
 		d.addSecret("repl.password", a.password)

@@ -35,9 +35,9 @@ var repmanLegacyNames = map[string]string{
 // tomlSection holds the settings of one section.
 type tomlSection map[string]Setting
 
-func readReplicationManager(d *draft, files []inputFile) error {
-	// [Default] applies unless the cluster's section overrides it. Each file in cluster.d has one
-	// cluster section.
+func readReplicationManager(d *configDraft, files []inputFile) error {
+	// The settings of the [Default] section apply unless the cluster's own section overrides them.
+	// Each file in cluster.d has one cluster section.
 	defaults, clusters := tomlSection{}, map[string]tomlSection{}
 	for _, f := range files {
 		if err := readTOML(f, defaults, clusters); err != nil {
@@ -84,7 +84,7 @@ func readReplicationManager(d *draft, files []inputFile) error {
 }
 
 // selectClusterSection returns the name of the section for the cluster to import.
-func (d *draft) selectClusterSection(clusters map[string]tomlSection, defaults tomlSection) (string, error) {
+func (d *configDraft) selectClusterSection(clusters map[string]tomlSection, defaults tomlSection) (string, error) {
 	names := slices.Sorted(maps.Keys(clusters))
 	for _, name := range names {
 		if d.flagValues.Cluster != "" && (strings.EqualFold(name, d.flagValues.Cluster) || deriveName(name) == d.flagValues.Cluster) {
@@ -158,8 +158,8 @@ func forEachCSV(text string, f func(string)) {
 	}
 }
 
-func importRepmanScript(event, when string) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) {
+func importRepmanScript(event, when string) func(*configDraft, *Setting) {
+	return func(d *configDraft, s *Setting) {
 		if s.Value == "" {
 			s.Outcome, s.Why = BuiltIn, "no script is configured"
 			return
@@ -172,8 +172,8 @@ func importRepmanScript(event, when string) func(*draft, *Setting) {
 }
 
 // importProxySQL returns a rule action that adds a ProxySQL endpoint.
-func importProxySQL(get func(string) string) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) {
+func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
+	return func(d *configDraft, s *Setting) {
 		if !isTruthy(s.Value) {
 			s.Outcome, s.Why = BuiltIn, "it is disabled"
 			return
@@ -209,20 +209,20 @@ func importProxySQL(get func(string) string) func(*draft, *Setting) {
 
 func repmanRules(get func(string) string) []rule {
 	return []rule{
-		{names: "db-servers-hosts", action: func(d *draft, s *Setting) {
+		{names: "db-servers-hosts", action: func(d *configDraft, s *Setting) {
 			forEachCSV(s.Value, func(server string) { d.nodeForServer(server) })
 			s.markImported("nodes", "")
 		}},
-		{names: "db-servers-prefered-master", action: func(d *draft, s *Setting) {
+		{names: "db-servers-prefered-master", action: func(d *configDraft, s *Setting) {
 			prefer := 10
 			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).preference = prefer; prefer-- })
 			s.markImported("nodes[].prefer", "")
 		}},
-		{names: "db-servers-ignored-hosts", action: func(d *draft, s *Setting) {
+		{names: "db-servers-ignored-hosts", action: func(d *configDraft, s *Setting) {
 			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).neverPromote = true })
 			s.markImported("nodes[].never", "")
 		}},
-		{names: "replication-credential", action: func(d *draft, s *Setting) {
+		{names: "replication-credential", action: func(d *configDraft, s *Setting) {
 			user, password := splitCredential(s.Value)
 			d.setReplicationAccount(user, password)
 			s.markImported("server.replication.user", user)
@@ -231,8 +231,8 @@ func repmanRules(get func(string) string) []rule {
 		{names: "failover-pre-script", action: importRepmanScript("failover-pre-script", "before: [promoting]")},
 		{names: "failover-post-script", action: importRepmanScript("failover-post-script", "before: [steady]")},
 		{names: "failover-time-limit", action: importCoolDown(time.Second)},
-		{names: "switchover-wait-kill", action: func(d *draft, s *Setting) { d.importDuration(s, "timing.drain", time.Millisecond) }},
-		{names: "autorejoin-flashback", action: func(d *draft, s *Setting) {
+		{names: "switchover-wait-kill", action: func(d *configDraft, s *Setting) { d.importDuration(s, "timing.drain", time.Millisecond) }},
+		{names: "autorejoin-flashback", action: func(d *configDraft, s *Setting) {
 			if !isTruthy(s.Value) {
 				s.Outcome, s.Why = BuiltIn, "unacknowledged transactions are rewound if the server supports it: rejoin.unacknowledged"
 				return
@@ -245,7 +245,7 @@ func repmanRules(get func(string) string) []rule {
 			s.markImported("rejoin.unacknowledged", "rewind")
 		}},
 		{names: "proxysql", action: importProxySQL(get)},
-		{names: "mail-to", action: func(d *draft, s *Setting) {
+		{names: "mail-to", action: func(d *configDraft, s *Setting) {
 			var to []string
 			forEachCSV(s.Value, func(one string) { to = append(to, one) })
 			d.addMailTarget(get("mail-smtp-addr"), get("mail-from"), to)
@@ -254,7 +254,7 @@ func repmanRules(get func(string) string) []rule {
 				s.Outcome, s.Key, s.Why = NoEquivalent, "", "no mail server is configured: add one in notify.targets"
 			}
 		}},
-		{names: "mail-from mail-smtp-addr", action: func(_ *draft, s *Setting) { s.markImported("notify.targets", "mail") }},
+		{names: "mail-from mail-smtp-addr", action: func(_ *configDraft, s *Setting) { s.markImported("notify.targets", "mail") }},
 		{names: "mail-*", outcome: NoEquivalent, why: "see user, password_file and security at notify.targets"},
 		{names: "proxysql-*", outcome: BuiltIn, why: "it is part of the proxysql endpoint, if there is one"},
 

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// serviceDraft is the service block while it is being built.
+// serviceDraft holds the service section of the Baton configuration while it is being built.
 type serviceDraft struct {
 	ports     []int
 	instances []string // the keepalived instances that the operator selected
@@ -36,8 +36,8 @@ func newServiceDraft(o Options) *serviceDraft {
 	return s
 }
 
-// ask records a decision that the operator must make before the configuration can be used.
-func (d *draft) ask(key, problem, remedy string) {
+// requireOperatorDecision records a decision that the operator must make before the configuration can be used.
+func (d *configDraft) requireOperatorDecision(key, problem, remedy string) {
 	f := config.Finding{Key: key, Problem: problem, Remedy: remedy, Severity: config.Error}
 	if !slices.Contains(d.questions, f) {
 		d.questions = append(d.questions, f)
@@ -46,7 +46,7 @@ func (d *draft) ask(key, problem, remedy string) {
 
 // unusedCheckName returns a valid check name that is similar to text and that no check has yet.
 func (s *serviceDraft) unusedCheckName(text string) string {
-	const maxLength = 28 // leaves room for a number
+	const maxLength = 28 // leaves room for a numeric suffix that makes the name unique
 	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
 	base := strings.Join(words, "-")
 	base = strings.TrimSuffix(base[:min(len(base), maxLength)], "-")

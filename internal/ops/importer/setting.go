@@ -41,11 +41,11 @@ type rule struct {
 	why     string
 	// action writes the setting to the configuration. It may change the setting's outcome and
 	// explanation.
-	action func(d *draft, s *Setting)
+	action func(d *configDraft, s *Setting)
 }
 
 // applyRules applies the first rule that matches the setting and records the outcome.
-func (d *draft) applyRules(rules []rule, s Setting) {
+func (d *configDraft) applyRules(rules []rule, s Setting) {
 	s.Outcome, s.Why = Unknown, "baton import does not know this setting"
 	if r, ok := findRule(rules, s.Name); ok {
 		s.Outcome, s.Why = r.outcome, r.why
@@ -72,7 +72,7 @@ func findRule(rules []rule, name string) (rule, bool) {
 }
 
 // recordSetting adds a setting to the report, with secret values redacted.
-func (d *draft) recordSetting(s Setting) {
+func (d *configDraft) recordSetting(s Setting) {
 	if s.Value != "" && secretNamePattern.MatchString(s.Name) {
 		s.Value = "(secret)"
 	}
