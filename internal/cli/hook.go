@@ -47,15 +47,15 @@ func newOrchestratorHook(e *Env) *cobra.Command {
 	var shell string
 	cmd := &cobra.Command{
 		Use: "orchestrator LIST COMMAND...", Short: "Run the commands of an orchestrator hook list",
-		Long: `LIST is one of ` + strings.Join(legacyhook.OrchestratorLists(), ", ") + `.
+		Long: `LIST is one of ` + strings.Join(legacyhook.OrchestratorHookNames(), ", ") + `.
 Placeholders such as {failedHost} and {successorHost} are replaced, and the environment has
 ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & is not waited for.`,
 		Example: "  baton hook orchestrator PostFailoverProcesses 'logger {failedHost} failed, {successorHost} took over'",
-		Args:    hookArgs(legacyhook.OrchestratorLists(), 1000),
+		Args:    hookArgs(legacyhook.OrchestratorHookNames(), 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
+			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				host, err := os.Hostname()
-				return legacyhook.Orchestrator(event, host, args[0], shell, args[1:]), err
+				return legacyhook.OrchestratorScriptCalls(event, host, args[0], shell, args[1:]), err
 			})
 		},
 	}
@@ -77,7 +77,7 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 		Example: "  baton hook mha master_ip_failover_script /usr/local/bin/master_ip_failover",
 		Args:    hookArgs(legacyhook.MHAScripts(), 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
+			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				if passwordFile != "" {
 					password, err := config.ReadPasswordFile(passwordFile)
 					if err != nil {
@@ -119,7 +119,7 @@ primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the pr
 		Example: "  baton hook keepalived notify --instance VI_1 /etc/keepalived/notify.sh",
 		Args:    hookArgs(keywords, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.Call, error) {
+			return e.runLegacyHook(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				return k.ScriptCalls(event, args[0], args[1]), nil
 			})
 		},
@@ -140,8 +140,8 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 		Example: "  baton hook replication-manager failover-post-script /usr/local/bin/after",
 		Args:    hookArgs(scripts, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
-				return legacyhook.ReplicationManager(event, args[1]), nil
+			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
+				return legacyhook.ReplicationManagerScriptCalls(event, args[1]), nil
 			})
 		},
 	}
@@ -162,7 +162,7 @@ func hookArgs(names []string, most int) cobra.PositionalArgs {
 }
 
 // runLegacyHook reads the hook's event and runs the scripts for that event in order.
-func (e *Env) runLegacyHook(ctx context.Context, hosts []string, calls func(legacyhook.Event) ([]legacyhook.Call, error)) error {
+func (e *Env) runLegacyHook(ctx context.Context, hosts []string, calls func(legacyhook.Event) ([]legacyhook.ScriptCall, error)) error {
 	event, err := e.readHookEvent(hosts)
 	if err != nil {
 		return err
@@ -228,7 +228,7 @@ func (e *Env) readHookEvent(hosts []string) (legacyhook.Event, error) {
 
 // runScript runs a script. It sets HOME if that is missing, because many scripts look for their
 // files there.
-func (e *Env) runScript(ctx context.Context, c legacyhook.Call) error {
+func (e *Env) runScript(ctx context.Context, c legacyhook.ScriptCall) error {
 	run := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
 	run.Env = append(os.Environ(), c.Env...)
 	if self, err := user.Current(); err == nil && os.Getenv("HOME") == "" {

@@ -68,8 +68,8 @@ func (e Event) joinOtherServers(but cluster.NodeName, text func(Server) string) 
 	return strings.Join(all, ",")
 }
 
-// Call is one invocation of a script.
-type Call struct {
+// ScriptCall is one invocation of a script.
+type ScriptCall struct {
 	Args []string
 	Env  []string // variables added to the hook's environment
 	// Background means that the hook does not wait for the script.
@@ -86,9 +86,9 @@ func shellCommand(script string, args ...string) []string {
 	return append([]string{"sh", "-c", script + ` "$@"`, "sh"}, args...)
 }
 
-// ReplicationManager returns the invocation of replication-manager's failover-pre-script or
+// ReplicationManagerScriptCalls returns the invocation of replication-manager's failover-pre-script or
 // failover-post-script.
-func ReplicationManager(e Event, script string) []Call {
+func ReplicationManagerScriptCalls(e Event, script string) []ScriptCall {
 	if !e.changesPrimary() {
 		return nil
 	}
@@ -98,7 +98,7 @@ func ReplicationManager(e Event, script string) []Call {
 	}
 	// The two empty arguments between the ports and the kind are the MaxScale names of the servers.
 	from, to := e.server(e.From), e.server(e.To)
-	return []Call{{Args: []string{script, from.Host, to.Host, from.port(), to.port(), "", "", kind}}}
+	return []ScriptCall{{Args: []string{script, from.Host, to.Host, from.port(), to.port(), "", "", kind}}}
 }
 
 // Keepalived holds the instance, group and priority that are passed to keepalived scripts.
@@ -109,7 +109,7 @@ type Keepalived struct {
 
 // ScriptCalls returns the invocations of notify, notify_master or notify_backup on the node that
 // gains the primary role and on the node that loses it.
-func (k Keepalived) ScriptCalls(e Event, keyword, script string) []Call {
+func (k Keepalived) ScriptCalls(e Event, keyword, script string) []ScriptCall {
 	state := ""
 	switch {
 	case e.From == e.To:
@@ -126,9 +126,9 @@ func (k Keepalived) ScriptCalls(e Event, keyword, script string) []Call {
 	case state == "":
 		return nil
 	case keyword == "notify":
-		return []Call{{Args: shellCommand(script, kind, name, state, cmp.Or(k.Priority, "100"))}}
+		return []ScriptCall{{Args: shellCommand(script, kind, name, state, cmp.Or(k.Priority, "100"))}}
 	case keyword == "notify_"+strings.ToLower(state):
-		return []Call{{Args: shellCommand(script)}}
+		return []ScriptCall{{Args: shellCommand(script)}}
 	}
 	return nil
 }

@@ -51,9 +51,9 @@ func TestScripts_NotCalledIfPrimaryIsUnchanged(t *testing.T) {
 		e := newEvent(cluster.PhaseSteady, false)
 		e.From = from
 		calls := slices.Concat(
-			Orchestrator(e, "db2", "PostFailoverProcesses", "bash", []string{"x"}),
+			OrchestratorScriptCalls(e, "db2", "PostFailoverProcesses", "bash", []string{"x"}),
 			MHA{}.ScriptCalls(e, "report_script", "x"),
-			ReplicationManager(e, "x"))
+			ReplicationManagerScriptCalls(e, "x"))
 		if len(calls) > 0 {
 			t.Errorf("from %q: %v", from, calls)
 		}
@@ -65,7 +65,7 @@ func TestOrchestrator_PlaceholdersMatchEnvironment(t *testing.T) {
 	e := newEvent(cluster.PhaseSteady, true)
 	for _, f := range orchestratorVariables(e, "db2", true) {
 		for _, name := range strings.Fields(f.placeholders) {
-			call := Orchestrator(e, "db2", "PostFailoverProcesses", "bash", []string{"<{" + name + "}> &"})[0]
+			call := OrchestratorScriptCalls(e, "db2", "PostFailoverProcesses", "bash", []string{"<{" + name + "}> &"})[0]
 			if got := call.Args[2]; got != "<"+f.value+"> " || !call.Background {
 				t.Errorf("{%s} is %q, in the background: %t", name, got, call.Background)
 			}

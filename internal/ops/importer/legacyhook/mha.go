@@ -24,7 +24,7 @@ func MHAScripts() []string {
 // ScriptCalls returns the invocations of an MHA script for an event. master_ip_failover_script,
 // report_script and shutdown_script run for failovers, and master_ip_online_change_script runs for
 // switchovers.
-func (m MHA) ScriptCalls(e Event, parameter, script string) []Call {
+func (m MHA) ScriptCalls(e Event, parameter, script string) []ScriptCall {
 	if !e.changesPrimary() || e.Planned != (parameter == "master_ip_online_change_script") {
 		return nil
 	}
@@ -37,7 +37,7 @@ func (m MHA) ScriptCalls(e Event, parameter, script string) []Call {
 	switch parameter {
 	case "master_ip_failover_script":
 		if stops {
-			args = append(orig, m.stopArgs(from)...)
+			args = append(orig, m.stopOldMasterArgs(from)...)
 			break
 		}
 		args = append([]string{"--command=start", "--ssh_user=" + m.SSHUser}, append(orig, next...)...)
@@ -50,7 +50,7 @@ func (m MHA) ScriptCalls(e Event, parameter, script string) []Call {
 		args = append(append(append(args, orig...), m.accountArgs("orig")...), append(next, m.accountArgs("new")...)...)
 		args = append(args, "--orig_master_ssh_user="+m.SSHUser, "--new_master_ssh_user="+m.SSHUser, "--orig_master_is_new_slave")
 	case "shutdown_script":
-		args = append(m.stopArgs(from), "--host="+from.Host, "--ip="+from.IP.String(), "--port="+from.port())
+		args = append(m.stopOldMasterArgs(from), "--host="+from.Host, "--ip="+from.IP.String(), "--port="+from.port())
 	case "report_script":
 		slaves := Event{Servers: e.Servers}
 		slaves.Servers = nil
@@ -64,12 +64,12 @@ func (m MHA) ScriptCalls(e Event, parameter, script string) []Call {
 			"--subject=" + e.Cluster + ": MySQL Master failover " + from.Host + " to " + to.Host + " succeeded",
 			"--body=Master " + from.Host + " is down. " + to.Host + " took over."}
 	}
-	return []Call{{Args: shellCommand(script, args...), AllowedExitCode: 10}}
+	return []ScriptCall{{Args: shellCommand(script, args...), AllowedExitCode: 10}}
 }
 
-// stopArgs returns the arguments with which MHA asks a script to stop the old master, over ssh if
+// stopOldMasterArgs returns the arguments with which MHA asks a script to stop the old master, over ssh if
 // the host is reachable.
-func (m MHA) stopArgs(old Server) []string {
+func (m MHA) stopOldMasterArgs(old Server) []string {
 	if m.IsReachable(old) {
 		return []string{"--command=stopssh", "--ssh_user=" + m.SSHUser}
 	}

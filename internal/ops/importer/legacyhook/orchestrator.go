@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// OrchestratorLists returns the names of the supported orchestrator command lists.
-func OrchestratorLists() []string {
+// OrchestratorHookNames returns the names of the supported orchestrator command lists.
+func OrchestratorHookNames() []string {
 	return []string{"OnFailureDetectionProcesses", "PreFailoverProcesses", "PostMasterFailoverProcesses",
 		"PostFailoverProcesses", "PreGracefulTakeoverProcesses", "PostGracefulTakeoverProcesses"}
 }
 
-// Orchestrator returns the invocations for one of orchestrator's hook lists, such as
+// OrchestratorScriptCalls returns the invocations for one of orchestrator's hook lists, such as
 // PreFailoverProcesses, in order. host is this node's host name.
-func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
+func OrchestratorScriptCalls(e Event, host, list, shell string, commands []string) []ScriptCall {
 	planned := strings.Contains(list, "Graceful")
 	if !e.changesPrimary() || planned && !e.Planned {
 		return nil
@@ -31,12 +31,12 @@ func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
 		}
 	}
 
-	var calls []Call
+	var calls []ScriptCall
 	for _, command := range commands {
 		text := strings.TrimSpace(command)
 		background := strings.HasSuffix(text, "&") && !strings.HasSuffix(text, "&&")
 		text = strings.TrimRight(text, "&")
-		calls = append(calls, Call{
+		calls = append(calls, ScriptCall{
 			Args: []string{shell, "-c", strings.NewReplacer(replaced...).Replace(text)}, Env: env,
 			Background: background, AbortOnFailure: !strings.HasPrefix(list, "Post"),
 		})
