@@ -70,7 +70,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	}
 
 	own := join.KeyPair{Cert: []byte(request.Cert), Key: []byte(request.Key)}
-	bundle, found := join.BuildBundle(c, n, own)
+	bundle, found := join.BuildNodeFileBundle(c, n, own)
 	if bad := found.Errors(); len(bad) > 0 {
 		return result, newAPIError(http.StatusBadRequest, "", "%s cannot be a node of this cluster: %s", name, formatFindings(bad))
 	}

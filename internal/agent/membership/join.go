@@ -44,11 +44,11 @@ func invitedNode(i join.Invitation) config.Node {
 }
 
 func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.Bundle, error) {
-	own, err := i.Unseal(secret)
+	own, err := i.DecryptKeyPair(secret)
 	if err != nil {
 		return join.Bundle{}, err
 	}
-	b, found := join.BuildBundle(m.opts.ActiveConfig(), invitedNode(i), own)
+	b, found := join.BuildNodeFileBundle(m.opts.ActiveConfig(), invitedNode(i), own)
 	return m.withSoftwareVersions(b), found.Err()
 }
 

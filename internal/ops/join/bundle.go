@@ -21,9 +21,9 @@ const (
 	maxBundleBytes = 512 << 10
 )
 
-// BuildBundle returns the files that a new node needs, and any problems with them. If the given key
+// BuildNodeFileBundle returns the files that a new node needs, and any problems with them. If the given key
 // pair has no certificate, the result serves only to check that the node can be added.
-func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
+func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
 	refuse := func(err error) (Bundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
@@ -99,7 +99,8 @@ func validateNodeConfig(c *config.Config, dir string, text []byte) (*config.Conf
 	if next.IsWitness() {
 		return next, found
 	}
-	// A witness does not have the database passwords, so it cannot pass them on.
+	// Check that the new node gets all its passwords. A witness does not have the database
+	// passwords, so it cannot send them to a new data node.
 	_, bad := next.Passwords()
 	for i := range bad {
 		bad[i].File, bad[i].Line = "", 0
@@ -136,7 +137,7 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 		}
 		isNamed := slices.Contains(named, path)
 		if info.Size() > maxFileBytes && !isNamed {
-			return nil // an agent does not need a large file that is not referenced
+			return nil // skip a large file that the configuration does not refer to
 		}
 		content, err := os.ReadFile(path)
 		if err != nil {

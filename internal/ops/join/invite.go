@@ -162,8 +162,8 @@ func (i Invitation) HasSecret(secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hashSecret(secret))) == 1
 }
 
-// Unseal decrypts the node's certificate and key with the secret.
-func (i Invitation) Unseal(secret string) (p KeyPair, err error) {
+// DecryptKeyPair decrypts the node's certificate and key with the secret.
+func (i Invitation) DecryptKeyPair(secret string) (p KeyPair, err error) {
 	box, err := newAEAD(secret)
 	if err != nil {
 		return p, err
@@ -228,8 +228,8 @@ func (b Bundle) Encode() ([]byte, error) {
 	return json.MarshalIndent(b, "", "  ")
 }
 
-// ReadBundle parses the output of Encode.
-func ReadBundle(text []byte) (b Bundle, err error) {
+// ParseNodeFileBundle parses the output of Encode.
+func ParseNodeFileBundle(text []byte) (b Bundle, err error) {
 	err = json.Unmarshal(text, &b)
 	switch {
 	case err != nil:

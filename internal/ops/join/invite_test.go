@@ -58,16 +58,16 @@ func TestInvitation_DecryptionRequiresSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := made.Unseal(secret); err != nil || !reflect.DeepEqual(got, pair) {
+	if got, err := made.DecryptKeyPair(secret); err != nil || !reflect.DeepEqual(got, pair) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	other := join.NewSecret()
-	if _, err := made.Unseal(other); err == nil || made.HasSecret(other) || !made.HasSecret(secret) {
+	if _, err := made.DecryptKeyPair(other); err == nil || made.HasSecret(other) || !made.HasSecret(secret) {
 		t.Errorf("another secret matches or decrypts the invitation: %v", err)
 	}
 	stolen := made
 	stolen.Node.Name = "db5"
-	if _, err := stolen.Unseal(secret); err == nil {
+	if _, err := stolen.DecryptKeyPair(secret); err == nil {
 		t.Error("the invitation was decrypted under another node's name")
 	}
 	if made.IsExpired(now.Add(59*time.Minute)) || !made.IsExpired(now.Add(time.Hour)) || !(join.Invitation{}).IsExpired(now) {
@@ -82,12 +82,12 @@ func TestNodeFileBundle_EncodingRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := join.ReadBundle(text); err != nil || !reflect.DeepEqual(got, b) {
+	if got, err := join.ParseNodeFileBundle(text); err != nil || !reflect.DeepEqual(got, b) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for typed, want := range map[string]string{"node: db4\n": "not created by", "{}": "another version",
 		`{"schema":1,"node":"db4"}`: "no configuration"} {
-		if _, err := join.ReadBundle([]byte(typed)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := join.ParseNodeFileBundle([]byte(typed)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", typed, err, want)
 		}
 	}

@@ -106,7 +106,7 @@ func computeHostID() string {
 func (j *joiningHost) loadNodeFiles(ctx context.Context) error {
 	text := strings.TrimSpace(j.Invitation)
 	if content, err := os.ReadFile(text); err == nil {
-		if j.bundle, err = join.ReadBundle(content); err != nil {
+		if j.bundle, err = join.ParseNodeFileBundle(content); err != nil {
 			return fmt.Errorf("read %s: %w", text, err)
 		}
 		j.invitation, err = join.ParseToken(j.bundle.Token)
