@@ -30,7 +30,7 @@ func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) 
 		}
 		start, checkedAt = server.Incarnation, now
 		call, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
-		unfit, filters, err := preflight.CheckPrimaryFitness(call, c, db.Account{User: c.ServerConfigOf(c.Node).User,
+		unfit, filters, err := preflight.CheckSuitableAsPrimary(call, c, db.Account{User: c.ServerConfigOf(c.Node).User,
 			Password: a.activeConfig().passwords.Agent.Reveal()})
 		cancel()
 		if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// addFiltersAndDelay adds the local server's binlog filters, replication filters and replication
+// addReplicationFiltersAndDelay adds the local server's binlog filters, replication filters and replication
 // delay to the ServerInfo.
-func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account, seen *config.ServerInfo) error {
+func addReplicationFiltersAndDelay(ctx context.Context, server config.Server, a db.Account, seen *config.ServerInfo) error {
 	pool, err := openPool("unix", server.Socket, a, nil)
 	if err != nil {
 		return err
@@ -91,13 +91,13 @@ func withoutVirtualSchemas(databases string) string {
 	}), ",")
 }
 
-// CheckPrimaryFitness returns the reasons why the local server's settings make it unsuitable as
+// CheckSuitableAsPrimary returns the reasons why the local server's settings make it unsuitable as
 // primary, or "" if there are none. It also returns the server's filters.
-func CheckPrimaryFitness(ctx context.Context, c *config.Config, agent db.Account) (why string, filters []string, err error) {
+func CheckSuitableAsPrimary(ctx context.Context, c *config.Config, agent db.Account) (why string, filters []string, err error) {
 	server := c.ServerConfigOf(c.Node)
 	seen, err := readServerInfo(ctx, "unix", server.Socket, agent)
 	if err == nil && seen.Unsupported == nil {
-		err = addFiltersAndDelay(ctx, server, agent, &seen)
+		err = addReplicationFiltersAndDelay(ctx, server, agent, &seen)
 	}
 	if err != nil || seen.Unsupported != nil {
 		return "", nil, err

@@ -62,7 +62,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	if h.Config.IsWitness() {
 		return seen, nil
 	}
-	gate := fence.GateConfig{Cluster: h.Config.Cluster, TrafficScope: fenceScope(h.Config)}
+	gate := fence.GateConfig{Cluster: h.Config.Cluster, TrafficScope: fencedTrafficScope(h.Config)}
 	switch err := fence.CheckGateSupport(ctx, gate); {
 	case errors.Is(err, fence.ErrMissingKernelFeature):
 		seen.MissingGateFeature = oneLine(err)
@@ -72,7 +72,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 		seen.SocketDestroyError = oneLine(fence.CheckSocketDestroySupport(ctx))
 	}
 	seen.SocketUnits = ActiveSocketUnits(ctx, h.Config.ServerConfigOf(h.Config.Node))
-	seen.NftablesRulesetFlushers = h.findRulesetFlushers()
+	seen.NftablesRulesetFlushers = h.findNftablesFlushSources()
 	seen.RecloneProblems = recloneProblems(h.Config.ServerConfigOf(h.Config.Node))
 	seen.Mismatches, err = vipMismatches(h.Config)
 	return seen, err
@@ -144,17 +144,17 @@ func isClockSynchronised() (bool, error) {
 }
 
 func (h Host) clockSource() string {
-	b, err := os.ReadFile(h.path("/sys/devices/system/clocksource/clocksource0/current_clocksource"))
+	b, err := os.ReadFile(h.pathUnderRoot("/sys/devices/system/clocksource/clocksource0/current_clocksource"))
 	if err != nil {
 		return "" // the clock source is unknown
 	}
 	return strings.TrimSpace(string(b))
 }
 
-func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
+func (h Host) pathUnderRoot(p string) string { return filepath.Join("/", h.root, p) }
 
-// fenceScope returns the database ports and the node addresses that the firewall gate applies to.
-func fenceScope(c *config.Config) fence.TrafficScope {
+// fencedTrafficScope returns the database ports and the node addresses that the firewall gate applies to.
+func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	own := c.ServerConfigOf(c.Node)
 	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
@@ -223,14 +223,14 @@ var (
 		"/etc/systemd/system/nftables.service", "/etc/systemd/system/nftables.service.d/*.conf"}
 )
 
-// findRulesetFlushers returns the rule files that remove all tables when they are loaded, and the
+// findNftablesFlushSources returns the rule files that remove all tables when they are loaded, and the
 // enabled units that do so when they are stopped or reloaded.
-func (h Host) findRulesetFlushers() []string {
-	enabled, _ := filepath.Glob(h.path("/etc/systemd/system/*.wants/nftables.service")) // the patterns are valid constants
+func (h Host) findNftablesFlushSources() []string {
+	enabled, _ := filepath.Glob(h.pathUnderRoot("/etc/systemd/system/*.wants/nftables.service")) // the patterns are valid constants
 	var found []string
 	scan := func(patterns []string) {
 		for _, p := range patterns {
-			files, _ := filepath.Glob(h.path(p))
+			files, _ := filepath.Glob(h.pathUnderRoot(p))
 			for _, f := range files {
 				if containsFlushRuleset(f) && !slices.ContainsFunc(found, func(other string) bool { return sameFile(f, other) }) {
 					found = append(found, f)

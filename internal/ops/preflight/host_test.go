@@ -255,7 +255,7 @@ func TestHostInspect_FindsFilesThatFlushNftablesRuleset(t *testing.T) {
 			}
 
 			var got []string
-			for _, f := range (Host{root: root}).findRulesetFlushers() {
+			for _, f := range (Host{root: root}).findNftablesFlushSources() {
 				got = append(got, strings.TrimPrefix(f, root+"/"))
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {

@@ -20,7 +20,7 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	var err error
-	// A rejected login is reported in a separate finding.
+	// Ignore an access-denied error here, because another check reports the rejected login.
 	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErAccessDenied {
 		seen.KeylessTablesError = err.Error()
 	}
@@ -38,7 +38,8 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	defer pool.Close()
 	pool.SetMaxOpenConns(1) // one connection, so that the session variable below applies
 
-	// Without the privilege, information_schema silently omits tables.
+	// Test for the global SELECT privilege first. Without it, information_schema silently omits
+	// tables.
 	if _, err := queryRows(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == sqlbase.ErTableAccessDenied {
 		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
 	} else if err != nil {
@@ -59,7 +60,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	if err != nil {
 		return nil, fmt.Errorf("list the unique keys: %w", err)
 	}
-	keyless := withoutUsableKey(tables, keyParts)
+	keyless := tablesWithoutUsableKey(tables, keyParts)
 	if len(keyless) == 0 {
 		return nil, nil
 	}
@@ -77,7 +78,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	var found []config.TableSize
 	counted := 0
 	for _, row := range sizes {
-		t := tableOf(row)
+		t := tableNameFromRow(row)
 		if !keyless[t] || row["n"] == "" { // an SQL view has no row count
 			continue
 		}
@@ -111,22 +112,22 @@ func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
 
 type tableName struct{ schema, name string }
 
-func tableOf(row map[string]string) tableName { return tableName{row["db"], row["name"]} }
+func tableNameFromRow(row map[string]string) tableName { return tableName{row["db"], row["name"]} }
 
-// withoutUsableKey returns the tables that have no unique key whose columns are all NOT NULL.
-func withoutUsableKey(tables, keyParts []map[string]string) map[tableName]bool {
+// tablesWithoutUsableKey returns the tables that have no unique key whose columns are all NOT NULL.
+func tablesWithoutUsableKey(tables, keyParts []map[string]string) map[tableName]bool {
 	type key struct {
 		table tableName
 		index string
 	}
 	nullable := map[key]bool{}
 	for _, part := range keyParts {
-		k := key{tableOf(part), part["idx"]}
+		k := key{tableNameFromRow(part), part["idx"]}
 		nullable[k] = nullable[k] || part["nullable"] == "YES"
 	}
 	keyless := map[tableName]bool{}
 	for _, row := range tables {
-		keyless[tableOf(row)] = true
+		keyless[tableNameFromRow(row)] = true
 	}
 	for k, isNullable := range nullable {
 		if !isNullable {

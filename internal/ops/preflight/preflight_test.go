@@ -326,7 +326,7 @@ func TestCheck_ReportsSettingsUnsuitableForPrimary(t *testing.T) {
 	}
 }
 
-func TestCheck_DuplicateServerID(t *testing.T) {
+func TestCheck_ReportsDuplicateServerID(t *testing.T) {
 	t.Parallel()
 	one := startConfiguredServer(t, dbtest.Options{ID: 7})
 	two := startConfiguredServer(t, dbtest.Options{ID: 7, Bind: "127.0.0.2"})
@@ -341,7 +341,7 @@ func TestCheck_DuplicateServerID(t *testing.T) {
 }
 
 // The variables that the probe account can read are enough to validate a remote server.
-func TestCheck_RemoteServerWithoutBinlog(t *testing.T) {
+func TestCheck_ReportsRemoteServerWithoutBinlog(t *testing.T) {
 	t.Parallel()
 	one := startConfiguredServer(t, dbtest.Options{ID: 1})
 	two := startConfiguredServer(t, dbtest.Options{ID: 2, Bind: "127.0.0.2", Args: []string{"--skip-log-bin"}})
@@ -356,7 +356,7 @@ func TestCheck_RemoteServerWithoutBinlog(t *testing.T) {
 }
 
 // A server that is too old to have Baton's accounts rejects all their logins.
-func TestCheck_RemoteServerTooOld(t *testing.T) {
+func TestCheck_ReportsTooOldRemoteServer(t *testing.T) {
 	t.Parallel()
 	one := startConfiguredServer(t, dbtest.Options{ID: 1})
 	two := startConfiguredServer(t, dbtest.Options{ID: 2, Bind: "127.0.0.2", Args: []string{"--version=10.4.34-MariaDB"}})
@@ -369,7 +369,7 @@ func TestCheck_RemoteServerTooOld(t *testing.T) {
 }
 
 // A remote server must allow the local server to replicate from it.
-func TestCheck_RemoteServerDeniesReplication(t *testing.T) {
+func TestCheck_ReportsRemoteServerThatDeniesReplication(t *testing.T) {
 	t.Parallel()
 	one := startConfiguredServer(t, dbtest.Options{ID: 1})
 	two := startConfiguredServer(t, dbtest.Options{ID: 2, Bind: "127.0.0.2"})

@@ -129,7 +129,7 @@ func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInf
 	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
 		id.CommitNeedsBinlogRecovery, id.NoGTID, id.NoPerformanceSchema, id.RelayLogRecovery
 	seen.Startup = config.StartupOptions(id.RestartOptions)
-	if err := addFiltersAndDelay(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
+	if err := addReplicationFiltersAndDelay(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
 		return seen, markUnreachable(err)
 	} // missing privileges are reported below
 	seen.TLSError = s.certificateProblem(ctx, driver)
@@ -186,7 +186,7 @@ func (s ServerInspector) checkReplicationAccount(ctx context.Context, address st
 	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&grantee)
 	if err = markUnreachable(err); err != nil {
 		if errors.Is(err, config.ErrServerUnreachable) {
-			return nil // the server responded just before; a later check reports the failure
+			return nil // ignore a lost connection here; a later check reports the unreachable server
 		}
 		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
 	}

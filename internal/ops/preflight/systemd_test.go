@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestActiveSocketUnits(t *testing.T) {
+func TestActiveSocketUnits_ListsSystemdSocketsOfServer(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	systemctl := "#!/bin/sh\nfor unit in \"$@\"; do case $unit in is-active) ;; mysql.socket | mariadb@billing.socket) echo active ;; *) echo inactive ;; esac; done\nexit 3\n"

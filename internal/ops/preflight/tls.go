@@ -42,7 +42,7 @@ func (s ServerInspector) certificateProblem(ctx context.Context, driver db.Serve
 // login is refused, it retries with a client certificate, which the account may require.
 func (s ServerInspector) checkReplicationLogin(ctx context.Context, n config.Node, address string) []config.PrivilegeProblem {
 	tls := s.tlsPolicy(n)
-	tls.VerifyBeforeLogin = false // the login as the probe account has just verified the server
+	tls.VerifyBeforeLogin = false // the probe account's login has just verified the server's certificate
 	problems := s.checkReplicationAccount(ctx, address, tls)
 	if len(problems) == 0 {
 		return nil
