@@ -21,7 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// The outcomes of a run.
+// The possible results of running a health check once.
 const (
 	Passed = cluster.CheckPassing
 	Failed = cluster.CheckFailing
@@ -79,7 +79,7 @@ func describeError(err error, check config.ServiceCheck) string {
 		}
 		return fmt.Sprintf("timed out after %s", check.Timeout)
 	case check.Prometheus.URL == "" && errors.Is(err, syscall.ECONNREFUSED) && errors.As(err, &network):
-		return fmt.Sprintf("connection refused by %s", network.Addr) // the status shows only the beginning of a detail
+		return fmt.Sprintf("connection refused by %s", network.Addr) // keep the error short, because the status output truncates long texts
 	case errors.As(err, &network) && network.Source != nil:
 		withoutSource := *network
 		withoutSource.Source = nil
@@ -93,12 +93,12 @@ func probeCommand(ctx context.Context, check config.ServiceCheck) error {
 	return err
 }
 
-// probePrometheus compares the worst value of a query with its limit. It returns the outcome that
-// applies if the error is not nil.
+// probePrometheus runs a Prometheus query and compares its worst value with the threshold. With an
+// error, it returns Failed if the threshold is violated, and Unknown if the query failed.
 func probePrometheus(ctx context.Context, q config.PrometheusQuery, node cluster.NodeName, password config.Secret) (cluster.CheckState, error) {
 	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(password), strings.ReplaceAll(q.Query, "$node", string(node)))
 	if request := (*url.Error)(nil); errors.As(err, &request) {
-		return Unknown, fmt.Errorf("query Prometheus: %w", request.Err) // the URL with the query would fill the detail
+		return Unknown, fmt.Errorf("query Prometheus: %w", request.Err) // omit the long URL, which would hide the cause in the status output
 	} else if err != nil {
 		return Unknown, err
 	}

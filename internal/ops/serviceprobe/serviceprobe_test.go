@@ -57,7 +57,7 @@ func closedAddress() string {
 	return s.Listener.Addr().String()
 }
 
-func TestRun_HTTP(t *testing.T) {
+func TestHTTPCheck_EvaluatesResponse(t *testing.T) {
 	s := startServer(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/moved":
@@ -132,7 +132,7 @@ func TestRun_HTTPUsesNewConnection(t *testing.T) {
 	}
 }
 
-func TestRun_HTTPS(t *testing.T) {
+func TestHTTPSCheck_AppliesTLSSettings(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
@@ -149,7 +149,7 @@ func TestRun_HTTPS(t *testing.T) {
 	wantResult(t, config.ServiceCheck{HTTP: s.URL, TLS: config.TLS{CA: ca.CA + ".missing"}}, Failed, "no such file")
 }
 
-func TestRun_TCP(t *testing.T) {
+func TestTCPCheck_PassesIfPortIsOpen(t *testing.T) {
 	wantResult(t, config.ServiceCheck{TCP: startServer(t, nil).Listener.Addr().String()}, Passed, "")
 	wantResult(t, config.ServiceCheck{TCP: closedAddress()}, Failed, "connection refused")
 }
@@ -158,7 +158,7 @@ func shellCheck(script string) config.ServiceCheck {
 	return config.ServiceCheck{Command: []string{"sh", "-c", script}}
 }
 
-func TestRun_Command(t *testing.T) {
+func TestCommandCheck_EvaluatesExitStatus(t *testing.T) {
 	wantResult(t, shellCheck("echo fine"), Passed, "")
 	wantResult(t, shellCheck(`printf 'login with hunter2\033[2J\nfailed' >&2; exit 3`), Failed, "exit status 3: output: login with (secret) [2J failed")
 	wantResult(t, shellCheck("yes | head -c 20000000; exit 1"), Failed, "exit status 1: output: y y y")
@@ -184,7 +184,7 @@ func TestRun_CommandTimeoutKillsProcessGroup(t *testing.T) {
 	}
 }
 
-func TestRun_Prometheus(t *testing.T) {
+func TestPrometheusCheck_EvaluatesQueryResult(t *testing.T) {
 	s := startServer(t, func(w http.ResponseWriter, r *http.Request) {
 		_, sent, _ := r.BasicAuth()
 		switch query := r.FormValue("query"); {
