@@ -58,7 +58,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 // node logs in with an account that the operator created.
 func (p *plan) dropNodeAccount(ctx context.Context, existing []account, user string, at netip.Addr) error {
 	g := sqlbase.Grantee{Account: db.Account{User: user}, Host: at.String()}
-	if slices.ContainsFunc(loginAccounts(existing, g, p.serverState.resolvesNames()), func(a account) bool { return !a.managed }) {
+	if slices.ContainsFunc(loginAccounts(existing, g, p.serverState.resolvesHostNames()), func(a account) bool { return !a.managed }) {
 		return nil
 	}
 	if err := p.runWithoutBinlog(ctx, "DROP USER IF EXISTS "+g.String()); err != nil {

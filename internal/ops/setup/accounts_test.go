@@ -130,14 +130,14 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 	})
 }
 
-func TestAccounts_DefaultNameIsNotAdoptedOnNewServer(t *testing.T) {
+func TestSetup_RefusesConflictingAccountWithDefaultName(t *testing.T) {
 	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE USER baton_repl@'127.0.0.2' IDENTIFIED BY 'operator' ACCOUNT LOCK",
 		"GRANT REPLICATION SLAVE ON *.* TO baton_repl@'127.0.0.2'")
 	h.assertRefuses("'baton_repl'@'127.0.0.2': its password is not", "it is locked")
 }
 
-func TestAccounts_PasswordRotation(t *testing.T) {
+func TestAccounts_PasswordsCanBeRotated(t *testing.T) {
 	forEachFlavor(t, func(t *testing.T, h *testHost) {
 		h.editConfig("user: baton_repl", "user: repl")
 		h.mustSucceed()

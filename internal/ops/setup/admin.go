@@ -95,7 +95,7 @@ func (a adminClient) killLockWaiters(ctx context.Context, done <-chan error, sta
 			WHERE state LIKE 'Waiting for table%%lock' AND time >= %d AND info IN (%s)`, int(maxLockWait.Seconds()),
 			sqlbase.QuoteList(statements)))
 		if err != nil {
-			continue // ignore this error: the statements' result is more informative
+			continue // ignore a failed process list query; the main statements report their own error
 		}
 		for _, r := range rows {
 			if _, err := a.runSQL(ctx, "KILL "+r[0]); err == nil {

@@ -20,8 +20,9 @@ func systemctl(ctx context.Context, words ...string) (string, error) {
 	return runcmd.Command{Args: append([]string{"systemctl"}, words...), Timeout: 2 * time.Minute}.Output(ctx)
 }
 
-// planAgentStart adds the steps that check the host and then enable and start the agent's unit.
-// It does not report a port whose key already has one of the known findings.
+// planAgentStart adds the setup steps that check the host and then enable and start the agent's
+// systemd unit. It reports a port that is in use, unless known already has a finding for that
+// port's configuration key.
 func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 	p.addStep("check the agent's prerequisites", p.runStartupCheck)
 	if p.joiningHost != nil {
@@ -76,7 +77,7 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 // this cluster count.
 func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
 	if own, _ := p.clusters.Find(p.cfg.Cluster); own.PID != 0 {
-		return nil // a running agent is detected through its files
+		return nil // this cluster's agent is running, so its resources are not leftovers
 	}
 	o, command := cleanup.Options{DryRun: true, ForceOpenGate: true}, "baton clean"
 	if len(p.clusters.Without(p.cfg.Cluster)) > 0 {

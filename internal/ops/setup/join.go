@@ -63,7 +63,7 @@ func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 		return Result{}, nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := unpackBundle(j.bundle, dir); err != nil {
+	if err := unpackJoinBundle(j.bundle, dir); err != nil {
 		return Result{}, nil, err
 	}
 	o.From, o.AllowRestart = dir, o.AllowRestart || o.ReplaceData // a server whose data is replaced may be restarted
@@ -85,7 +85,7 @@ func existingMembership(all installed.Clusters, invitation join.InvitationToken)
 }
 
 func (p *plan) executeJoin(ctx context.Context) (Result, config.Findings, error) {
-	if found := append(p.placeConfig(p.joiningHost.bundle.Cluster), p.checkRequiredFiles()...); len(found) > 0 {
+	if found := append(p.chooseConfigLocation(p.joiningHost.bundle.Cluster), p.checkRequiredFiles()...); len(found) > 0 {
 		return Result{}, found, nil
 	}
 	p.planFormerNodeCleanup()
@@ -119,16 +119,16 @@ func (j *joiningHost) loadNodeFiles(ctx context.Context) error {
 		return err
 	}
 	for began := time.Now(); ; {
-		err := j.callCluster(ctx, "files", &j.bundle)
+		err := j.requestFromAnyAgent(ctx, "files", &j.bundle)
 		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > clusterCallTimeout || !clock.Sleep(ctx, joinPollInterval) {
 			return err
 		}
 	}
 }
 
-// callCluster sends a request to the cluster's agents in turn until one responds. A refusal from
+// requestFromAnyAgent sends a request to the cluster's agents in turn until one responds. A refusal from
 // that agent is final.
-func (j *joiningHost) callCluster(ctx context.Context, path string, response any) error {
+func (j *joiningHost) requestFromAnyAgent(ctx context.Context, path string, response any) error {
 	conf := pki.JoinClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
 	for _, at := range j.invitation.Agents {
@@ -162,8 +162,8 @@ func (u *clusterUnreachableError) Error() string {
 
 func (u *clusterUnreachableError) Unwrap() []error { return u.errs }
 
-// unpackBundle writes the files that the cluster sent for the new node into an empty directory.
-func unpackBundle(b join.Bundle, dir string) error {
+// unpackJoinBundle writes the files that the cluster sent for the new node into an empty directory.
+func unpackJoinBundle(b join.Bundle, dir string) error {
 	for _, f := range b.Files {
 		if !filepath.IsLocal(f.Path) {
 			return fmt.Errorf("the invitation contains the invalid file name %q", f.Path)
@@ -276,7 +276,7 @@ func (j *joiningHost) requestAdmission(ctx context.Context) error {
 	lastStatus := ""
 	for {
 		var e join.Progress
-		err := j.callCluster(ctx, "enter", &e)
+		err := j.requestFromAnyAgent(ctx, "enter", &e)
 		var silent *clusterUnreachableError
 		switch {
 		case err == nil && e.State != join.StateInformingNodes:

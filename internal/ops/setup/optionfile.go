@@ -54,7 +54,7 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 			p.addStep("write the server's options to "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
 		}
 		if err != nil {
-			return found // the agent's startup check reports that the options are unknown
+			return found // the server's options could not be read; the agent's startup check reports that
 		}
 		start = with
 		break
@@ -62,7 +62,7 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 
 	var lines []string
 	severity := config.Warning
-	for _, o := range p.serverState.missingAtNextStart(wanted, start, readOnlyVariable(own.Flavor)) {
+	for _, o := range p.serverState.optionsMissingAfterRestart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
 		// A missing option that SET GLOBAL can provide until the next restart causes only a
 		// warning, so setup does not refuse a running cluster for it.
@@ -115,9 +115,9 @@ func readOnlyVariable(flavorName string) string {
 	return "read_only"
 }
 
-// missingAtNextStart returns the required options that the server would not have after its next
+// optionsMissingAfterRestart returns the required options that the server would not have after its next
 // start.
-func (s serverState) missingAtNextStart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
+func (s serverState) optionsMissingAfterRestart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
 	startup := start.RestartOptions(readOnly)
 	for _, o := range wanted {
 		ok := true
@@ -127,7 +127,7 @@ func (s serverState) missingAtNextStart(wanted []generate.Option, start sqlbase.
 		case o.Name == "skip_slave_start" || o.Name == "skip_replica_start":
 			ok = startup.SkipReplicaStart
 		case o.TakesEffect == generate.StartupOnly || s.hasOption(o):
-		case o.Install != "": // INSTALL PLUGIN is permanent, and is used on a server with data
+		case o.Install != "": // a server with data gets the plugin from INSTALL PLUGIN, which survives a restart
 			ok = !s.isEmpty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
 		default:
 			value, set := lastOptionValue(start.Args, o.Name)

@@ -31,7 +31,7 @@ func (a account) String() string { return sqlbase.Quote(a.user) + "@" + sqlbase.
 
 func (a account) matchesGrantee(g sqlbase.Grantee) bool { return a.user == g.User && a.host == g.Host }
 
-func (a account) hasManagedMark() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
+func (a account) isManagedByBaton() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
 
 // readAccounts returns the server's accounts with the given user names.
 func (a adminClient) readAccounts(ctx context.Context, flavorName string, users []string) (all []account, err error) {
@@ -82,7 +82,7 @@ var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 // The privileges alone are not evidence, because an operator's replication account has the same
 // ones.
 func markManagedAccounts(existing []account, wanted []sqlbase.Grantee, own config.Server) {
-	marked := slices.ContainsFunc(existing, account.hasManagedMark)
+	marked := slices.ContainsFunc(existing, account.isManagedByBaton)
 	setUpByEarlierVersion := true
 	for _, host := range []string{"localhost", "127.0.0.1"} {
 		setUpByEarlierVersion = setUpByEarlierVersion && slices.ContainsFunc(existing, func(a account) bool {
@@ -92,19 +92,19 @@ func markManagedAccounts(existing []account, wanted []sqlbase.Grantee, own confi
 	for i, a := range existing {
 		at := slices.IndexFunc(wanted, a.matchesGrantee)
 		switch {
-		case a.hasManagedMark():
+		case a.isManagedByBaton():
 			existing[i].managed = true
 		case !setUpByEarlierVersion || at < 0:
 		case slices.Contains(defaultUsers, a.user):
 			existing[i].managed = true
-		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // earlier versions created no separate writer
+		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // earlier Baton versions created no separate account for the write probe
 			existing[i].managed = a.hasExactPrivileges(wanted[at]) && a.comparePassword(wanted[at].Password) == passwordMatches
 		}
 	}
 }
 
-// hasExactPrivileges reports whether the account has all privileges that g needs, and no other
-// global ones.
+// hasExactPrivileges reports whether the existing account has all privileges that Baton requires
+// for the grantee g, and no other global privileges.
 func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	return len(g.MissingPrivileges(a.privileges)) == 0 && !slices.ContainsFunc(a.privileges["*.*"], func(has string) bool {
 		return !slices.ContainsFunc(g.Required, func(n sqlbase.RequiredPrivilege) bool {
@@ -113,9 +113,10 @@ func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	})
 }
 
-// loginAccounts returns the existing accounts that the server may choose for a login as g: the
-// one with exactly its host, otherwise those with the most specific matching pattern. Accounts
-// with host names count only if nothing else matches, because the server resolves the names.
+// loginAccounts returns the existing accounts that the server may match when g's user logs in from
+// g's host. An account with exactly that host wins, and otherwise those with the most specific host
+// pattern. Accounts with host names are returned only if nothing else matches, because only the
+// server resolves these names.
 func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
 	var best []account
 	bestRank := 0

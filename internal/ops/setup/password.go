@@ -35,13 +35,13 @@ func (a account) comparePassword(password string) passwordMatch {
 	case strings.HasPrefix(a.hash, "*"):
 		once := sha1.Sum([]byte(password))
 		same = strings.EqualFold(a.hash, fmt.Sprintf("*%X", sha1.Sum(once[:])))
-	case strings.HasPrefix(a.hash, "$A$") && len(a.hash) == 70: // $A$, rounds in thousands, $, salt, digest
+	case strings.HasPrefix(a.hash, "$A$") && len(a.hash) == 70: // hash format: "$A$", rounds in thousands, "$", salt, digest
 		thousands, err := strconv.ParseInt(a.hash[3:6], 16, 0)
 		if err != nil {
 			return passwordMatchUnknown
 		}
 		same = a.hash[27:] == shaCrypt([]byte(password), []byte(a.hash[7:27]), int(thousands)*1000)
-	case strings.HasPrefix(a.hash, "$5$") && len(a.hash) == 67: // $5$, salt, $, digest
+	case strings.HasPrefix(a.hash, "$5$") && len(a.hash) == 67: // hash format: "$5$", salt, "$", digest
 		same = a.hash[24:] == shaCrypt([]byte(password), []byte(a.hash[3:23]), 5000)
 	default:
 		return passwordMatchUnknown

@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/config/installed"
 )
 
-// placeConfig verifies that the files belong to the expected cluster, and chooses where to install
-// them unless the operator has done so.
-func (p *plan) placeConfig(name string) config.Findings {
+// chooseConfigLocation verifies that the configuration files belong to the expected cluster. It
+// chooses their installation path, unless the operator has specified one.
+func (p *plan) chooseConfigLocation(name string) config.Findings {
 	if p.Cluster != "" && p.Cluster != name {
 		return config.Findings{errorFinding("--cluster "+p.Cluster, "the files belong to cluster "+name, "correct the flag, or omit it")}
 	}
@@ -24,7 +24,7 @@ func (p *plan) placeConfig(name string) config.Findings {
 		p.Config = own.File
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(p.From, generate.InstanceFileName)); err != nil && p.isDefaultPlaceFree() {
+	if _, err := os.Stat(filepath.Join(p.From, generate.InstanceFileName)); err != nil && p.canBecomeDefaultCluster() {
 		p.Config = p.defaultConfig
 		return nil
 	}
@@ -36,9 +36,9 @@ func (p *plan) placeConfig(name string) config.Findings {
 	return nil
 }
 
-// isDefaultPlaceFree reports whether a new cluster can become the default cluster. A joining host
+// canBecomeDefaultCluster reports whether a new cluster can become the default cluster. A joining host
 // also replaces a node that was removed from its cluster.
-func (p *plan) isDefaultPlaceFree() bool {
+func (p *plan) canBecomeDefaultCluster() bool {
 	if _, err := os.Stat(p.defaultConfig); err != nil {
 		return true
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/ops/join"
 )
 
-func TestPlaceConfig(t *testing.T) {
+func TestPlaceConfig_ChoosesInstallPathOfConfigFile(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cluster, flag          string
 		hasDefault, isInstance bool
@@ -37,7 +37,7 @@ func TestPlaceConfig(t *testing.T) {
 			if tt.isInstance {
 				writeFile(t, filepath.Join(p.From, generate.InstanceFileName), "1\n")
 			}
-			found := p.placeConfig(tt.cluster)
+			found := p.chooseConfigLocation(tt.cluster)
 			if (len(found) > 0) != (tt.wantError != "") || !strings.Contains(found.String(), tt.wantError) {
 				t.Fatalf("got the findings %q, want %q", found, tt.wantError)
 			}

@@ -54,10 +54,11 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 		return nil, err
 	}
 	recognised := driver.Privileges.Grantees(wanted)
-	wanted.Writer = wanted.Probe // earlier versions used the probe account as the writer
+	wanted.Writer = wanted.Probe // earlier Baton versions used the probe account for the write probe too
 	markManagedAccounts(a.existingAccounts, append(recognised, driver.Privileges.Grantees(wanted)...), own)
 
-	// Accounts that Baton no longer logs in with must not keep an old password either.
+	// Also update the password of accounts that Baton created but no longer uses, so that an old
+	// password stops working everywhere.
 	for _, e := range a.existingAccounts {
 		i := slices.IndexFunc(grantees, func(g sqlbase.Grantee) bool { return g.User == e.user })
 		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.matchesGrantee) &&
@@ -71,7 +72,7 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 				"use the same password in both files, or two different user names")
 			continue
 		}
-		a.planLogin(g, p.serverState.resolvesNames())
+		a.planAccountForLogin(g, p.serverState.resolvesHostNames())
 	}
 
 	if len(a.managedAccounts) > 0 {
@@ -100,10 +101,10 @@ func userNames(own config.Server) (names []string) {
 	return names
 }
 
-// planLogin creates, updates or verifies the account for one login. It creates an account only if
-// none of the operator's accounts matches, because the new account would take over that account's
-// logins.
-func (a *accountPlan) planLogin(g sqlbase.Grantee, resolvesNames bool) {
+// planAccountForLogin plans to create, update or verify the database account for one user and host.
+// It creates an account only if no account of the operator matches, because the server would then
+// match those logins to the new account.
+func (a *accountPlan) planAccountForLogin(g sqlbase.Grantee, resolvesNames bool) {
 	candidates := slices.DeleteFunc(loginAccounts(a.existingAccounts, g, resolvesNames),
 		func(c account) bool { return c.managed && !c.matchesGrantee(g) })
 	switch {

@@ -52,15 +52,15 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	found = a.checkAdministrator(ctx, about, own.Flavor, driver.Privileges, changes)
 	failed := func(err error) config.Findings {
 		if len(found) > 0 {
-			return found // the missing privileges are the cause
+			return found // report the missing privileges, which caused this error
 		}
 		return config.Findings{adminLoginFinding(about, a, err)}
 	}
 	if s, err = a.readServerState(ctx, s, own.Flavor, userNames(own)); err != nil {
 		return failed(err)
 	}
-	// The binary log of a running cluster counts as data, except on a joining host that will be
-	// cloned.
+	// A server with Baton's tables has been in a cluster, so it is not empty and its binary log
+	// must be kept. The exception is a joining host, whose data will be replaced by a clone.
 	s.isEmpty = s.isEmpty && (!s.hasBatonTables || p.joiningHost != nil)
 	p.admin, p.serverState = a, s
 
@@ -75,7 +75,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	}
 	found = append(found, accounts.findings...)
 	if isActive {
-		found = append(found, p.planOptions(ctx, own, about)...)
+		found = append(found, p.planServerOptions(ctx, own, about)...)
 	}
 	return found
 }
@@ -97,9 +97,9 @@ func checkServerCompatible(about string, own config.Server, s serverState) (foun
 	return found
 }
 
-// planOptions adds the steps that write the server's option file, apply the dynamic settings, and
+// planServerOptions adds the steps that write the server's option file, apply the dynamic settings, and
 // restart the server if other settings require it.
-func (p *plan) planOptions(ctx context.Context, own config.Server, about string) (found config.Findings) {
+func (p *plan) planServerOptions(ctx context.Context, own config.Server, about string) (found config.Findings) {
 	wanted := generate.ServerOptions(own.Flavor, p.cfg.Self().Address)
 	missing := p.serverState.missingOptions(wanted)
 	var live, restart []string
@@ -165,7 +165,7 @@ func (p *plan) planInitialRole(own config.Server) {
 		p.addStep("make the server read-only, because it is a replica", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
 	case !wasReadOnly && p.joiningHost != nil: // another server is the primary
 		p.addStep("make the server read-only", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
-	case !wasReadOnly && p.plansRestart() && !(p.serverState.hasBatonTables && p.isAgentRunning): // in a running cluster the agent decides
+	case !wasReadOnly && p.includesServerRestart() && !(p.serverState.hasBatonTables && p.isAgentRunning): // in a running cluster, only the agent may make the server writable
 		p.addStep("make the server writable again until the cluster starts",
 			p.sqlStep("SET GLOBAL "+readOnly+" = OFF", "SET GLOBAL read_only = OFF"))
 	}
@@ -196,7 +196,7 @@ func (p *plan) sqlStep(all ...string) func(context.Context) error {
 	}
 }
 
-func (p *plan) plansRestart() bool {
+func (p *plan) includesServerRestart() bool {
 	return slices.ContainsFunc(p.steps, func(s step) bool { return strings.HasPrefix(s.description, "restart the server") })
 }
 

@@ -105,7 +105,7 @@ var globalGrantPattern = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
 // checkAdministrator refuses an administrator account that cannot see all schemas and sessions,
 // grant the privileges of Baton's accounts, or change the server's settings.
 func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName string, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
-	rows, err := a.runSQL(ctx, "SHOW GRANTS") // includes the active roles
+	rows, err := a.runSQL(ctx, "SHOW GRANTS") // SHOW GRANTS includes the privileges of the active roles
 	if err != nil {
 		return config.Findings{adminLoginFinding(about, a, err)}
 	}
@@ -121,7 +121,8 @@ func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName s
 
 	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedAccountPrivilege.Privilege}
 	for _, n := range privileges.Agent {
-		// MySQL lets GRANT OPTION grant any dynamic privilege. Their names have no spaces.
+		// On MySQL, GRANT OPTION is enough to grant any dynamic privilege, so the administrator
+		// need not have it. Dynamic privileges are recognized by the underscore in their names.
 		if flavorName != flavor.MySQL || !strings.Contains(n.Privilege, "_") {
 			needs = append(needs, n.Privilege)
 		}

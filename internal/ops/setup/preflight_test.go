@@ -216,7 +216,7 @@ func TestSecondClusterOnHost_NeedsSeparateSystemdUnitAndDropIn(t *testing.T) {
 	}
 
 	for pid, want := range map[int]bool{h.server.PID(): true, os.Getpid(): true, other.PID(): false} {
-		if got, err := UnitRunsServer(t.Context(), h.cfg, pid); got != want || err != nil {
+		if got, err := SystemdUnitRunsServer(t.Context(), h.cfg, pid); got != want || err != nil {
 			t.Errorf("the unit with the main process %d stops the server: %t (%v), want %t", pid, got, err, want)
 		}
 	}

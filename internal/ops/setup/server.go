@@ -90,10 +90,11 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 	return s, err
 }
 
-// resolvesNames reports whether accounts can match clients by host name.
-func (s serverState) resolvesNames() bool { return !sqlbase.IsOn(s.variables["skip_name_resolve"]) }
+// resolvesHostNames reports whether accounts can match clients by host name.
+func (s serverState) resolvesHostNames() bool { return !sqlbase.IsOn(s.variables["skip_name_resolve"]) }
 
-// operatorOptions lists the options for which setup keeps an acceptable value.
+// operatorOptions lists the server options that the operator may choose. Setup keeps their current
+// values if they work with Baton.
 var operatorOptions = []string{"server_id", "bind_address", "log_bin", "slave_parallel_threads"}
 
 // optionsToWrite returns the options for Baton's option file. It omits options for which the
@@ -109,9 +110,9 @@ func (s serverState) optionsToWrite(options []generate.Option, previousFile stri
 	return lines
 }
 
-// instanceOptionsToWrite returns the options for the file of an instance. It repeats the values that
-// the operator has chosen, because the instance also reads the file of the default server, which
-// may be written or deleted later.
+// instanceOptionsToWrite returns the options for the option file of an additional server instance
+// on this host. It also writes the values that the operator has chosen, because the instance reads
+// the default server's file too, and that file may be written or deleted later.
 func (s serverState) instanceOptionsToWrite(options []generate.Option) (lines []generate.Option) {
 	for _, o := range options {
 		switch {
@@ -146,8 +147,8 @@ func (s serverState) hasOption(o generate.Option) bool {
 		_, exists = s.variables[o.Variable]
 		return exists
 	case o.Name == "server_id":
-		// 1 is the factory default. Accept it only on a server that already takes part in
-		// replication.
+		// server_id=1 is the server's default, so it may not be unique. Accept it only on a server
+		// that already takes part in replication.
 		return now != "0" && (now != "1" || s.replicas > 0 || s.isReplica)
 	case o.Name == "slave_parallel_threads":
 		return now != "0"

@@ -12,7 +12,8 @@ import (
 func (p *plan) checkService(ctx context.Context) config.Findings {
 	found := preflight.CheckService(ctx, p.cfg)
 	for i, f := range found {
-		// A check may depend on a backend that is not set up yet, and the agent handles a failing check.
+		// A failed health check is only a warning. The check may depend on a backend that is not
+		// set up yet, and the agent can run while it fails.
 		if f.Kind == config.ServiceCheckFailed {
 			found[i].Severity = config.Warning
 		}

@@ -24,7 +24,8 @@ type Options struct {
 	// cluster. If it is empty, the configuration is already installed.
 	From string
 	// Config is the path of the configuration file that the agent reads. If it is empty, the files
-	// in From become the default cluster, or are installed next to it.
+	// in From are installed as the host's default cluster, or in a subdirectory named after their
+	// cluster.
 	Config string
 	// Cluster is the cluster that the files must belong to. If it is empty, any is accepted.
 	Cluster string
@@ -115,7 +116,7 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
-	if misplaced := p.placeConfig(p.cfg.Cluster); len(misplaced) > 0 {
+	if misplaced := p.chooseConfigLocation(p.cfg.Cluster); len(misplaced) > 0 {
 		return misplaced
 	}
 	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
@@ -129,15 +130,15 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 		found = append(found, p.checkExistingData()...)
 		found = append(found, p.planSwitchoverDropIn(own)...)
 	}
-	atStart := p.checkStart(ctx)
+	atStart := p.checkAgentCanStart(ctx)
 	return deduplicate(slices.Concat(found, p.planAgentStart(atStart), atStart))
 }
 
-// checkStart returns the errors that would prevent the agent from starting after all steps.
-func (p *plan) checkStart(ctx context.Context) config.Findings {
+// checkAgentCanStart returns the errors that would prevent the agent from starting after all steps.
+func (p *plan) checkAgentCanStart(ctx context.Context) config.Findings {
 	predicted := func(context.Context, config.Node) (config.ServerInfo, error) {
 		if p.serverState.version == "" {
-			return config.ServerInfo{}, config.ErrServerUnreachable // the cause was already reported
+			return config.ServerInfo{}, config.ErrServerUnreachable // an earlier finding already says why the server could not be queried
 		}
 		return p.serverState.predictAfterSetup(p.cfg.ServerConfigOf(p.cfg.Node).Flavor), nil
 	}
@@ -145,7 +146,7 @@ func (p *plan) checkStart(ctx context.Context) config.Findings {
 		seen, err := preflight.Host{Config: p.cfg}.Inspect(ctx)
 		seen.OtherClusters = p.clusters.Without(p.cfg.Cluster).Configs()
 		if !p.isAgentRunning {
-			seen.HeldClaims = nil // the state of an earlier installation gives no priority
+			seen.HeldClaims = nil // ignore the ports and addresses that an earlier installation reserved
 		}
 		return seen, err
 	}

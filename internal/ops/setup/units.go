@@ -20,7 +20,8 @@ import (
 
 const (
 	defaultUnit = installed.DefaultUnit
-	// dropInTemplate is the package's drop-in for the database server, in its unit directory.
+	// dropInTemplate is the path of the systemd drop-in that Baton's package ships for the database
+	// server, relative to the package's unit directory.
 	dropInTemplate = "mariadb.service.d/baton.conf"
 )
 
@@ -51,7 +52,7 @@ var configFlagPattern = regexp.MustCompile(`--config[= ](\S+)`)
 func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 	p.agentUnit = ""
 	own := "baton-" + p.cfg.Cluster + ".service"
-	var other string // the configuration of the default unit
+	var other string // the configuration file that the default systemd unit reads
 	for _, unit := range []string{defaultUnit, own, installed.SystemdUnitOf(p.cfg.Cluster)} {
 		props := p.unitProperties(ctx, unit)
 		reads := p.defaultConfig
@@ -62,14 +63,14 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 			other = reads
 			if _, err := p.systemctl(ctx, "cat", unit); err != nil || props["LoadState"] == "masked" {
 				if !samePath(reads, p.Config) {
-					continue // another cluster does not need this unit
+					continue // the default unit is unusable, but this cluster does not use it
 				}
 				p.agentUnit = unit
 				return config.Findings{errorFinding(unit, "systemd cannot load this unit: "+oneLine(cmp.Or(err, errMasked)),
 					"install the package, or run `make install` and `systemctl daemon-reload`; unmask it if it is masked")}
 			}
-			// If systemd reports no ExecStart, only a file at the default path indicates that the
-			// unit belongs to another cluster.
+			// If systemd reports no ExecStart for the default unit, assume that the unit is for
+			// this cluster, unless a configuration file exists at the default path.
 			if _, err := os.Stat(p.defaultConfig); err != nil && props["ExecStart"] == "" {
 				reads = p.Config
 			}
@@ -131,25 +132,25 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 			report(true, unit, "systemd cannot load the server's unit: "+oneLine(cmp.Or(err, errMasked)))
 		case p.serverState.process.PID == 0:
 		case props["ActiveState"] == "inactive" || props["ActiveState"] == "failed":
-			report(p.plansRestart(), unit, "it is not active, so it does not run the server at "+own.Socket)
-		case runsOtherServer(main, p.serverState.process):
+			report(p.includesServerRestart(), unit, "it is not active, so it does not run the server at "+own.Socket)
+		case unitRunsOtherServer(main, p.serverState.process):
 			report(true, unit, "it runs a different server from the one at "+own.Socket)
 		}
 	}
 	return found
 }
 
-// runsOtherServer reports whether a unit's main process is a database server other than the given
+// unitRunsOtherServer reports whether a unit's main process is a database server other than the given
 // one.
-func runsOtherServer(main int, server proc.ID) bool {
+func unitRunsOtherServer(main int, server proc.ID) bool {
 	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", main))
 	ours, err := server.DescendsFrom(main)
 	return err == nil && !ours && regexp.MustCompile(`^(mysqld|mariadbd)`).Match(name)
 }
 
-// UnitRunsServer reports whether the unit with the given main process runs the server of cfg's
+// SystemdUnitRunsServer reports whether the unit with the given main process runs the server of cfg's
 // node.
-func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
+func SystemdUnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
 	if cfg.IsWitness() || cfg.IsService() {
 		return false, nil
 	}
@@ -185,7 +186,7 @@ func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
 		}
 		text = strings.ReplaceAll(text, "/bin/baton ", "/bin/baton --config "+file+" ")
 	} else if _, err := os.Stat(filepath.Join(p.packageUnitDir, unit+".d/baton.conf")); err == nil && readErr != nil {
-		return nil // the package's drop-in applies, and no other replaces it
+		return nil // the packaged drop-in already applies, and no local drop-in overrides it
 	}
 	if p.agentUnit != "" {
 		text += "\n# At shutdown the server stops before its agent.\n[Unit]\nAfter=" + p.agentUnit + "\n"
