@@ -61,8 +61,8 @@ func runAgent(ctx context.Context, c *config.Config) error {
 		CheckPrerequisites: activeModeBlockers(c),
 		UpdateAccounts:     newAccountUpdater(c),
 		Successor:          newSuccessor(c.File),
-		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // Only the end-to-end tests set this variable.
-		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // Only the end-to-end tests set this variable.
+		FailpointFile:      os.Getenv("BATON_DIE_AT"),                          // Only the end-to-end tests set this variable.
+		Wall:               clock.NewWallClock(os.Getenv("BATON_CLOCK_AHEAD")), // Only the end-to-end tests set this variable.
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
 	})
 	if errors.Is(err, membership.ErrNodeRemoved) {

@@ -35,7 +35,7 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	var shown string
 	for next := range clock.Wakeups(ctx, nil) {
 		now := a.activeConfig()
-		next.Reset(clock.UntilTick(now.settings.PollInterval()))
+		next.Reset(clock.TimeUntilNextTick(now.settings.PollInterval()))
 		_, peers := h.executor.ClusterState()
 		acks := peers[a.Config.Node].ForeignAcks
 

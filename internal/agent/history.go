@@ -26,7 +26,7 @@ type historyWriter struct {
 
 // run saves new timeline events periodically until ctx is cancelled.
 func (h *historyWriter) run(ctx context.Context) {
-	for clock.Sleep(ctx, clock.UntilTick(historySaveInterval)) {
+	for clock.Sleep(ctx, clock.TimeUntilNextTick(historySaveInterval)) {
 		h.save(ctx)
 	}
 }

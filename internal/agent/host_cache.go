@@ -23,7 +23,7 @@ func (h *databaseHost) flushHostCacheForBlockedNodes(ctx context.Context, a *Age
 	}
 	self, handled := a.Config.Node, map[cluster.NodeName]version{}
 	for next := range clock.Wakeups(ctx, nil) {
-		next.Reset(clock.UntilTick(channelPollInterval))
+		next.Reset(clock.TimeUntilNextTick(channelPollInterval))
 		record, facts := h.executor.ClusterState()
 		if record.Paused != nil || record.MaintenanceOf(self) != nil {
 			continue

@@ -111,7 +111,7 @@ func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 		case <-ctx.Done():
 			return
 		case <-poll.C:
-			poll.Reset(clock.UntilTick(time.Second))
+			poll.Reset(clock.TimeUntilNextTick(time.Second))
 		case t := <-tampered:
 			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.FirewallGateFlushed, fmt.Sprintf("%+v", t)) })
 		}

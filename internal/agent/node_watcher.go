@@ -170,7 +170,7 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 
 		wait := track.NextInterval()
 		if wait == w.limits.Normal && response.Responded() { // after a failure, wait a full interval
-			wait = clock.UntilTick(wait)
+			wait = clock.TimeUntilNextTick(wait)
 		}
 		next.Reset(wait)
 	}

@@ -22,7 +22,7 @@ func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) 
 	var reported, start string
 	var checkedAt cluster.Instant
 	for next := range clock.Wakeups(ctx, nil) {
-		next.Reset(clock.UntilTick(time.Second))
+		next.Reset(clock.TimeUntilNextTick(time.Second))
 		_, peers := h.executor.ClusterState()
 		now, server := clock.Now(), peers[c.Node].Server
 		if server.State != cluster.ServerUp || server.Incarnation == start && now.Sub(checkedAt) < fitnessCheckInterval {

@@ -64,7 +64,7 @@ func (h *databaseHost) monitorProgress(ctx context.Context, a *Agent) {
 		if h.needsProgressSamples(a) {
 			h.sampleWhileServerIsSlow(ctx, a)
 		}
-		next.Reset(clock.UntilTick(a.activeConfig().settings.HangTimeout / progressSamples))
+		next.Reset(clock.TimeUntilNextTick(a.activeConfig().settings.HangTimeout / progressSamples))
 	}
 }
 

@@ -44,7 +44,7 @@ type serverObserver struct {
 
 func (o *serverObserver) run(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, o.wake) {
-		next.Reset(clock.UntilTick(o.interval))
+		next.Reset(clock.TimeUntilNextTick(o.interval))
 		_, _ = o.observe(ctx)
 	}
 }

@@ -99,7 +99,7 @@ func (s *storeClient) forwardChanges(ctx context.Context, post func(event)) {
 func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
 	for next := range clock.Wakeups(ctx, s.wakePoller) {
 		every := s.liveness.pollInterval()
-		next.Reset(clock.UntilTick(every / 2))
+		next.Reset(clock.TimeUntilNextTick(every / 2))
 		if !s.forcePoll.Swap(false) && s.liveness.sinceLastResponse(clock.Now()) < every {
 			continue
 		}

@@ -241,7 +241,7 @@ func (l *loop) onWriteProbeResult(p writeProbeResult) {
 func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 	var unfit string
 	for next := range clock.Wakeups(ctx, nil) {
-		next.Reset(clock.UntilTick(a.activeConfig().config.Detection.Normal))
+		next.Reset(clock.TimeUntilNextTick(a.activeConfig().config.Detection.Normal))
 		dir := cmp.Or(h.process.dataDir(), a.activeConfig().config.ServerConfigOf(a.Config.Node).DataDir)
 		if dir == "" {
 			continue // no server has been seen yet

@@ -69,7 +69,7 @@ type VIPConflictHandler struct {
 
 // Run handles VIP events until ctx is cancelled.
 func (c *VIPConflictHandler) Run(ctx context.Context) {
-	expiry := time.NewTimer(clock.UntilTick(time.Second))
+	expiry := time.NewTimer(clock.TimeUntilNextTick(time.Second))
 	defer expiry.Stop()
 	last := map[cluster.Reason]cluster.Instant{}
 	for {
@@ -90,7 +90,7 @@ func (c *VIPConflictHandler) Run(ctx context.Context) {
 			}
 
 		case <-expiry.C:
-			expiry.Reset(clock.UntilTick(time.Second))
+			expiry.Reset(clock.TimeUntilNextTick(time.Second))
 			for reason, at := range last {
 				if clock.Now().Sub(at) >= vip.ClaimTTL {
 					delete(last, reason)

@@ -59,7 +59,7 @@ func (s *StrayVIPRemover) findOtherPrimary() (primary cluster.NodeName, epoch cl
 
 // Run checks for stray VIPs until ctx is cancelled.
 func (s *StrayVIPRemover) Run(ctx context.Context) {
-	for s.checkOnce(ctx, clock.Now()); clock.Sleep(ctx, clock.UntilTick(strayCheckInterval)); s.checkOnce(ctx, clock.Now()) {
+	for s.checkOnce(ctx, clock.Now()); clock.Sleep(ctx, clock.TimeUntilNextTick(strayCheckInterval)); s.checkOnce(ctx, clock.Now()) {
 	}
 }
 

@@ -68,9 +68,9 @@ func WatchListeners(ctx context.Context, o ListenerOptions) {
 		hasWarned = err != nil
 
 		if o.IsActive() {
-			next.Reset(clock.UntilTick(activePollInterval))
+			next.Reset(clock.TimeUntilNextTick(activePollInterval))
 		} else {
-			next.Reset(clock.UntilTick(standbyPollInterval))
+			next.Reset(clock.TimeUntilNextTick(standbyPollInterval))
 		}
 	}
 }

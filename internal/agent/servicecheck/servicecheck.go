@@ -72,7 +72,7 @@ func runChecks(ctx context.Context, o CheckOptions, probe probeFunc) {
 		for i, check := range checks {
 			running.Go(func() { s.repeatCheck(untilChanged, i, check) })
 		}
-		for clock.Sleep(ctx, clock.UntilTick(configPollInterval)) {
+		for clock.Sleep(ctx, clock.TimeUntilNextTick(configPollInterval)) {
 			if current, _ := o.Config(); !reflect.DeepEqual(current, checks) {
 				break
 			}

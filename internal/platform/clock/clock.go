@@ -22,7 +22,7 @@ import (
 // Now returns the time since this host booted, including suspensions. It panics if the kernel has
 // no CLOCK_BOOTTIME (before Linux 2.6.39), because leases cannot work without it.
 func Now() cluster.Instant {
-	return cluster.Instant(slew.correctReading(readClock(unix.CLOCK_BOOTTIME), takeSample))
+	return cluster.Instant(slew.removeSlewFromReading(readClock(unix.CLOCK_BOOTTIME), takeSample))
 }
 
 // KernelTimeout converts d to a timeout for a kernel timer. Kernel timers are subject to NTP

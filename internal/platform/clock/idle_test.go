@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestWithIdleTimeout(t *testing.T) {
+func TestWithIdleTimeout_ExpiresOnlyWithoutProgress(t *testing.T) {
 	const limit = 2 * time.Minute
 	for name, tt := range map[string]struct {
 		rate        uint64 // bytes a second

@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// normalSlew is the largest rate deviation that is left uncorrected: twice the frequency
-	// adjustment that adjtimex(2) allows. Only an NTP daemon that corrects a large offset exceeds
-	// it.
+	// normalSlew is the largest deviation of the clock's rate that Baton does not compensate for.
+	// It is twice the frequency adjustment that adjtimex(2) allows. Only an NTP daemon that
+	// corrects a large offset exceeds it.
 	normalSlew = 0.001
-	// sampleInterval is the shortest interval over which the rate is measured.
+	// sampleInterval is the shortest interval over which the clock's NTP slew rate is measured.
 	sampleInterval = 10 * time.Millisecond
 	// maxSampleSpread is the longest time that the clock readings of one sample may take.
 	maxSampleSpread = 5 * time.Microsecond
@@ -33,9 +33,9 @@ type slewFilter struct {
 	lastSample clockSample
 }
 
-// correctReading returns the CLOCK_BOOTTIME reading boot without the effect of fast NTP slewing.
+// removeSlewFromReading returns the CLOCK_BOOTTIME reading boot without the effect of fast NTP slewing.
 // Its results never decrease.
-func (f *slewFilter) correctReading(boot time.Duration, take func() clockSample) time.Duration {
+func (f *slewFilter) removeSlewFromReading(boot time.Duration, take func() clockSample) time.Duration {
 	if int64(boot) >= f.nextSampleAt.Load() {
 		f.measureSlew(boot, take)
 	}
@@ -70,7 +70,8 @@ func (f *slewFilter) measureSlew(boot time.Duration, take func() clockSample) {
 	f.nextSampleAt.Store(int64(boot + sampleInterval))
 }
 
-// toKernelDuration returns how far the slewed clock advances during d, but at most d.
+// toKernelDuration shortens d by the current slew rate if NTP is slowing the kernel's clock, so
+// that a kernel timer does not expire late. It never lengthens d.
 func (f *slewFilter) toKernelDuration(d time.Duration) time.Duration {
 	return d + time.Duration(float64(d)*float64(min(f.rate.Load(), 0))/1e6)
 }

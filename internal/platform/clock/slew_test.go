@@ -19,7 +19,7 @@ func TestSlewFilter_RemovesFastNTPSlewing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var f slewFilter
 			s := clockSample{slewed: time.Hour, raw: time.Minute}
-			read := func() time.Duration { return f.correctReading(s.slewed, func() clockSample { return s }) }
+			read := func() time.Duration { return f.removeSlewFromReading(s.slewed, func() clockSample { return s }) }
 			began := read()
 			last := began
 			for range lease / step {
@@ -45,8 +45,8 @@ func TestSlewFilter_CountsTimeWhileHostIsSuspended(t *testing.T) {
 	var f slewFilter
 	s := clockSample{slewed: time.Minute, raw: time.Minute}
 	take := func() clockSample { return s }
-	began := f.correctReading(time.Minute, take)
-	if got := f.correctReading(time.Minute+time.Hour, take) - began; got != time.Hour {
+	began := f.removeSlewFromReading(time.Minute, take)
+	if got := f.removeSlewFromReading(time.Minute+time.Hour, take) - began; got != time.Hour {
 		t.Errorf("a suspension of an hour counts as %v", got)
 	}
 }

@@ -40,24 +40,24 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 // not all poll a shared store at the same moment.
 var processStartTime = time.Now()
 
-// UntilTick returns the time until the next multiple of period since the process started. The
+// TimeUntilNextTick returns the time until the next multiple of period since the process started. The
 // result is more than zero and at most period. Pollers that use it wake the process at the same
 // moment, which saves most of an idle agent's CPU time. Do not use it for timeouts or backoff.
-func UntilTick(period time.Duration) time.Duration {
-	return untilTick(time.Since(processStartTime), period)
+func TimeUntilNextTick(period time.Duration) time.Duration {
+	return timeUntilNextTick(time.Since(processStartTime), period)
 }
 
-func untilTick(elapsed, period time.Duration) time.Duration {
+func timeUntilNextTick(elapsed, period time.Duration) time.Duration {
 	if period <= 0 || elapsed < 0 {
 		return period
 	}
 	return period - elapsed%period
 }
 
-// RunEvery calls do at once and then at each tick of period (see UntilTick), until ctx ends.
+// RunEvery calls do at once and then at each tick of period (see TimeUntilNextTick), until ctx ends.
 // Ticks that pass while do runs are skipped.
 func RunEvery(ctx context.Context, period time.Duration, do func()) {
-	for do(); Sleep(ctx, UntilTick(period)); {
+	for do(); Sleep(ctx, TimeUntilNextTick(period)); {
 		do()
 	}
 }

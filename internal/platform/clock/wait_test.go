@@ -47,7 +47,7 @@ func TestUntilTick_IsNeverLongerThanThePeriod(t *testing.T) {
 		{930 * ms, 0, 0},
 		{-30 * ms, 200 * ms, 200 * ms},
 	} {
-		if got := untilTick(tt.elapsed, tt.period); got != tt.want {
+		if got := timeUntilNextTick(tt.elapsed, tt.period); got != tt.want {
 			t.Errorf("after %s with a period of %s: got %s, want %s", tt.elapsed, tt.period, got, tt.want)
 		}
 	}

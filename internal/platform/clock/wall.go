@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Wall returns a function that reads this host's wall clock. To test a wrong clock, shift can name
+// NewWallClock returns a function that reads this host's wall clock. To test a wrong clock, shift can name
 // a file that contains an offset such as 1h or -1h. If shift is empty or the file is missing, no
 // offset is added.
 //
 // Do not use the wall clock for a decision that another node cannot correct; use Now instead.
-func Wall(shift string) func() time.Time {
+func NewWallClock(shift string) func() time.Time {
 	if shift == "" {
 		return time.Now
 	}

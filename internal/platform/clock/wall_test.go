@@ -9,7 +9,7 @@ import (
 
 func TestWallClock_AddsOffsetFromFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ahead")
-	wall := Wall(file)
+	wall := NewWallClock(file)
 	for _, tt := range []struct {
 		holds string
 		want  time.Duration
@@ -26,7 +26,7 @@ func TestWallClock_AddsOffsetFromFile(t *testing.T) {
 		}
 	}
 
-	if Wall("")().IsZero() {
+	if NewWallClock("")().IsZero() {
 		t.Error("Wall returned the zero time without an offset file")
 	}
 }
