@@ -33,8 +33,8 @@ func IsError(err error) bool {
 	return is
 }
 
-// Error numbers with which a server rejects an unencrypted login. REQUIRE SSL causes the first, and
-// so does require_secure_transport on MariaDB 10.11.
+// Error numbers with which a server rejects an unencrypted login. REQUIRE SSL causes
+// erAccessDenied, and so does require_secure_transport on MariaDB 10.11.
 const (
 	erAccessDenied            = 1045
 	erSecureTransportRequired = 3159
@@ -126,7 +126,7 @@ func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*
 	allowPlain bool) (driver.Conn, error) {
 	cfg = cfg.Clone()
 	cfg.AllowFallbackToPlaintext = allowPlain
-	cfg.TLS = &tls.Config{InsecureSkipVerify: true} // the built-in check supports only one name and ignores common names
+	cfg.TLS = &tls.Config{InsecureSkipVerify: true} // crypto/tls checks only one host name and ignores the CN, so verify is used instead
 	if verify != nil {
 		cfg.TLS.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
 	}
@@ -161,7 +161,8 @@ func FetchCertificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Ce
 		_ = conn.Close() // a close error does not affect the certificate chain
 		return chain, nil
 	}
-	// Errors that precede the greeting, such as a blocked host, have no SQL state.
+	// SQLSTATE class 28 means that the server rejected the login after its greeting, so the result
+	// is valid. An error before the greeting, such as a blocked host, has no SQLSTATE.
 	if refusal, is := errors.AsType[*mysql.MySQLError](err); chain != nil || is && string(refusal.SQLState[:2]) == "28" {
 		return chain, nil
 	}

@@ -41,7 +41,7 @@ func verifyChain(ctx context.Context, chain []*x509.Certificate, ca string, addr
 	}
 	if _, err := chain[0].Verify(o); err != nil {
 		if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
-			return errors.New("the certificate has expired or is not valid yet") // crypto/x509 would include the current time in the text
+			return errors.New("the certificate has expired or is not valid yet") // use a constant message; the crypto/x509 error contains the current time
 		}
 		return err
 	}
@@ -60,7 +60,7 @@ func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {
 // reverseNames returns the reverse DNS names of the addresses for which the certificate is valid.
 func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip.Addr) (valid []string) {
 	for _, a := range addresses {
-		names, _ := net.DefaultResolver.LookupAddr(ctx, a.String()) // an address without a name does not match
+		names, _ := net.DefaultResolver.LookupAddr(ctx, a.String()) // ignore lookup errors: an address without a reverse DNS name is skipped
 		for _, name := range names {
 			if cert.VerifyHostname(name) == nil {
 				valid = append(valid, strings.TrimSuffix(name, "."))
@@ -86,7 +86,7 @@ func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Ad
 	}
 	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, " _*") {
-			continue // a wildcard, or the subject of a certificate that the server generated
+			continue // not a host name: a wildcard, or the subject of an auto-generated certificate
 		}
 		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // a name that does not resolve does not match
 		if slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(addresses, a.Unmap()) }) {
