@@ -58,7 +58,7 @@ func (c Client) DoWithStatus(ctx context.Context, q Request) (status int, body [
 	}
 	request, err := http.NewRequestWithContext(ctx, q.Method, q.URL, bytes.NewReader(q.Body))
 	if err != nil {
-		return 0, nil, fmt.Errorf("request to %s: %w", host, withoutURL(err))
+		return 0, nil, fmt.Errorf("request to %s: %w", host, stripURLFromError(err))
 	}
 	for name, values := range q.Header {
 		request.Header[name] = values
@@ -80,7 +80,7 @@ func (c Client) DoWithStatus(ctx context.Context, q Request) (status int, body [
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, nil, fmt.Errorf("request to %s: %w", host, &redactedError{withoutURL(err), q.Secrets})
+		return 0, nil, fmt.Errorf("request to %s: %w", host, &redactedError{stripURLFromError(err), q.Secrets})
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes))
@@ -103,8 +103,8 @@ func schemeAndHost(raw string) (string, error) {
 	return u.Scheme + "://" + u.Host, nil
 }
 
-// withoutURL removes the URL from an error of net/http.
-func withoutURL(err error) error {
+// stripURLFromError removes the URL from an error of net/http.
+func stripURLFromError(err error) error {
 	if u := (*url.Error)(nil); errors.As(err, &u) {
 		return u.Err
 	}
