@@ -105,14 +105,14 @@ func (b *nftBatch) addChain(c chain) {
 			return nil
 		})
 		ae.Uint32(unix.NFTA_CHAIN_POLICY, nfAccept)
-		ae.String(unix.NFTA_CHAIN_TYPE, nlconn.FeatureValue(nlconn.FilterChain, "filter", "unknown"))
+		ae.String(unix.NFTA_CHAIN_TYPE, nlconn.ValueIfFeatureSupported(nlconn.FilterChain, "filter", "unknown"))
 	})
 }
 
 func (b *nftBatch) addSet(s setSpec, id uint32) {
 	flags := s.flags
 	if flags&nftSetConcat != 0 {
-		flags = nlconn.FeatureValue(nlconn.SetConcat, flags, 0x8000)
+		flags = nlconn.ValueIfFeatureSupported(nlconn.SetConcat, flags, 0x8000)
 	}
 	b.addMessage(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_TABLE, b.table)

@@ -295,7 +295,7 @@ func rejectWithReset() []expr.Any { return singleExpr(&expr.Reject{Type: unix.NF
 // first.
 func matchTimeBefore(end time.Time) []expr.Any {
 	return []expr.Any{
-		&expr.Meta{Key: nlconn.FeatureValue[expr.MetaKey](nlconn.MetaTime, nftMetaTimeNS, 200), Register: 1},
+		&expr.Meta{Key: nlconn.ValueIfFeatureSupported[expr.MetaKey](nlconn.MetaTime, nftMetaTimeNS, 200), Register: 1},
 		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 8, Size: 8},
 		&expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binaryutil.BigEndian.PutUint64(uint64(end.UnixNano()))},
 	}

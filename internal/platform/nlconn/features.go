@@ -21,9 +21,10 @@ const (
 // missing, separated by commas.
 const MissingFeaturesEnv = "BATON_KERNEL_LACKS"
 
-// FeatureValue returns value, which requests the feature f from the kernel. If a test emulates a
-// kernel without f, it returns unknown instead, so that the running kernel rejects the request.
-func FeatureValue[T any](f Feature, value, unknown T) T {
+// ValueIfFeatureSupported returns the value to send to the kernel to request the feature f.
+// Normally that is the argument value. If a test emulates a kernel without f, it is the argument
+// unknown, which the running kernel rejects.
+func ValueIfFeatureSupported[T any](f Feature, value, unknown T) T {
 	if slices.Contains(strings.Split(os.Getenv(MissingFeaturesEnv), ","), string(f)) {
 		return unknown
 	}

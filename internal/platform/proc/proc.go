@@ -122,7 +122,7 @@ const noPidfd = -1
 // openPidfd returns a pidfd for exactly this process, or noPidfd. It checks the start time after
 // opening the pidfd, so the pidfd cannot refer to a process that has reused the PID.
 func openPidfd(id ID) (int, error) {
-	fd, err := unix.PidfdOpen(id.PID, nlconn.FeatureValue(nlconn.Pidfd, 0, 1<<30))
+	fd, err := unix.PidfdOpen(id.PID, nlconn.ValueIfFeatureSupported(nlconn.Pidfd, 0, 1<<30))
 	if errors.Is(err, unix.ESRCH) {
 		return noPidfd, fmt.Errorf("open process: %w", ErrGone)
 	} else if err != nil {
