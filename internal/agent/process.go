@@ -150,7 +150,7 @@ const shuttingDown proc.Kind = "shutting down"
 // socket at that point. A cleanup job could also remove the socket, so the TCP ports are checked as
 // well.
 func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}) {
-	if err := proc.AwaitRemoval(ctx, p.socket); err != nil {
+	if err := proc.WaitForFileRemoval(ctx, p.socket); err != nil {
 		if ctx.Err() == nil {
 			p.log.Warn("failed to watch the server's socket: a shutdown will be detected only when the process exits", "err", err)
 		}

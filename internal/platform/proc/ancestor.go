@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// DescendsFrom reports whether the process is ancestor or one of its descendants. For example, a
-// server descends from the mysqld_safe that started it.
+// DescendsFrom reports whether this process has the given PID or is a descendant of the process
+// with that PID. For example, a server descends from the mysqld_safe that started it.
 func (id ID) DescendsFrom(ancestor int) (bool, error) {
 	for pid := id.PID; pid > 0; {
 		if pid == ancestor {

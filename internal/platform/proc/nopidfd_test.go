@@ -11,5 +11,5 @@ func TestWatchAndSignal_WorkWithoutPidfd(t *testing.T) {
 	t.Run("stopped and running", TestWatch_ReportsStopAndContinue)
 	t.Run("zombie", TestZombie_CountsAsGone)
 	t.Run("reused pid", TestSignal_SkipsReusedPID)
-	t.Run("killed", TestWatchAndSignal_NonChildProcess)
+	t.Run("killed", TestWatchAndSignal_WorkOnNonChildProcess)
 }

@@ -86,7 +86,7 @@ func FindBySocket(ctx context.Context, path string) (ID, error) {
 	case cred.Pid == 1 && os.Getpid() != 1:
 		// The credentials belong to the process that called listen(2). With socket activation, that
 		// is systemd.
-		id, err := findSocketInheritor(path, int(cred.Pid))
+		id, err := findProcessInheritingSocket(path, int(cred.Pid))
 		if err != nil {
 			return ID{}, fmt.Errorf("find the server by its socket %s: %w", path, err)
 		}

@@ -235,7 +235,7 @@ func TestSignal_SkipsReusedPID(t *testing.T) {
 	must(t, kill(id))
 }
 
-func TestWatchAndSignal_NonChildProcess(t *testing.T) {
+func TestWatchAndSignal_WorkOnNonChildProcess(t *testing.T) {
 	_, pidText := startHelper(t, "orphan")
 	pid, err := strconv.Atoi(pidText)
 	must(t, err)
@@ -273,7 +273,7 @@ func TestFindBySocket_FindsFrozenServer(t *testing.T) {
 	}
 }
 
-func TestFindSocketInheritor_SocketActivation(t *testing.T) {
+func TestFindSocketInheritor_FindsSocketActivatedServer(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Mkdir(dir+"/run", 0o755))
 	must(t, os.Symlink(dir+"/run", dir+"/var-run"))
@@ -281,7 +281,7 @@ func TestFindSocketInheritor_SocketActivation(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	path := dir + "/var-run/server of mine.sock"
-	if id, err := findSocketInheritor(path, os.Getpid()); !errors.Is(err, ErrGone) {
+	if id, err := findProcessInheritingSocket(path, os.Getpid()); !errors.Is(err, ErrGone) {
 		t.Fatalf("socket not inherited yet: got %v, %v; want ErrGone", id, err)
 	}
 
@@ -293,7 +293,7 @@ func TestFindSocketInheritor_SocketActivation(t *testing.T) {
 	must(t, server.Start())
 	defer server.Wait()
 	defer server.Process.Kill()
-	if id, err := findSocketInheritor(path, os.Getpid()); err != nil || id.PID != server.Process.Pid {
+	if id, err := findProcessInheritingSocket(path, os.Getpid()); err != nil || id.PID != server.Process.Pid {
 		t.Errorf("found %v, %v; want process %d", id, err, server.Process.Pid)
 	}
 }
@@ -355,7 +355,7 @@ func BenchmarkExitDetection(b *testing.B) {
 
 func fastInterval() time.Duration { return time.Millisecond }
 
-func TestFDTicker_SetInterval(t *testing.T) {
+func TestFDTicker_UsesChangedInterval(t *testing.T) {
 	clock, err := newFDTicker(time.Hour)
 	if err != nil {
 		t.Fatal(err)

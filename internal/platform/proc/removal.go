@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AwaitRemoval blocks until path no longer exists. A server that shuts down removes its Unix socket
-// long before its process exits. AwaitRemoval uses inotify, so waiting costs no CPU time.
-func AwaitRemoval(ctx context.Context, path string) error {
+// WaitForFileRemoval blocks until path no longer exists. A server that shuts down removes its Unix socket
+// long before its process exits. WaitForFileRemoval uses inotify, so waiting costs no CPU time.
+func WaitForFileRemoval(ctx context.Context, path string) error {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	if err != nil {
 		return fmt.Errorf("await the removal of %s: %w", path, err)

@@ -15,7 +15,7 @@ func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
 	must(t, err)
 	defer listener.Close()
 	ended := make(chan error, 1)
-	go func() { ended <- AwaitRemoval(t.Context(), path) }()
+	go func() { ended <- WaitForFileRemoval(t.Context(), path) }()
 
 	must(t, os.Chmod(path, 0o700)) // causes an inotify event without removing the file
 	select {
@@ -25,7 +25,7 @@ func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
 	}
 	must(t, os.Remove(path)) // like a server, remove the socket while it is still open
 	must(t, <-ended)
-	must(t, AwaitRemoval(t.Context(), path))
+	must(t, WaitForFileRemoval(t.Context(), path))
 }
 
 func TestAwaitRemoval_ReturnsOnCancel(t *testing.T) {
@@ -33,7 +33,7 @@ func TestAwaitRemoval_ReturnsOnCancel(t *testing.T) {
 	must(t, os.WriteFile(path, nil, 0o600))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- AwaitRemoval(ctx, path) }()
+	go func() { ended <- WaitForFileRemoval(ctx, path) }()
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Fatalf("AwaitRemoval returned %v, want %v", err, context.Canceled)

@@ -14,10 +14,10 @@ import (
 // soAcceptCon is the flag __SO_ACCEPTCON in /proc/net/unix, which marks a listening socket.
 const soAcceptCon = 0x10000
 
-// findSocketInheritor returns the process that inherited a listening Unix socket from its creator.
+// findProcessInheritingSocket returns the process that inherited a listening Unix socket from its creator.
 // systemd creates the socket for a server whose .socket unit is enabled, such as Debian's MariaDB.
 // It returns ErrGone if the server is not running.
-func findSocketInheritor(path string, creatorPID int) (ID, error) {
+func findProcessInheritingSocket(path string, creatorPID int) (ID, error) {
 	inode, err := listeningSocketInode(path)
 	if err != nil {
 		return ID{}, err

@@ -37,13 +37,15 @@ func (s procStat) isDead() bool { return s.state == 'Z' || s.state == 'X' }
 // isStopped reports whether SIGSTOP or a debugger has stopped the process.
 func (s procStat) isStopped() bool { return s.state == 'T' || s.state == 't' }
 
-// statPath returns the stat file of the main thread. The process's own file would sum the times of
-// all threads under a lock, and a busy server has hundreds of threads.
+// statPath returns the path of the main thread's stat file in /proc. Reading /proc/PID/stat instead
+// would make the kernel sum the CPU times of all threads under a lock, and a busy server has
+// hundreds of threads.
 func statPath(pid int) string { return fmt.Sprintf("/proc/%d/task/%d/stat", pid, pid) }
 
 func readStat(pid int) (procStat, error) {
 	b, err := os.ReadFile(statPath(pid))
-	// With hidepid, /proc lacks other users' processes although they run.
+	// If /proc is mounted with hidepid, it hides the processes of other users. Use signal 0 to
+	// confirm that the process is really gone.
 	if errors.Is(err, os.ErrNotExist) && !errors.Is(unix.Kill(pid, 0), unix.EPERM) || errors.Is(err, unix.ESRCH) {
 		return procStat{}, ErrGone
 	}
@@ -53,8 +55,9 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(b)
 }
 
-// parseStat parses fields 3, 9, 20 and 22. The program name may contain any character, including
-// parentheses, so it ends at the last closing parenthesis.
+// parseStat parses the state, flags, thread count and start time (fields 3, 9, 20 and 22) from
+// /proc/PID/stat. The program name may contain any character, including parentheses, so it ends at
+// the last closing parenthesis.
 func parseStat(b []byte) (procStat, error) {
 	open, end := bytes.IndexByte(b, '('), bytes.LastIndexByte(b, ')')
 	if open < 0 || end < open {
