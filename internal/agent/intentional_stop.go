@@ -30,7 +30,7 @@ func detectIntentionalStop(ctx context.Context, start []string) (string, error) 
 	cmd := exec.CommandContext(ctx, start[0], "show",
 		"--property=ActiveState,Result,InactiveEnterTimestampMonotonic", unit)
 	cmd.Stdout = &out
-	err := realtime.Start(cmd)
+	err := realtime.StartAtNormalPriority(cmd)
 	if err == nil {
 		err = cmd.Wait()
 	}

@@ -328,7 +328,7 @@ func (p *serverProcess) runCommand(ctx context.Context, what string, command []s
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := realtime.Start(cmd) // start at normal priority: the server must not inherit real-time priority
+	err := realtime.StartAtNormalPriority(cmd) // start at normal priority: the server must not inherit real-time priority
 	if err == nil {
 		err = cmd.Wait()
 	}

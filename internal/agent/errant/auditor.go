@@ -254,7 +254,7 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, 
 
 // startLowPriorityProcess starts a program at the lowest CPU priority.
 func startLowPriorityProcess(cmd *exec.Cmd) error {
-	if err := realtime.Start(cmd); err != nil {
+	if err := realtime.StartAtNormalPriority(cmd); err != nil {
 		return err
 	}
 	_ = unix.Setpriority(unix.PRIO_PROCESS, cmd.Process.Pid, 19) // on failure, the program keeps its normal priority

@@ -30,7 +30,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return err
 		}
-		tool, err := datadir.FindBackupTool(realtime.Start)
+		tool, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)
 		if err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info da
 		return own, func() error { return nil }, nil
 	}
 	c.ReportProgress("initializing a temporary server to fetch the copy")
-	seed, err := place.StartCloneHelper(ctx, info, c.serverProgram(), realtime.Start)
+	seed, err := place.StartCloneHelper(ctx, info, c.serverProgram(), realtime.StartAtNormalPriority)
 	if err != nil {
 		return nil, nil, err
 	}

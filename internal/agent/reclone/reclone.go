@@ -221,7 +221,7 @@ func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir
 // copy itself needs the program for a temporary server.
 func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool) error {
 	if c.Server().Flavor != flavor.MySQL {
-		_, err := datadir.FindBackupTool(realtime.Start)
+		_, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)
 		return err
 	}
 	server, can := c.Database.(db.Cloner)

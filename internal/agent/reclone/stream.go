@@ -76,7 +76,7 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 // be set on the copy.
 func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.Dir,
 	info datadir.Info) (logged string, err error) {
-	tool, err := datadir.FindBackupTool(realtime.Start)
+	tool, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)
 	if err != nil {
 		return "", err
 	}

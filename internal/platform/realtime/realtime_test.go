@@ -162,7 +162,7 @@ func childrenHelper() error {
 
 func checkChildrenHaveNormalPriority() error {
 	for range 20 {
-		pid, end, err := startWaitingChild(Start)
+		pid, end, err := startWaitingChild(StartAtNormalPriority)
 		if err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ func droppedPrivilegesHelper() error {
 	if err != nil {
 		return err
 	}
-	if err := Start(cmd); err != nil {
+	if err := StartAtNormalPriority(cmd); err != nil {
 		return err
 	}
 	attr, err := unix.SchedGetAttr(cmd.Process.Pid, 0)
@@ -247,7 +247,7 @@ func unprivilegedHelper() error {
 		return fmt.Errorf("memory: got %v, want an error that names CAP_IPC_LOCK", g.Memory)
 	}
 	_ = make([]byte, 256<<20) // a large allocation must still work after the failed Enable
-	return Start(exec.Command("/bin/true"))
+	return StartAtNormalPriority(exec.Command("/bin/true"))
 }
 
 func cgroupHelper() error {
@@ -332,13 +332,13 @@ func TestEnable_ErrorNamesCgroupWithoutBudget(t *testing.T) {
 func TestStart_RejectsPdeathsig(t *testing.T) {
 	cmd := exec.Command("/bin/true")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := Start(cmd); err == nil {
+	if err := StartAtNormalPriority(cmd); err == nil {
 		_ = cmd.Wait()
 		t.Fatal("started")
 	}
 }
 
-func TestParseCPUCgroup(t *testing.T) {
+func TestParseCPUCgroup_FindsCgroupOfCPUController(t *testing.T) {
 	for name, tt := range map[string]struct{ own, want string }{
 		"cpu alone":            {"2:cpuset:/\n1:cpu:/a/b\n0::/x\n", "/a/b"},
 		"cpu with cpuacct":     {"4:cpu,cpuacct:/system.slice\n", "/system.slice"},

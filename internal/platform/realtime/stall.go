@@ -11,12 +11,14 @@ import (
 // scheduling delay. It runs at the agent's real-time priority if that is permitted.
 func MeasureLongestStall(d time.Duration) time.Duration {
 	longest := make(chan time.Duration, 1)
-	go func() { longest <- measureStallOnThread(d) }()
+	go func() { longest <- measureStallOnLockedThread(d) }()
 	return <-longest
 }
 
-// measureStallOnThread returns while still locked to its thread; see tryOnThread.
-func measureStallOnThread(d time.Duration) (longest time.Duration) {
+// measureStallOnLockedThread measures the longest scheduling delay on one real-time thread. It
+// leaves the goroutine locked to that thread, so that the runtime terminates the thread afterwards;
+// see tryRealtimeOnLockedThread.
+func measureStallOnLockedThread(d time.Duration) (longest time.Duration) {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
 		defer runtime.UnlockOSThread()

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Start is like cmd.Start, but runs the program at normal priority regardless of this process's
+// StartAtNormalPriority is like cmd.Start, but runs the program at normal priority regardless of this process's
 // priority.
 //
 // The forking thread temporarily sets SCHED_RESET_ON_FORK (see sched(7)), so the child starts with
@@ -19,26 +19,26 @@ import (
 //
 // Memory locks are not inherited. Do not set SysProcAttr.Pdeathsig: it is tied to the forking
 // thread, which may exit here.
-func Start(cmd *exec.Cmd) error {
+func StartAtNormalPriority(cmd *exec.Cmd) error {
 	if cmd.SysProcAttr != nil && cmd.SysProcAttr.Pdeathsig != 0 {
 		return errors.New("start program: Pdeathsig is not supported, because the forking thread may exit immediately")
 	}
 	done := make(chan error, 1)
-	go func() { done <- startOnThread(cmd) }()
+	go func() { done <- startFromLockedThread(cmd) }()
 	return <-done
 }
 
-// startOnThread starts cmd from a locked thread. If the flag cannot be cleared afterwards (that
+// startFromLockedThread starts cmd from a locked thread. If the flag cannot be cleared afterwards (that
 // requires CAP_SYS_NICE), the goroutine exits while still locked, so the runtime terminates the
 // thread.
 //
 // The main thread cannot be terminated and would stay unusable with the flag set. It therefore
 // stays locked while another thread starts the program.
-func startOnThread(cmd *exec.Cmd) error {
+func startFromLockedThread(cmd *exec.Cmd) error {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
 		defer runtime.UnlockOSThread()
-		return Start(cmd)
+		return StartAtNormalPriority(cmd)
 	}
 	attr, err := unix.SchedGetAttr(0, 0)
 	if err != nil {

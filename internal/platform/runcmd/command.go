@@ -92,7 +92,7 @@ func (c Command) run(ctx context.Context, out *prefixBuffer) (printed string, er
 	run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	run.Cancel = func() error { return unix.Kill(-run.Process.Pid, unix.SIGKILL) }
 	run.WaitDelay = outputWaitDelay
-	if err = realtime.Start(run); err == nil { // a busy script with the agent's priority would starve the host
+	if err = realtime.StartAtNormalPriority(run); err == nil { // a busy script with the agent's priority would starve the host
 		err = run.Wait()
 	}
 	printed = out.excerpt(append(secretsFromContext(ctx), c.Secrets...))
