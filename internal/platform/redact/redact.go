@@ -46,7 +46,7 @@ func HasCredentials(text string) bool { return Credentials(text) != text }
 
 // Secrets replaces the given secrets and all credentials that Credentials recognizes.
 func Secrets(text string, secrets []string) string {
-	// Longest first, because one secret may contain another.
+	// Replace the longest secret first, because one secret may contain another.
 	byLength := slices.SortedFunc(slices.Values(secrets), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	var pairs []string
 	for _, s := range byLength {

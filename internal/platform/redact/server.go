@@ -10,12 +10,12 @@ import (
 // valueFreeErrors lists the server errors whose message names only objects, accounts, files and
 // limits. Any other message may quote a row or a statement, with or without quotation marks.
 var valueFreeErrors = []int{
-	3, 144, 145, 1004, 1005, 1016, 1017, 1021, 1026, 1030, 1036, 1114, 1180, 1194, 1195, 1598, 1932, // storage
-	1007, 1008, 1046, 1049, 1050, 1051, 1054, 1060, 1061, 1091, 1109, 1136, 1146, 1305, // schema
-	1048, 1264, 1265, 1364, 1406, 1451, 1452, // constraints, reported by column
-	1040, 1044, 1045, 1142, 1143, 1227, 1370, 1396, 1449, // accounts
-	1053, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 1969, 3024, 3169, 4031, // server state
-	1590, 1594, 1677, 1872, 1950, 13121, 13146, // relay log and GTID order
+	3, 144, 145, 1004, 1005, 1016, 1017, 1021, 1026, 1030, 1036, 1114, 1180, 1194, 1195, 1598, 1932, // storage and file errors
+	1007, 1008, 1046, 1049, 1050, 1051, 1054, 1060, 1061, 1091, 1109, 1136, 1146, 1305, // schema errors
+	1048, 1264, 1265, 1364, 1406, 1451, 1452, // constraint violations that name only the column
+	1040, 1044, 1045, 1142, 1143, 1227, 1370, 1396, 1449, // account and privilege errors
+	1053, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 1969, 3024, 3169, 4031, // errors about the server's state
+	1590, 1594, 1677, 1872, 1950, 13121, 13146, // relay log and GTID order errors
 }
 
 // errorSummaries describes frequent errors whose original message is withheld.
