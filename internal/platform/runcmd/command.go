@@ -55,7 +55,7 @@ var ErrTimeout = errors.New("the command timed out and was killed")
 // Run runs the command and returns the start of its output. On timeout, or when ctx is done, the
 // command's whole process group is killed.
 func (c Command) Run(ctx context.Context) (printed string, err error) {
-	out := prefixBuffer{limit: maxExcerptBytes + maxSecretBytes}
+	out := truncatingBuffer{limit: maxExcerptBytes + maxSecretBytes}
 	return c.run(ctx, &out)
 }
 
@@ -64,7 +64,7 @@ const maxOutputBytes = 4 << 20
 
 // Output is like Run, but returns the complete, unmodified output.
 func (c Command) Output(ctx context.Context) (printed string, err error) {
-	out := prefixBuffer{limit: maxOutputBytes}
+	out := truncatingBuffer{limit: maxOutputBytes}
 	if _, err := c.run(ctx, &out); err != nil {
 		return "", err
 	}
@@ -74,7 +74,7 @@ func (c Command) Output(ctx context.Context) (printed string, err error) {
 	return string(out.data), nil
 }
 
-func (c Command) run(ctx context.Context, out *prefixBuffer) (printed string, err error) {
+func (c Command) run(ctx context.Context, out *truncatingBuffer) (printed string, err error) {
 	if len(c.Args) == 0 {
 		return "", errors.New("run a command: no program is given")
 	}
@@ -130,8 +130,8 @@ func lookPath(name string) (string, error) {
 	return "", exec.ErrNotFound
 }
 
-// prefixBuffer is a writer that keeps the first limit bytes and discards the rest.
-type prefixBuffer struct {
+// truncatingBuffer is a writer that keeps the first limit bytes and discards the rest.
+type truncatingBuffer struct {
 	limit int
 
 	mu        sync.Mutex
@@ -139,7 +139,7 @@ type prefixBuffer struct {
 	truncated bool
 }
 
-func (h *prefixBuffer) Write(b []byte) (int, error) {
+func (h *truncatingBuffer) Write(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := min(len(b), h.limit-len(h.data))
@@ -149,7 +149,7 @@ func (h *prefixBuffer) Write(b []byte) (int, error) {
 }
 
 // excerpt returns the beginning of the output on one line, without secrets.
-func (h *prefixBuffer) excerpt(secrets []string) string {
+func (h *truncatingBuffer) excerpt(secrets []string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	// Replace secrets before truncating, so that no partial secret remains.
