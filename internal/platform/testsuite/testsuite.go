@@ -11,7 +11,8 @@ import (
 // BasicSuiteEnv is the environment variable that is set while the tests of `make test` run.
 const BasicSuiteEnv = "BATON_BASIC_SUITE"
 
-// basicPrograms are the programs that tests search for and `make test` installs.
+// basicPrograms lists the external programs that tests may use under `make test`, which installs
+// them.
 var basicPrograms = []string{"ip", "nft"}
 
 // CheckProgramAllowed fails the test if it runs in `make test` and needs a program that only
