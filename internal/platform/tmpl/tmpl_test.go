@@ -3,7 +3,7 @@ package tmpl
 import "testing"
 
 // Operators use these names in their own templates, so renaming one breaks their configuration.
-func TestRender_DocumentedNames(t *testing.T) {
+func TestRender_SupportsAllDocumentedTemplateVariables(t *testing.T) {
 	const server = `{{.Node}} {{.Address}} {{.Port}} {{.HostPort}}`
 	template, err := Parse(`{{.Cluster}} {{.Epoch}} {{.Planned}} {{.Value}} {{json .Cluster}} {{secret}}`+
 		`{{with .Primary}}; `+server+`{{end}}{{range .Replicas}}; `+server+`{{end}}`, "token")
