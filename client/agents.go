@@ -62,7 +62,7 @@ func (a *Agents) initTransport() {
 
 // Close implements [io.Closer]. It closes the idle HTTP connections.
 func (a *Agents) Close() error {
-	a.once.Do(a.initTransport) // Without a transport, the next call would affect http.DefaultTransport.
+	a.once.Do(a.initTransport) // Without its own transport, Close would affect http.DefaultTransport.
 	a.http.CloseIdleConnections()
 	return nil
 }
@@ -82,7 +82,7 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 
 	var queries []func(context.Context) (string, error)
 	for _, host := range a.Hosts {
-		queries = append(queries, func(ctx context.Context) (string, error) { return host, a.checkRole(ctx, host, "primary") })
+		queries = append(queries, func(ctx context.Context) (string, error) { return host, a.checkRoleEndpoint(ctx, host, "primary") })
 	}
 	host, err := firstSuccess(ctx, queries)
 	a.mu.Lock()
@@ -97,14 +97,14 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 func (a *Agents) isStillPrimary(ctx context.Context, host string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lastPrimaryTimeout)
 	defer cancel()
-	return a.checkRole(ctx, host, "primary") == nil
+	return a.checkRoleEndpoint(ctx, host, "primary") == nil
 }
 
 // Replicas implements [Source].
 func (a *Agents) Replicas(ctx context.Context) ([]string, error) {
 	usable := make([]bool, len(a.Hosts))
 	inParallel(a.Hosts, func(i int, host string) {
-		usable[i] = a.checkRole(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
+		usable[i] = a.checkRoleEndpoint(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
 	})
 
 	var found []string
@@ -120,9 +120,9 @@ func (a *Agents) serverAddress(host string) string {
 	return net.JoinHostPort(host, strconv.Itoa(cmp.Or(a.ServerPort, 3306)))
 }
 
-// checkRole calls the health check at the given path on a host's agent. It returns nil for HTTP
+// checkRoleEndpoint calls the health check at the given path on a host's agent. It returns nil for HTTP
 // status 200, and otherwise an error with the agent's response.
-func (a *Agents) checkRole(ctx context.Context, host, path string) error {
+func (a *Agents) checkRoleEndpoint(ctx context.Context, host, path string) error {
 	a.once.Do(a.initTransport)
 	scheme := "http"
 	if a.TLS != nil {

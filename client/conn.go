@@ -51,7 +51,7 @@ func connect(ctx context.Context, p pool) (driver.Conn, error) {
 
 // ExecContext implements [driver.ExecerContext].
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return executeAndComplete(ctx, c, classifyStatement(query, c.multiStatements), func() (driver.Result, error) {
+	return executeWithoutRows(ctx, c, classifyStatement(query, c.multiStatements), func() (driver.Result, error) {
 		result, err := c.driverConn.ExecContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return result, err
@@ -65,12 +65,12 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 	})
 }
 
-// executeAndComplete executes a request that returns no rows and, if it succeeds, records the
+// executeWithoutRows executes a request that returns no rows and, if it succeeds, records the
 // session's new transaction status.
-func executeAndComplete[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
+func executeWithoutRows[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
 	result, err := execute(ctx, c, s, send)
 	if err == nil {
-		c.recordCompletion()
+		c.recordRequestSuccess()
 	}
 	return result, err
 }
@@ -114,18 +114,18 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 
 // BeginTx implements [driver.ConnBeginTx].
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
-	begin := statement{dataEffect: effectCommit} // START TRANSACTION commits an open transaction
-	t, err := executeAndComplete(ctx, c, begin, func() (driver.Tx, error) { return c.driverConn.BeginTx(ctx, options) })
+	begin := statement{dataEffect: effectCommit} // START TRANSACTION implicitly commits any open transaction
+	t, err := executeWithoutRows(ctx, c, begin, func() (driver.Tx, error) { return c.driverConn.BeginTx(ctx, options) })
 	if err != nil {
 		return nil, err
 	}
-	c.session.tx = transaction{explicit: true, attempt: attemptOf(ctx)}
+	c.session.tx = transaction{explicit: true, attempt: retryAttemptFromContext(ctx)}
 	return &tx{Tx: t, conn: c}, nil
 }
 
 // Ping implements [driver.Pinger].
 func (c *conn) Ping(ctx context.Context) error {
-	_, err := executeAndComplete(ctx, c, statement{dataEffect: effectNone}, func() (struct{}, error) { return struct{}{}, c.driverConn.Ping(ctx) })
+	_, err := executeWithoutRows(ctx, c, statement{dataEffect: effectNone}, func() (struct{}, error) { return struct{}{}, c.driverConn.Ping(ctx) })
 	return err
 }
 
@@ -166,7 +166,7 @@ type tx struct {
 // Commit implements [driver.Tx].
 func (t *tx) Commit() error {
 	c := t.conn
-	_, err := executeAndComplete(context.Background(), c, statement{dataEffect: effectCommit},
+	_, err := executeWithoutRows(context.Background(), c, statement{dataEffect: effectCommit},
 		func() (struct{}, error) { return struct{}{}, t.Tx.Commit() })
 	c.session.tx = transaction{hasWrites: err != nil && !c.broken}
 	return err

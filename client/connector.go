@@ -141,7 +141,7 @@ type openConn struct {
 func (c *Connector) openConnection(ctx context.Context) (openConn, error) {
 	o, err := c.awaitPrimary(ctx)
 	if errors.Is(err, ErrNoPrimary) && ctx.Value(attemptKey{}) == nil {
-		err = untrackedError{err}
+		err = untrackedRequestError{err}
 	}
 	return o, err
 }
@@ -183,8 +183,8 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 			continue
 		}
 		if errors.Is(last, driver.ErrBadConn) {
-			// Keep only the text. database/sql would resend the request, and the result of the resend
-			// would replace an error that reports a possible commit.
+			// Return a plain error instead of driver.ErrBadConn. Otherwise database/sql resends the
+			// request, and the new result hides that the first attempt may have committed.
 			last = errors.New(last.Error())
 		}
 		if errors.Is(context.Cause(ctx), errWaitTimeout) {

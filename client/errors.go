@@ -32,7 +32,7 @@ type Error struct {
 	// applied. See the function [MayHaveActed].
 	MayHaveActed bool
 
-	rolledBackWrites *writeSet
+	rolledBackWrites *writtenTables
 }
 
 // Error implements the error interface.
@@ -67,12 +67,12 @@ func MayHaveActed(err error) bool {
 	if errors.As(err, &server) && isMarkedMaybeApplied(server) {
 		return true
 	}
-	return mayHaveActedByDefault(err)
+	return mayHaveChangedData(err)
 }
 
-// mayHaveActedByDefault reports whether a failed request may have changed data, based only on its
+// mayHaveChangedData reports whether a failed request may have changed data, based only on its
 // error.
-func mayHaveActedByDefault(err error) bool {
+func mayHaveChangedData(err error) bool {
 	var server *mysql.MySQLError
 	switch {
 	case errors.Is(err, ErrNoPrimary), errors.Is(err, ErrClosed), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):

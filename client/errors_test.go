@@ -12,7 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-func TestMayHaveActed_ReportsPossibleDataChange(t *testing.T) {
+func TestMayHaveActed_TrueIfRequestMayHaveChangedData(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err  error
 		want bool
@@ -49,7 +49,7 @@ func TestIsReadOnlyError_RecognizesServerErrors(t *testing.T) {
 	}
 }
 
-func TestRetry(t *testing.T) {
+func TestRetry_RepeatsCallOnlyIfSafe(t *testing.T) {
 	gone, acted := &Error{Err: io.EOF}, &Error{Err: io.EOF, MayHaveActed: true}
 	other := errors.New("duplicate")
 	for name, tt := range map[string]struct {

@@ -20,16 +20,16 @@ type prepareError struct{ error }
 // A resend requires that the request is idempotent or certainly had no effect, and that the
 // connection can be replaced without losing a transaction or session state.
 //
-// The caller reports the end of a successful response with [conn.recordCompletion].
+// The caller reports the end of a successful response with [conn.recordRequestSuccess].
 func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
 	clean, pinned := c.session.isInInitialState(), !c.hasNoStatementYet
 	if s.dataEffect != effectNone {
 		c.hasNoStatementYet = false
 	}
 
-	acted := false // an earlier transmission may have been applied
+	acted := false // true if an earlier attempt of this request may have changed data
 	for resends := 0; ; resends++ {
-		c.request = c.session.newRequest(s, attemptOf(ctx))
+		c.request = c.session.newRequest(s, retryAttemptFromContext(ctx))
 		sent := c.socket.bytesSent.Load()
 		result, err := send()
 		if err == nil {
@@ -50,7 +50,7 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 		failure.MayHaveActed = acted
 		if !clean || pinned || acted && !isIdempotent(ctx) || resends == maxResends {
 			c.hasNoStatementYet = false
-			failure.Err = adjustBadConnCause(err, !acted && (clean && pinned || c.session.tx.explicit), clean)
+			failure.Err = hideBadConnIfRetryUnsafe(err, !acted && (clean && pinned || c.session.tx.explicit), clean)
 			return result, c.reportFailure(failure)
 		}
 
@@ -62,10 +62,10 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 	}
 }
 
-// adjustBadConnCause controls whether database/sql finds [driver.ErrBadConn] in the cause of an
+// hideBadConnIfRetryUnsafe controls whether database/sql finds [driver.ErrBadConn] in the cause of an
 // [Error]. On a sql.Conn or sql.Tx, ErrBadConn only discards the connection, which is harmless. On
 // the pool, it would make database/sql resend the request.
-func adjustBadConnCause(err error, harmless, clean bool) error {
+func hideBadConnIfRetryUnsafe(err error, harmless, clean bool) error {
 	switch isBadConn := errors.Is(err, driver.ErrBadConn); {
 	case isBadConn && !harmless:
 		return mysql.ErrInvalidConn
@@ -75,8 +75,8 @@ func adjustBadConnCause(err error, harmless, clean bool) error {
 	return err
 }
 
-// recordCompletion records that the response to the current request has been read without an error.
-func (c *conn) recordCompletion() { c.session.recordSuccess(c.request, serverStatus(c.driverConn)) }
+// recordRequestSuccess records that the response to the current request has been read without an error.
+func (c *conn) recordRequestSuccess() { c.session.recordSuccess(c.request, serverStatus(c.driverConn)) }
 
 // translateStreamError translates an error that arrives after the first result set has begun. The
 // caller has seen a part of the response, so the request is never resent.
@@ -112,7 +112,7 @@ func (c *conn) recordError(err error, delivered bool) error {
 // current request and of its transaction.
 func (c *conn) closeAfterFatalError(err error, delivered bool) *Error {
 	s, r, rejected := &c.session, c.request, isReadOnlyError(err)
-	if delivered && r.mayPersist(rejected) || rejected && s.tx.hasWrites && rollbackIsIncomplete(c.driverConn) {
+	if delivered && r.mayHaveLastingEffect(rejected) || rejected && s.tx.hasWrites && rollbackIsIncomplete(c.driverConn) {
 		s.markCommitted(r)
 	}
 	if delivered && !rejected {
@@ -123,7 +123,7 @@ func (c *conn) closeAfterFatalError(err error, delivered bool) *Error {
 
 	failure := &Error{Err: err, MayHaveActed: s.tx.committed}
 	if !failure.MayHaveActed {
-		failure.rolledBackWrites = newWriteSet(c.pool, s.tx.targets)
+		failure.rolledBackWrites = newWrittenTables(c.pool, s.tx.targets)
 	}
 	return failure
 }

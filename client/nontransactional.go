@@ -18,7 +18,7 @@ const rollbackTimeout = time.Second
 func rollbackIsIncomplete(c driverConn) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
-	if hasRollbackWarning(ctx, c) { // a rejected COMMIT has already rolled back
+	if hasRollbackWarning(ctx, c) { // if COMMIT was rejected, the server has already rolled back
 		return true
 	}
 	_, err := c.ExecContext(ctx, "ROLLBACK", nil)
@@ -40,18 +40,18 @@ func hasRollbackWarning(ctx context.Context, c driverConn) bool {
 	return false
 }
 
-// writeSet names the tables that a transaction wrote to before its connection ended.
-type writeSet struct {
+// writtenTables names the tables that a transaction wrote to before its connection ended.
+type writtenTables struct {
 	pool  pool
 	names []string // The names include tables, schemas and some SQL keywords.
 }
 
-// newWriteSet returns nil for a transaction without writes.
-func newWriteSet(p pool, targets map[string]bool) *writeSet {
+// newWrittenTables returns nil for a transaction without writes.
+func newWrittenTables(p pool, targets map[string]bool) *writtenTables {
 	if len(targets) == 0 {
 		return nil
 	}
-	w := &writeSet{pool: p}
+	w := &writtenTables{pool: p}
 	for name := range targets {
 		w.names = append(w.names, name)
 	}
@@ -60,7 +60,7 @@ func newWriteSet(p pool, targets map[string]bool) *writeSet {
 
 // hasNonTransactionalTable asks the current primary whether one of the written tables uses an
 // engine that keeps writes after a rollback.
-func (w *writeSet) hasNonTransactionalTable(ctx context.Context) (bool, error) {
+func (w *writtenTables) hasNonTransactionalTable(ctx context.Context) (bool, error) {
 	if w == nil {
 		return false, nil
 	}

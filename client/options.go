@@ -92,10 +92,10 @@ func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
 		addErr("Options.DSN has timeout=%s, and Options.Wait is %s: one attempt would use the whole wait time; set timeout=1s", cfg.Timeout, o.Wait)
 	}
 	cfg.Logger = &mysql.NopLogger{} // The driver's log is not needed: errors and events carry the same information.
-	cfg.RejectReadOnly = false      // With this option, the driver would resend procedures and scripts, which is unsafe.
+	cfg.RejectReadOnly = false      // With RejectReadOnly, the driver would resend procedures and scripts, which is unsafe.
 
-	if cfg.TLS != nil && hasDerivedServerName(cfg) {
-		cfg.TLS.ServerName = "" // the driver derives it again from the address of each server
+	if cfg.TLS != nil && hasDefaultTLSServerName(cfg) {
+		cfg.TLS.ServerName = "" // the driver then takes the TLS server name from each server's address
 	}
 
 	switch source := o.Source.(type) {
@@ -109,9 +109,9 @@ func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
 	return cfg, errors.Join(errs...)
 }
 
-// hasDerivedServerName reports whether the driver took the TLS server name from its default
+// hasDefaultTLSServerName reports whether the driver took the TLS server name from its default
 // address, as opposed to a configuration that the application registered.
-func hasDerivedServerName(cfg *mysql.Config) bool {
+func hasDefaultTLSServerName(cfg *mysql.Config) bool {
 	const host = "derived.invalid" // This host name is only parsed and never resolved.
 	probe, err := mysql.ParseDSN("tcp(" + host + ")/?tls=" + url.QueryEscape(cfg.TLSConfig))
 	return err == nil && probe.TLS != nil && probe.TLS.ServerName == host

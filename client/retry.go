@@ -46,7 +46,7 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 	err := do(tracked)
 	for try, pause := 1, 10*time.Millisecond; ; try, pause = try+1, min(2*pause, time.Second) {
 		var failure *Error
-		noPrimary := errors.Is(err, ErrNoPrimary) && (a.idempotent || !errors.As(err, new(untrackedError)))
+		noPrimary := errors.Is(err, ErrNoPrimary) && (a.idempotent || !errors.As(err, new(untrackedRequestError)))
 		if !errors.As(err, &failure) && !noPrimary {
 			break
 		}
@@ -92,16 +92,16 @@ type retryAttempt struct {
 
 type attemptKey struct{}
 
-// untrackedError marks an [ErrNoPrimary] of a request that did not use the context that Retry
+// untrackedRequestError marks an [ErrNoPrimary] of a request that did not use the context that Retry
 // passed to its callback. Retry then cannot know whether earlier statements of the callback have
 // committed.
-type untrackedError struct{ error }
+type untrackedRequestError struct{ error }
 
-func (e untrackedError) Unwrap() error { return e.error }
+func (e untrackedRequestError) Unwrap() error { return e.error }
 
-// attemptOf returns the Retry attempt that a request belongs to, or nil. It returns nil for an
+// retryAttemptFromContext returns the Retry attempt that a request belongs to, or nil. It returns nil for an
 // idempotent request in a non-idempotent callback, so that such a request does not prevent a retry.
-func attemptOf(ctx context.Context) *retryAttempt {
+func retryAttemptFromContext(ctx context.Context) *retryAttempt {
 	a, _ := ctx.Value(attemptKey{}).(*retryAttempt)
 	if a != nil && isIdempotent(ctx) && !a.idempotent {
 		return nil

@@ -33,13 +33,15 @@ func serverStatus(c driver.Conn) txStatus {
 	return txStatus{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
 }
 
-// defersCommit reports whether a write is certain to wait for a COMMIT.
+// defersCommit reports whether it is certain that a write takes effect only at a later COMMIT: a
+// transaction is open, or autocommit is off.
 func (s txStatus) defersCommit() bool { return s.known && (s.inTransaction || !s.autocommit) }
 
 // isAutocommit reports whether it is certain that no transaction is open.
 func (s txStatus) isAutocommit() bool { return s.known && !s.defersCommit() }
 
-// session tracks what the requests on one connection may have made permanent. It performs no I/O.
+// session tracks the transaction state of one connection, and whether its requests may have
+// committed data. It performs no I/O.
 type session struct {
 	initialStatus txStatus // The transaction status right after the login.
 	status        txStatus // The transaction status after the last request.
@@ -132,7 +134,7 @@ func (s *session) recordSuccess(r request, now txStatus) {
 // recordFailure records an error after which the connection may still be usable. An error packet
 // has no status flags, so the transaction status is kept only if the error cannot have changed it.
 func (s *session) recordFailure(r request, err error) {
-	if r.dataEffect == effectUnknown || mayHaveActedByDefault(err) {
+	if r.dataEffect == effectUnknown || mayHaveChangedData(err) {
 		s.recordExecution(r)
 	}
 	switch {
@@ -141,7 +143,7 @@ func (s *session) recordFailure(r request, err error) {
 	case r.statusBefore.isAutocommit():
 		s.recordSuccess(r, r.statusBefore)
 	case !rollsBackStatementOnly(err):
-		s.status = txStatus{} // a deadlock, for example, ends the transaction
+		s.status = txStatus{} // the error may have ended the transaction, as a deadlock does
 	}
 }
 
@@ -155,9 +157,9 @@ func rollsBackStatementOnly(err error) bool {
 	return class == "22" || class == "23" || class == "42"
 }
 
-// mayPersist reports whether any effect of r can remain after its connection is closed. rejected
+// mayHaveLastingEffect reports whether any effect of r can remain after its connection is closed. rejected
 // means that the server responded with a read-only error.
-func (r request) mayPersist(rejected bool) bool {
+func (r request) mayHaveLastingEffect(rejected bool) bool {
 	switch r.dataEffect {
 	case effectUnknown:
 		return true

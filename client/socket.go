@@ -39,8 +39,9 @@ type socketSet struct {
 	sockets map[*trackedSocket]bool
 }
 
-// deadHostTimeout is how soon a dead host is detected without help from the source: through
-// unacknowledged data while a statement runs, and through keepalive probes otherwise.
+// deadHostTimeout is the time after which TCP detects a dead database host, even if the [Source]
+// reports no change. TCP detects it through unacknowledged data while a statement runs, and through
+// keepalive probes otherwise.
 const deadHostTimeout = 5 * time.Second
 
 func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*trackedSocket, error) {

@@ -50,7 +50,7 @@ func classifyStatement(query string, multi bool) statement {
 		result = statement{effectWrite, scanWriteTargets(&s)}
 	case verb.matchesAny("SELECT", "WITH", "VALUES", "TABLE", "DO", "SHOW", "EXPLAIN", "DESCRIBE", "DESC", "SET", "USE",
 		"SAVEPOINT", "RELEASE"):
-		result = classifyRead(&s, verb)
+		result = classifyReadStatement(&s, verb)
 	case verb.matchesAny("COMMIT"):
 		result.dataEffect = effectCommit
 	case verb.matchesAny("BEGIN"):
@@ -64,7 +64,7 @@ func classifyStatement(query string, multi bool) statement {
 	case verb.matchesAny("ROLLBACK"):
 		result.dataEffect = effectRollback
 		if next := s.nextToken(); next.matchesAny("TO") || next.matchesAny("WORK") && s.nextToken().matchesAny("TO") {
-			result.dataEffect = effectRead // the transaction continues from a savepoint
+			result.dataEffect = effectRead // ROLLBACK TO SAVEPOINT does not end the transaction
 		}
 	}
 
@@ -96,9 +96,9 @@ func scanWriteTargets(s *scanner) (names []string) {
 	return names
 }
 
-// classifyRead classifies a statement such as SELECT or SET, and looks for clauses and function
+// classifyReadStatement classifies a statement such as SELECT or SET, and looks for clauses and function
 // calls in it that can write.
-func classifyRead(s *scanner, verb token) statement {
+func classifyReadStatement(s *scanner, verb token) statement {
 	result := statement{dataEffect: effectRead}
 	isSet, commits, qualified := verb.matchesAny("SET"), false, false
 	for previous, t := verb, s.nextToken(); t.kind != tokenEnd; previous, t = t, s.nextToken() {
@@ -222,9 +222,9 @@ func (s *scanner) scanQuoted(kind tokenKind) token {
 	return token{}
 }
 
-// handleAmbiguousQuote is called where the end of a quoted text depends on the session: on sql_mode
-// for a backslash, and on the character set for a backtick that can be the second byte of a
-// character. From there on, any semicolon could separate two statements.
+// handleAmbiguousQuote is called when the scanner cannot know where a quoted text ends. The meaning
+// of a backslash depends on the session's sql_mode, and in some character sets a backtick can be
+// the second byte of a character. Any later semicolon could then separate two statements.
 func (s *scanner) handleAmbiguousQuote() {
 	if s.multiStatements && strings.Contains(strings.TrimRight(s.remainingSQL, "; \t\r\n"), ";") {
 		s.hasUnscannedSQL = true
@@ -240,7 +240,7 @@ func (s *scanner) skipComments() {
 			s.remainingSQL = r[1:]
 		case r[0] == '#', strings.HasPrefix(r, "--") && (len(r) == 2 || r[2] <= ' ' || r[2] == 0x7f):
 			_, s.remainingSQL, _ = strings.Cut(r, "\n")
-		case strings.HasPrefix(r, "/*!"), strings.HasPrefix(r, "/*M!"): // The server executes the SQL in such comments.
+		case strings.HasPrefix(r, "/*!"), strings.HasPrefix(r, "/*M!"): // The server runs the SQL in executable comments.
 			s.markUnscannedSQL()
 		case strings.HasPrefix(r, "/*"):
 			var closed bool

@@ -26,7 +26,7 @@ var _ driver.NamedValueChecker = (*stmt)(nil)
 
 // ExecContext implements [driver.StmtExecContext].
 func (s *stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return executeAndComplete(ctx, s.conn, s.statement, func() (driver.Result, error) {
+	return executeWithoutRows(ctx, s.conn, s.statement, func() (driver.Result, error) {
 		if err := s.reprepare(ctx); err != nil {
 			return nil, err
 		}
@@ -95,10 +95,10 @@ func (r *rows) NextResultSet() error { return r.translateError(r.driverRows.Next
 func (r *rows) Close() error {
 	err := r.driverRows.Close()
 	if r.failed {
-		err = nil // the caller has already received the first error
+		err = nil // an earlier error of this result was already returned to the caller
 	}
 	if err = r.translateError(err); !r.failed {
-		r.conn.recordCompletion()
+		r.conn.recordRequestSuccess()
 	}
 	if r.statement != nil {
 		_ = r.statement.Close() // Close fails only on a lost connection, which the next request reports.
