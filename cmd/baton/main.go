@@ -58,9 +58,9 @@ func runAgent(ctx context.Context, c *config.Config) error {
 		Ready: func() {
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // The notification does nothing without systemd.
 		},
-		CheckPrerequisites: activeModeBlockers(c),
+		CheckPrerequisites: newActiveModeChecker(c),
 		UpdateAccounts:     newAccountUpdater(c),
-		Successor:          newSuccessor(c.File),
+		Successor:          findRestartExecutable(c.File),
 		FailpointFile:      os.Getenv("BATON_DIE_AT"),                          // Only the end-to-end tests set this variable.
 		Wall:               clock.NewWallClock(os.Getenv("BATON_CLOCK_AHEAD")), // Only the end-to-end tests set this variable.
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
@@ -84,9 +84,9 @@ func sendTestNotification(ctx context.Context, c *config.Config, only string) ([
 	return all, err
 }
 
-// activeModeBlockers returns a function that lists the problems that would prevent the agent from
+// newActiveModeChecker returns a function that lists the problems that would prevent the agent from
 // starting in active mode on this host.
-func activeModeBlockers(c *config.Config) func(context.Context) []string {
+func newActiveModeChecker(c *config.Config) func(context.Context) []string {
 	active := *c
 	active.Mode = cluster.ModeActive
 	return func(ctx context.Context) []string {

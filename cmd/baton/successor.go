@@ -18,12 +18,12 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// successorBinary is the executable from which this process was started. A package manager may have
+// restartExecutable is the executable from which this process was started. A package manager may have
 // replaced the file by the time it is executed again.
-type successorBinary struct{ program, config string }
+type restartExecutable struct{ program, config string }
 
-// newSuccessor returns the executable for an in-place restart, or nil if its path is unknown.
-func newSuccessor(config string) agent.SuccessorBinary {
+// findRestartExecutable returns the executable for an in-place restart, or nil if its path is unknown.
+func findRestartExecutable(config string) agent.SuccessorBinary {
 	program, err := exec.LookPath(os.Args[0])
 	if err == nil {
 		program, err = filepath.Abs(program)
@@ -31,7 +31,7 @@ func newSuccessor(config string) agent.SuccessorBinary {
 	if err != nil {
 		return nil
 	}
-	return successorBinary{program, config}
+	return restartExecutable{program, config}
 }
 
 // successorCheckTimeout limits how long the new executable may take to read the configuration.
@@ -39,7 +39,7 @@ const successorCheckTimeout = 10 * time.Second
 
 // Check verifies that the new executable can read the configuration and that its embedded store can
 // use the current store's data.
-func (r successorBinary) Check(ctx context.Context) error {
+func (r restartExecutable) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, successorCheckTimeout)
 	defer cancel()
 	if _, err := r.runCommand(ctx, "config", "show", "--config", r.config); err != nil {
@@ -57,7 +57,7 @@ func (r successorBinary) Check(ctx context.Context) error {
 		return fmt.Errorf("%s version: %w", r.program, err)
 	}
 	if next.Store == "" {
-		return nil // The first release omits the etcd version, which equals that of the second release.
+		return nil // Baton's first release reports no etcd version; it uses the same etcd as the second release.
 	}
 	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
 		return fmt.Errorf("%s is version %s: %w", r.program, next.Version, err)
@@ -65,7 +65,7 @@ func (r successorBinary) Check(ctx context.Context) error {
 	return nil
 }
 
-func (r successorBinary) runCommand(ctx context.Context, args ...string) ([]byte, error) {
+func (r restartExecutable) runCommand(ctx context.Context, args ...string) ([]byte, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, r.program, args...)
 	cmd.Stderr = &stderr
@@ -78,6 +78,6 @@ func (r successorBinary) runCommand(ctx context.Context, args ...string) ([]byte
 }
 
 // Exec replaces this process with the new executable, keeping the arguments.
-func (r successorBinary) Exec() error {
+func (r restartExecutable) Exec() error {
 	return fmt.Errorf("re-execute %s: %w", r.program, unix.Exec(r.program, os.Args, os.Environ()))
 }

@@ -27,7 +27,7 @@ func TestSuccessorCheck_RejectsIncompatibleBinary(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := ""
-			if err := (successorBinary{program, "baton.yaml"}).Check(t.Context()); err != nil {
+			if err := (restartExecutable{program, "baton.yaml"}).Check(t.Context()); err != nil {
 				got = err.Error()
 			}
 			if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
