@@ -9,7 +9,7 @@ import (
 )
 
 // The lab runs the embedded files, so a page that shows them unchanged shows what was tested.
-func TestPages_ShowFilesUnchanged(t *testing.T) {
+func TestExamplePages_QuoteExampleFilesVerbatim(t *testing.T) {
 	pages := map[string]string{"haproxy-pair": "haproxy.md", "nginx-pair": "nginx.md", "web-service": "web-service.md"}
 	files, err := fs.Glob(Files, "*/*")
 	if err != nil || len(files) < len(pages) {
