@@ -33,13 +33,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: manual DIRECTORY")
 		os.Exit(2)
 	}
-	if err := writeAll(os.Args[1]); err != nil {
+	if err := writeAllManuals(os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, "manual:", err)
 		os.Exit(1)
 	}
 }
 
-func writeAll(dir string) error {
+func writeAllManuals(dir string) error {
 	root := cli.Commands()
 	return errors.Join(
 		writeCommandPages(root, filepath.Join(dir, "man1")),

@@ -44,7 +44,7 @@ func writeDocumentation(repository fs.FS, dir string) error {
 		if err != nil || info.Mode()&0o100 == 0 {
 			return err
 		}
-		return os.Chmod(to, 0o755) // a script of an example
+		return os.Chmod(to, 0o755) // keep example scripts executable
 	})
 }
 
