@@ -152,7 +152,7 @@ func readAll(rows *sql.Rows, err error) error {
 	return rows.Err()
 }
 
-func TestResend(t *testing.T) {
+func TestConnector_ResendsRequestOnlyIfSafe(t *testing.T) {
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {
 			p := newServerPairOf(t, flavorName)
