@@ -83,7 +83,7 @@ PDNS_NEW    := $(wildcard $(CURDIR)/.cache/pdns/bin)
 
 # The tests that are repeated on those versions.
 DB_PACKAGES      := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/ops/preflight
-E2E_MARIADB_NEW  := $(addprefix TestFailover_PrimaryFaults/,crash power freeze agent-kill partition) \
+E2E_MARIADB_NEW  := $(addprefix TestFailover_LosesNoWritesForAnyPrimaryFault/,crash power freeze agent-kill partition) \
 	TestSwitchoverUnderLoad TestReclone_ReplicaGetsCopyAndReplicatesAgain
 E2E_MYSQL_ONLY   := TestMainScenarios_PassOnMySQL TestReclone_ProvisionsEmptyMySQLNode
 E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_RejectedWithoutChanges \

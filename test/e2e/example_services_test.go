@@ -58,7 +58,7 @@ func waitForCondition(t *testing.T, what string, check func(context.Context) err
 	noError(t, lab.WaitUntil(ctx, what, check))
 }
 
-func TestExample_HAProxyPairBeforeDatabase(t *testing.T) {
+func TestExample_HAProxyPairRoutesToDatabase(t *testing.T) {
 	t.Parallel()
 	c, ctx := startExample(t, lab.HAProxyExample()), testContext(t)
 	l, first := c.Lab, waitExampleSteady(t, c)
@@ -136,7 +136,7 @@ func waitForPage(t *testing.T, c *lab.ExampleCluster, want string) {
 	})
 }
 
-func TestExample_NginxPairWithCheckScript(t *testing.T) {
+func TestExample_NginxPairUsesHealthCheckScript(t *testing.T) {
 	t.Parallel()
 	c, ctx := startExample(t, lab.NginxExample()), testContext(t)
 	if active := waitExampleSteady(t, c); active != "lb1" {

@@ -36,13 +36,13 @@ func assertSafetyGuarantees(t *testing.T, v lab.Verdict) {
 	}
 }
 
-// TestFailover_PrimaryFaults injects every kind of fault on the primary. Another node must take
+// TestFailover_LosesNoWritesForAnyPrimaryFault injects every kind of fault on the primary. Another node must take
 // over without lost writes or split-brain, and all nodes must replicate again after the fault is
 // healed.
 //
 // The lab uses default settings. Three faults follow each other so closely that the cool-down
 // applies. Then the test advances the clock by one hour to stay within the hourly failover limit.
-func TestFailover_PrimaryFaults(t *testing.T) {
+func TestFailover_LosesNoWritesForAnyPrimaryFault(t *testing.T) {
 	broken := 0
 	testPrimaryFaults(t, allPrimaryFaults(), func(t *testing.T) *lab.Lab {
 		l := useSharedLabWithDefaults(t)
@@ -284,9 +284,9 @@ func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 	}, func() string { return "the history lacks the other nodes' VIP checks:\n" + all })
 }
 
-// TestAdoption_RestartsNoServer checks that Baton adopts a manually configured, running cluster
+// TestAdoptExistingCluster_RestartsNoServer checks that Baton adopts a manually configured, running cluster
 // without restarting any server.
-func TestAdoption_RestartsNoServer(t *testing.T) {
+func TestAdoptExistingCluster_RestartsNoServer(t *testing.T) {
 	t.Parallel()
 	testAdoptRunningCluster(t, flavor.MariaDB)
 }

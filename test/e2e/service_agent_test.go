@@ -17,8 +17,8 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestService_AgentLifecycle stops, reconfigures and removes the agents of three HAProxy hosts.
-func TestService_AgentLifecycle(t *testing.T) {
+// TestService_AgentsCanBeStoppedReconfiguredAndRemoved stops, reconfigures and removes the agents of three HAProxy hosts.
+func TestService_AgentsCanBeStoppedReconfiguredAndRemoved(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "baton")
 	emulateKernel(t, program, "")

@@ -30,9 +30,9 @@ cd {{.LabDir}}/"${namespace##*-}" || exit 1
 [ ! -e behaviour ] || . ./behaviour
 `
 
-// TestService_HealthChecksAndPriorities runs three nginx hosts. The subtests that expect a failover
+// TestService_FailoverFollowsHealthChecksAndPriorities runs three nginx hosts. The subtests that expect a failover
 // come first, because repeated failures make a node count as flapping, which delays a failover.
-func TestService_HealthChecksAndPriorities(t *testing.T) {
+func TestService_FailoverFollowsHealthChecksAndPriorities(t *testing.T) {
 	t.Parallel()
 	l := startServiceLab(t, lab.Options{Servers: 3, Endpoints: []string{"dns"}, Service: &lab.ServiceOptions{
 		Program: lab.Nginx, Prefer: map[string]int{"lb3": 100, "lb2": 50},

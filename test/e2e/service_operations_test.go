@@ -24,9 +24,9 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestService_OperationsUseNoDatabaseWords operates a real service cluster through the CLI, the API
+// TestService_OperationsUseNoDatabaseTerminology operates a real service cluster through the CLI, the API
 // and the web UI. Every text that an operator would read is checked for database words.
-func TestService_OperationsUseNoDatabaseWords(t *testing.T) {
+func TestService_OperationsUseNoDatabaseTerminology(t *testing.T) {
 	t.Parallel()
 	o := newServiceOperator(t, startServiceLab(t, lab.Options{Service: &lab.ServiceOptions{Program: lab.HAProxy}}))
 	for _, step := range []struct {

@@ -14,11 +14,11 @@ import (
 	"github.com/baton-db/baton/test/lab/httpload"
 )
 
-// TestService_OneNodeAnswersUnderEveryFault injects every fault that this lab supports into a pair
-// of HAProxy hosts. TestService_TwoNodesWithExternalEtcd injects those that need another layout.
+// TestService_FailsOverWithoutSplitBrainForEveryFault injects every fault that this lab supports into a pair
+// of HAProxy hosts. TestService_WorksWithTwoNodesAndExternalEtcd injects those that need another layout.
 // The short lease keeps the test short. A stall of the machine may then cause an additional
 // failover, which no assertion forbids.
-func TestService_OneNodeAnswersUnderEveryFault(t *testing.T) {
+func TestService_FailsOverWithoutSplitBrainForEveryFault(t *testing.T) {
 	t.Parallel()
 	l := startServiceLab(t, lab.Options{Profile: "fast", Endpoints: []string{"template"}, Service: &lab.ServiceOptions{Program: lab.HAProxy}})
 	var all []subtest
@@ -34,9 +34,9 @@ func TestService_OneNodeAnswersUnderEveryFault(t *testing.T) {
 	runSubtestsInOrder(t, func(t *testing.T) { waitEndpointsFollowActiveNode(t, l) }, all)
 }
 
-// TestService_TwoNodesWithExternalEtcd runs a pair without a witness. The clients have their own
+// TestService_WorksWithTwoNodesAndExternalEtcd runs a pair without a witness. The clients have their own
 // network, so they still reach a node that has lost the store.
-func TestService_TwoNodesWithExternalEtcd(t *testing.T) {
+func TestService_WorksWithTwoNodesAndExternalEtcd(t *testing.T) {
 	t.Parallel()
 	l := startServiceLab(t, lab.Options{Store: lab.StoreExternal, ClientNet: true, Sites: []string{"a", "b"},
 		Service: &lab.ServiceOptions{Program: lab.HAProxy}})
