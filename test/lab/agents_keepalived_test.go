@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestKeepalived_PrioritiesDecrease(t *testing.T) {
+func TestKeepalivedConfig_AssignsDescendingPriorities(t *testing.T) {
 	o, err := Options{Manager: ManagerKeepalived, Servers: len(dataNodeNames)}.withDefaults()
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/test/lab/httpload"
 )
 
-func TestRequests_EvaluateFindsOutageAndOverlap(t *testing.T) {
+func TestEvaluateRequests_FindsOutageAndSplitBrain(t *testing.T) {
 	request := func(host, node string, sentMS, endedMS int) httpload.Request {
 		return httpload.Request{Host: host, Node: node, Sent: time.Duration(sentMS) * time.Millisecond,
 			Ended: time.Duration(endedMS) * time.Millisecond}
