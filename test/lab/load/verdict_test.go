@@ -59,7 +59,7 @@ func TestLongestGap_SortsWritesByResponseArrivalTime(t *testing.T) {
 	}
 }
 
-func TestOverlappingAcks_DetectsTwoServersAcceptingWrites(t *testing.T) {
+func TestSplitBrainCheck_DetectsTwoServersAcceptingWrites(t *testing.T) {
 	for name, tt := range map[string]struct {
 		pattern string
 		epoch   time.Duration
@@ -86,7 +86,7 @@ func TestOverlappingAcks_DetectsTwoServersAcceptingWrites(t *testing.T) {
 	}
 }
 
-func TestOverlappingAcks_IgnoresResponseInFlight(t *testing.T) {
+func TestSplitBrainCheck_IgnoresDelayedCommitResponse(t *testing.T) {
 	acks := []Ack{
 		{ID: 1, Server: 1, Sent: 0, Acked: 10 * ms}, // may have been committed at 1 ms
 		{ID: 2, Server: 2, Sent: 5 * ms, Acked: 6 * ms},
