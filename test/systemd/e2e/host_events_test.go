@@ -88,9 +88,9 @@ var hostEvents = []hostEvent{
 		}},
 }
 
-// TestHostEvents_NoAcknowledgedWriteLost checks that after each event clients can write again,
+// TestHostEvents_LoseNoAcknowledgedWrites checks that after each event clients can write again,
 // exactly one server accepts writes, and no acknowledged write is lost.
-func TestHostEvents_NoAcknowledgedWriteLost(t *testing.T) {
+func TestHostEvents_LoseNoAcknowledgedWrites(t *testing.T) {
 	for _, d := range hostEvents {
 		t.Run(d.name, func(t *testing.T) {
 			h := sharedCluster(t)

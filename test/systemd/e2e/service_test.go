@@ -121,9 +121,9 @@ func waitForStandby(t *testing.T, h *systemd.Hosts, node string) {
 	waitForScript(t, h, node, "baton check replica")
 }
 
-// TestService_FromPackageToFailover protects two nginx hosts with five commands, stops nginx on the
+// TestService_InstallsFromPackageAndFailsOver protects two nginx hosts with five commands, stops nginx on the
 // active node, and adds a third nginx host.
-func TestService_FromPackageToFailover(t *testing.T) {
+func TestService_InstallsFromPackageAndFailsOver(t *testing.T) {
 	h := newServiceHosts(t, "lb3")
 	installBaton(t, h)
 	runOn(t, h, "lb1", serviceInitCommand)
