@@ -26,7 +26,7 @@ const configPackage = module + "internal/config"
 var (
 	validatingPackages  = []string{"config/generate", "ops/importer", "ops/join", "ops/preflight"}
 	validatingFunctions = []string{"Check", "CheckFiles", "CheckStart", "Load", "LoadWithSettings", "Parse", "PreviewSharedSettings",
-		"RedirectedSecrets", "Reload"}
+		"KeysSendingSecretsToNewHosts", "Reload"}
 	validatingTypes = []string{"checker", "loader"} // all their methods
 )
 

@@ -47,7 +47,7 @@ type Server interface {
 	// long time.
 	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
 	// EnsureSchema creates Baton's schema on a writable primary, as a replicated change. Like
-	// WriteMarker, it can wait for an acknowledgement, and does not block a session while it waits.
+	// WriteEpochMarker, it can wait for an acknowledgement, and does not block a session while it waits.
 	EnsureSchema(ctx context.Context) error
 
 	// SaveScheduledEventStates stores in Baton's schema which scheduled events are enabled on this primary.

@@ -425,7 +425,7 @@ func TestReconciler_PutsLocalEndpointOnStandbyIfNoTarget(t *testing.T) {
 		synctest.Wait()
 		a.withLock(func() {
 			if a.standBys != 1 || a.sets != 0 {
-				t.Errorf("at first: %d calls of StandBy, %d of Set", a.standBys, a.sets)
+				t.Errorf("at first: %d calls of EnsureStandbyState, %d of Set", a.standBys, a.sets)
 			}
 		})
 
@@ -434,7 +434,7 @@ func TestReconciler_PutsLocalEndpointOnStandbyIfNoTarget(t *testing.T) {
 		synctest.Wait()
 		a.withLock(func() {
 			if a.standBys != 1 || !a.target.HasSameNode(targetDB1()) {
-				t.Errorf("while this host is the target: %d calls of StandBy, the endpoint points to %s", a.standBys, a.target)
+				t.Errorf("while this host is the target: %d calls of EnsureStandbyState, the endpoint points to %s", a.standBys, a.target)
 			}
 		})
 

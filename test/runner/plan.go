@@ -56,11 +56,11 @@ var systemTests = map[string][]string{
 
 	"internal/ops/preflight": {"TestCheck_ListsLargeTablesWithoutPrimaryKey/mysql", "TestCheck_ReportsSettingsUnsuitableForPrimary/MySQL_.*",
 		"TestCheckStart_ReportsMisconfiguredMySQL", "TestCheckStart_RejectsUnsupportedServers/Group_Replication", "TestCheckStart_RejectsWrongServerFlavor"},
-	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_PasswordRotation/mysql", "TestPreflight_ReportsMySQLProblems",
+	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_PasswordsCanBeRotated/mysql", "TestPreflight_ReportsMySQLProblems",
 		"TestPreflight_ChecksServerVersion", "TestBinaryLog_IsResetOnlyWithoutDataOnMySQL", "TestSetup_MySQLReplicaStaysReadOnly"},
 
 	"packaging":        {"TestPackages_ContentsAndVersions"},
-	"test/client":      {"TestResend/mysql"},
+	"test/client":      {"TestConnector_ResendsRequestOnlyIfSafe/mysql"},
 	"test/lab":         {"TestKeepalivedBaseline_FailsOver"},
 	"test/lab/drivers": {"TestPrograms_HaveValidSyntax"},
 }
@@ -73,7 +73,7 @@ var basicTests = map[string][]string{
 	"internal/endpoint/dns/rfc2136":  {"TestOpen_RejectsInvalidSecretWithoutLeakingIt", "TestEndpoint_RejectsUntrustedResponses"},
 	"internal/endpoint/kv/zookeeper": {"TestObserve_ReportsProtocolErrors", "TestObserve_HonoursDeadlineWithHungServer"},
 
-	"internal/endpoint/proxy/haproxy":     {"TestHealthStatus_.*", "TestCanShutdownAllSessions", "TestServerState_IsReady"},
+	"internal/endpoint/proxy/haproxy":     {"TestHealthStatus_.*", "TestCanShutdownAllSessions_DependsOnHAProxyVersion", "TestServerState_DerivesReadinessFromAdminState"},
 	"internal/endpoint/proxy/mysqlrouter": nil,
 	"internal/endpoint/proxy/nginx":       nil,
 	"internal/endpoint/proxy/proxysql":    nil,
@@ -82,8 +82,8 @@ var basicTests = map[string][]string{
 	"internal/endpoint/routing/frr": {"TestReadNeighbors_.*", "TestReadAnnouncement_.*"},
 
 	// These tests use the default timing profile, so a stall of one second causes no failover.
-	e2ePackage: {"TestFailover_PrimaryFaults/crash", "TestFailover_PrimaryFaults/power", "TestFailover_PrimaryFaults/freeze",
-		"TestFailover_PrimaryFaults/partition", "TestSwitchoverUnderLoad"},
+	e2ePackage: {"TestFailover_LosesNoWritesForAnyPrimaryFault/crash", "TestFailover_LosesNoWritesForAnyPrimaryFault/power", "TestFailover_LosesNoWritesForAnyPrimaryFault/freeze",
+		"TestFailover_LosesNoWritesForAnyPrimaryFault/partition", "TestSwitchoverUnderLoad"},
 	systemdPackage: nil,
 }
 

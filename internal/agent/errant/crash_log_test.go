@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// newTestArchive returns a crashLogArchive for a server, and a pointer to the condition that it
+// newTestArchive returns a crashBinlogArchive for a server, and a pointer to the condition that it
 // reports.
 func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashBinlogArchive, *string) {
 	t.Helper()

@@ -44,7 +44,7 @@ func (l *Link) serverTLSConfig() *tls.Config {
 }
 
 // HandleJoiningHost registers a handler that joining hosts, which have no node certificate yet, can call.
-// The handler must authenticate the caller from the request body. HandleGuest must be called before
+// The handler must authenticate the caller from the request body. HandleJoiningHost must be called before
 // Serve.
 func (l *Link) HandleJoiningHost(path string, h func(ctx context.Context, from string, question []byte) (any, error)) {
 	l.mux.HandleFunc("POST "+joinPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {

@@ -48,7 +48,7 @@ type Options struct {
 	SelfSigned bool
 
 	// JoinTLS is the TLS configuration for joining hosts, which have no certificate and can call
-	// only the handlers registered with HandleGuest. If it is nil, such hosts are not accepted.
+	// only the handlers registered with HandleJoiningHost. If it is nil, such hosts are not accepted.
 	// IsJoinExpected reports whether a host is currently invited to join. If not, the handshake
 	// rejects clients without a certificate.
 	JoinTLS        *tls.Config

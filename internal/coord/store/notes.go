@@ -18,7 +18,7 @@ func (s *Store) ListDocuments(ctx context.Context, kind string) (map[string][]by
 	return all, err
 }
 
-// ListDocumentsWithRevision is like SharedNotes, but also returns the store revision at which the shared
+// ListDocumentsWithRevision is like ListDocuments, but also returns the store revision at which the shared
 // documents were read.
 func (s *Store) ListDocumentsWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
 	dir := s.fullKey(notesDir, kind, "/")
@@ -56,7 +56,7 @@ func (s *Store) PutDocument(ctx context.Context, kind, name string, value []byte
 	return s.putSharedDocument(ctx, nil, kind, name, value, keep)
 }
 
-// CreateDocument is like PutNote, but returns ErrConflict if a shared document with that name already
+// CreateDocument is like PutDocument, but returns ErrConflict if a shared document with that name already
 // exists.
 func (s *Store) CreateDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putSharedDocument(ctx, []RevisionPrecondition{{s.fullKey(notesDir, kind, "/", name), 0}}, kind, name, value, keep)

@@ -125,7 +125,7 @@ func TestAssignments_WaitForUnknownVIPHolderTimesOut(t *testing.T) {
 		t.Errorf("got %v after db3's possible grant has expired", got)
 	}
 	if b.IsNodeAvailable("db3", 105*second) || !b.IsNodeAvailable("db2", 105*second) || b.IsNodeAvailable("db2", 111*second) {
-		t.Error("IsAvailable does not match the recent requests")
+		t.Error("IsNodeAvailable does not match the recent requests")
 	}
 	if b.RecordRequest("db2", AddressRequest{Agent: "y", Seq: 1, Unable: true}, 105*second); b.IsNodeAvailable("db2", 105*second) {
 		t.Error("a node that cannot serve reads counts as available")

@@ -17,10 +17,10 @@ func TestBytesToCopy_FollowsSymlinkAndCountsOnlyCopiedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := BytesToCopy(link); err != nil || got != int64(len(copied)) {
-		t.Errorf("CopyBytes is %d, %v; want %d", got, err, len(copied))
+		t.Errorf("BytesToCopy is %d, %v; want %d", got, err, len(copied))
 	}
 	if got, err := RedoLogBytes(link); err != nil || got != 2 {
-		t.Errorf("RedoBytes is %d, %v; want 2", got, err)
+		t.Errorf("RedoLogBytes is %d, %v; want 2", got, err)
 	}
 }
 
@@ -32,7 +32,7 @@ func TestBytesToCopy_OmitsBinaryAndRelayLogs(t *testing.T) {
 		}
 	}
 	if got, err := BytesToCopy(dir); err != nil || got != 11 {
-		t.Errorf("CopyBytes is %d, %v; want 11", got, err)
+		t.Errorf("BytesToCopy is %d, %v; want 11", got, err)
 	}
 	if got, err := TotalBytes(dir); err != nil || got != 1111 {
 		t.Errorf("TotalBytes is %d, %v; want 1111", got, err)

@@ -18,13 +18,13 @@ func testPrimaryOps(t *testing.T, d Driver) {
 	db2.replicateFrom(db1, true)
 
 	t.Run("epoch marker is replicated and cannot be written on a read-only server", func(t *testing.T) {
-		for range 2 { // a repeated WriteMarker must also commit a transaction
+		for range 2 { // a repeated WriteEpochMarker must also commit a transaction
 			before := db1.executedGTIDs()
 			if err := db1.db.WriteEpochMarker(testContext(t), 3, "db1"); err != nil {
 				t.Fatal(err)
 			}
 			if db1.executedGTIDs().Equal(before) {
-				t.Error("WriteMarker committed no transaction that a replica could acknowledge")
+				t.Error("WriteEpochMarker committed no transaction that a replica could acknowledge")
 			}
 		}
 
@@ -34,10 +34,10 @@ func testPrimaryOps(t *testing.T, d Driver) {
 		})
 		before := db2.executedGTIDs()
 		if err := db2.db.WriteEpochMarker(testContext(t), 4, "db2"); !errors.Is(err, db.ErrReadOnly) {
-			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
+			t.Errorf("WriteEpochMarker on a read-only server returned %v, want ErrReadOnly", err)
 		}
 		if after := db2.executedGTIDs(); !after.Equal(before) || db2.observe().Server.Marker != 3 {
-			t.Errorf("WriteMarker wrote %s on a read-only server", after.Subtract(before))
+			t.Errorf("WriteEpochMarker wrote %s on a read-only server", after.Subtract(before))
 		}
 	})
 
@@ -199,7 +199,7 @@ func testScheduledEvents(t *testing.T, db1, db2 *testNode) {
 	record(db1, false)
 	db1.Exec(t, "DROP EVENT app.goes")
 	record(db1, true)
-	createEvent("late", "ENABLE") // created after the last RecordEvents, so its state is unknown
+	createEvent("late", "ENABLE") // created after the last SaveScheduledEventStates, so its state is unknown
 	db2.replicateFrom(db1, true)
 
 	// Perform a switchover from db1 to db2.

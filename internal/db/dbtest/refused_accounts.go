@@ -37,14 +37,14 @@ func testRefusedAccounts(t *testing.T, d Driver) {
 			t.Errorf("%s, but the refusal reason %q does not contain %q", cause.name, got.RefusalReason, cause.wantText)
 		}
 		if err := n.db.WriteEpochMarker(testContext(t), cluster.Epoch(7), n.name); err != nil {
-			t.Errorf("%s, and WriteMarker did not fall back to the agent's account: %v", cause.name, err)
+			t.Errorf("%s, and WriteEpochMarker did not fall back to the agent's account: %v", cause.name, err)
 		}
 
 		n.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 		before := n.executedGTIDs()
 		n.assertProbeVerdict("writing on a read-only server although "+cause.name, n.runProbe(n.db.WriteProbe), db.VerdictReadOnly)
 		if err := n.db.WriteEpochMarker(testContext(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
-			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
+			t.Errorf("WriteEpochMarker on a read-only server returned %v, want ErrReadOnly", err)
 		}
 		if after := n.executedGTIDs(); !after.Equal(before) {
 			t.Errorf("%s was written on a read-only server", after.Subtract(before))

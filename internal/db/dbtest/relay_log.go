@@ -52,7 +52,7 @@ func assertUnappliedError(t *testing.T, what string, err error, missing gtid.Set
 	t.Helper()
 	var unapplied *db.UnappliedTransactionsError
 	if !errors.As(err, &unapplied) || errors.Is(err, db.ErrSessionBroken) {
-		t.Fatalf("%s: got %v, want an UnappliedError", what, err)
+		t.Fatalf("%s: got %v, want an UnappliedTransactionsError", what, err)
 	}
 	if !unapplied.Missing.Contains(missing) {
 		t.Errorf("%s: the error reports %v as missing, want %s", what, unapplied.Missing, missing)

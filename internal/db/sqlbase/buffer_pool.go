@@ -110,7 +110,7 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	return names, nil
 }
 
-// LoadBufferPool makes the server load the pages that its PoolFile lists, and waits until it has
+// LoadBufferPool makes the server load the pages that its BufferPoolDumpFile lists, and waits until it has
 // finished. If ctx ends first, it aborts the load.
 func (s *Server) LoadBufferPool(ctx context.Context) (err error) {
 	l, err := s.DialWithAgentAccount(ctx)

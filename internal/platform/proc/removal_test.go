@@ -20,7 +20,7 @@ func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
 	must(t, os.Chmod(path, 0o700)) // causes an inotify event without removing the file
 	select {
 	case err := <-ended:
-		t.Fatalf("AwaitRemoval returned %v while the socket still exists", err)
+		t.Fatalf("WaitForFileRemoval returned %v while the socket still exists", err)
 	default:
 	}
 	must(t, os.Remove(path)) // like a server, remove the socket while it is still open
@@ -36,6 +36,6 @@ func TestAwaitRemoval_ReturnsOnCancel(t *testing.T) {
 	go func() { ended <- WaitForFileRemoval(ctx, path) }()
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Fatalf("AwaitRemoval returned %v, want %v", err, context.Canceled)
+		t.Fatalf("WaitForFileRemoval returned %v, want %v", err, context.Canceled)
 	}
 }

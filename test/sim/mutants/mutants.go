@@ -40,7 +40,7 @@ func (m Mutant) Apply(source string) (mutated string, ok bool) {
 func All() []Mutant {
 	// A second safeguard keeps the acknowledged writes of a replica that is wrongly assigned to an
 	// older epoch. This edit disables it.
-	notAcknowledged := []Edit{{"!known.Contains(f.ackedButUnapplied(r))", "false"}}
+	notAcknowledged := []Edit{{"!known.Contains(f.ackedButUnappliedGTIDs(r))", "false"}}
 
 	return append(serviceMutants(), []Mutant{
 		{"lag ignores received but unapplied transactions", "node/measure.go",
@@ -55,20 +55,20 @@ func All() []Mutant {
 		{"readiness verdict ignores that failover is paused", "decide/readiness.go",
 			"	case cluster.NoReason:\n", "	case cluster.NoReason, cluster.ClusterPaused:\n", 0, nil},
 		{"lease renewal is measured from the store's response", "node/leaseholder.go",
-			"max(k.storeGrantUntil, sent.Add(k.Settings.ForStoreLease().Lease))", "max(k.storeGrantUntil, now.Add(k.Settings.ForStoreLease().Lease))", 0, nil},
+			"max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForLeaseInStore().Lease))", "max(k.storeGrantUntil, now.Add(k.Settings.AdjustedForLeaseInStore().Lease))", 0, nil},
 		{"ending an epoch does not check the lease revision", "decide/world.go",
 			"	o.LeaseRev = &rev\n", "	_ = rev\n", 0, nil},
 		{"other nodes consider the lease expired too early", "lease/lease.go",
 			"return time.Duration(float64(min(length, maxLeaseLength))*(1+s.Drift)) + s.Margin", "return length * 3 / 4", 0, nil},
 		{"other nodes ignore the holder's longer lease duration", "lease/lease.go",
-			"w.SeenAt.Add(SafeWait(max(s.Lease, w.Length), s))", "w.SeenAt.Add(SafeWait(s.Lease, s))", 0, nil},
+			"w.SeenAt.Add(SafeExpiryWait(max(s.Lease, w.Length), s))", "w.SeenAt.Add(SafeExpiryWait(s.Lease, s))", 0, nil},
 		{"kernel deadline is later than the lease expiry", "node/leaseholder.go",
 			"return k.Current.ExpiresAt.Add(-k.Settings.Margin)", "return k.Current.ExpiresAt.Add(k.Settings.RenewInterval)", 0, nil},
 		{"late renewal reopens the gate after fencing", "node/leaseholder.go",
 			"	if epoch != k.epoch {\n",
 			"	if epoch == k.Current.RevokedEpoch {\n		k.epoch, k.Current = epoch, lease.Lease{}\n	}\n	if epoch != k.epoch {\n", 0, nil},
 		{"fencing report is accepted despite a later renewal", "decide/decide.go",
-			"f.FencedEpoch > 0 && w.isFactNewerThanLease(r.Previous) {", "f.FencedEpoch > 0 {", 0, nil},
+			"f.FencedEpoch > 0 && w.hasReportedSinceLeaseRenewal(r.Previous) {", "f.FencedEpoch > 0 {", 0, nil},
 		{"report from the lease holder's previous agent is accepted", "decide/failure.go",
 			"(l.Holder != n || l.Agent == \"\" || l.Agent == w.fact(n).Agent)", "true", 0, nil},
 		{"delayed fact overwrites a newer fact", "node/cache.go",
@@ -117,9 +117,9 @@ func All() []Mutant {
 		{"one vote is enough to hold the lease", "lease/voter.go",
 			"return all[len(all)-Majority(voters)]", "return all[len(all)-1]", 0, nil},
 		{"restarted voter ignores its earlier grants", "lease/voter.go",
-			"	v.GrantedUntil = started.Add(SafeWait(max(s.Lease, key.LongestLength()), s))\n", "", 0, nil},
+			"	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, key.LongestLeaseDuration()), s))\n", "", 0, nil},
 		{"voter's grant expires before the lease", "lease/voter.go",
-			"now.Add(SafeWait(q.Length, s)))", "now.Add(q.Length/2))", 0, nil},
+			"now.Add(SafeExpiryWait(q.Length, s)))", "now.Add(q.Length/2))", 0, nil},
 		{"voter grants an older lease after a newer one", "lease/voter.go",
 			"q.Epoch < v.Epoch || q.Token < v.Token", "false", 0, nil},
 		{"any released lease cancels the current grant", "lease/voter.go",
@@ -147,7 +147,7 @@ func All() []Mutant {
 		{"acquiring the lease does not check the key's revision", "node/leaseholder.go",
 			"		r.Key = &key\n", "		_ = key\n", 0, nil},
 		{"lease mode change does not check the key's revision", "decide/voters.go",
-			".withReason(why, detail).withLeaseGuard(w)", ".withReason(why, detail)", 0, nil},
+			".withReason(why, detail).onlyIfLeaseUnchanged(w)", ".withReason(why, detail)", 0, nil},
 		{"replica stops receiving while its vote keeps the old primary serving", "reconcile/secondary.go",
 			"case in.Now < in.VoteGrantedUntil:", "case false:", 0, nil},
 		{"lease is not renewed immediately after moving to the store", "node/votes.go",

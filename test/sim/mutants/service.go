@@ -41,7 +41,7 @@ func serviceMutants() []Mutant {
 		mutant("first promise wins regardless of preference", "decide/service_election.go",
 			"	if now >= until {\n", "	if true {\n"),
 		mutant("election waits for the promise of a lost host", "decide/service_election.go",
-			"n != w.Record.Previous || w.hasReportedFence(n)", "true"),
+			"n != w.Record.Previous || w.hasReportedBeingFenced(n)", "true"),
 		mutant("voters keep the lease of a pair", "cluster/cluster.go",
 			"return s.Service && len(s.Nodes) == 2", "return false"),
 		mutant("stopped service resigns during a pause", "reconcile/service.go",

@@ -49,7 +49,7 @@ func TestIsHarmless_ClassifiesStatementsOnSystemTables(t *testing.T) {
 	} {
 		if got, err := c.isHarmlessStatement(t.Context(), loggedStatement{sql: tt.sql, database: tt.database}); err != nil ||
 			got != tt.harmless {
-			t.Errorf("database %q: isHarmless(%q) returned %t, %v", tt.database, tt.sql, got, err)
+			t.Errorf("database %q: isHarmlessStatement(%q) returned %t, %v", tt.database, tt.sql, got, err)
 		}
 	}
 }

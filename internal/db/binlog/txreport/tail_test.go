@@ -101,7 +101,7 @@ func TestCopyLogTail_PrefersNewestFiles(t *testing.T) {
 		names = append(names, filepath.Base(l))
 	}
 	if got := strings.Join(names, " "); got != "bin.000009 bin.000010 bin.000011" {
-		t.Fatalf("ListSiblingLogs returned %s", got)
+		t.Fatalf("ListLogsWithSameBaseName returned %s", got)
 	}
 	kept, notes, err := CopyLogTail(t.Context(), logs, filepath.Join(dir, "kept"), 500)
 	if err != nil || len(kept) != 2 || filepath.Base(kept[0]) != "bin.000010" ||
@@ -135,10 +135,10 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 	}
 	beyond, known, err := j.LogFilesAfterGTIDs(t.Context(), held)
 	if err != nil || !known || len(beyond) != 1 || beyond[0] != log {
-		t.Errorf("FilesAfter for the last transactions returned %v, %t, %v", beyond, known, err)
+		t.Errorf("LogFilesAfterGTIDs for the last transactions returned %v, %t, %v", beyond, known, err)
 	}
 	if older, known, err := j.LogFilesAfterGTIDs(t.Context(), before); err != nil || !known || len(older) != 2 {
-		t.Errorf("FilesAfter for all transactions returned %v, %t, %v", older, known, err)
+		t.Errorf("LogFilesAfterGTIDs for all transactions returned %v, %t, %v", older, known, err)
 	}
 	info, err := os.Stat(log)
 	if err != nil {

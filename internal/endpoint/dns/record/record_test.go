@@ -93,7 +93,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	}
 
 	if _, err := record.NewDesiredRecords("db.example.org", "shop", endpoint.Target{Node: "db1"}, 5); err == nil {
-		t.Error("NewDesired accepted a node without an address")
+		t.Error("NewDesiredRecords accepted a node without an address")
 	}
 }
 

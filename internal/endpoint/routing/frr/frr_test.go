@@ -278,7 +278,7 @@ func TestFRR_RejectsDisabledImportCheck(t *testing.T) {
 	w.Router.AwaitRoute(t, service4, true)
 
 	e := w.endpoint()
-	for what, err := range map[string]error{"Set": e.Set(t.Context(), targetDB1()), "StandBy": e.EnsureStandbyState(t.Context())} {
+	for what, err := range map[string]error{"Set": e.Set(t.Context(), targetDB1()), "EnsureStandbyState": e.EnsureStandbyState(t.Context())} {
 		if err == nil || !strings.Contains(err.Error(), "no bgp network import-check") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -359,7 +359,7 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.EnsureStandbyState(t.Context())
 		if start = err != nil && strings.Contains(err.Error(), lost); !start && (err == nil || !strings.Contains(err.Error(), none)) {
-			return fmt.Errorf("unexpected StandBy result without IPv6 on the link: %w", err)
+			return fmt.Errorf("unexpected EnsureStandbyState result without IPv6 on the link: %w", err)
 		}
 		return nil
 	})
