@@ -44,7 +44,7 @@ func All() []Mutant {
 
 	return append(serviceMutants(), []Mutant{
 		{"lag ignores received but unapplied transactions", "node/measure.go",
-			"n.PrimaryHistory.Measure(replica.Executed, replica.at)", "n.PrimaryHistory.Measure(replica.Transactions(), replica.at)", 0, nil},
+			"n.PrimaryHistory.MeasureLag(replica.Executed, replica.at)", "n.PrimaryHistory.MeasureLag(replica.Transactions(), replica.at)", 0, nil},
 		{"node measures lag from its stale published position", "node/measure.go",
 			"serverStatus{n.Server, now, now, true}", "serverStatus{n.published.Server, now, now, true}", 0, nil},
 		{"candidate applying a large transaction counts as stalled", "decide/decide.go",
@@ -208,9 +208,9 @@ func All() []Mutant {
 			"func() error { return session.SetReadOnly(ctx, true, limit.remaining()) }", "func() error { return nil }", 0,
 			[]Edit{{"	if !server.ReadOnly {", "	if false {"}}},
 		{"clients pass the gate before the final position is read", "../agent/executor/stop_writes.go",
-			"	if err := h.pauseClientTraffic(ctx, false); err != nil {", "	if err := h.Gate.Resume(ctx); err != nil {", 0, nil},
+			"	if err := h.pauseClientTraffic(ctx, false); err != nil {", "	if err := h.Gate.ResumeClientTraffic(ctx); err != nil {", 0, nil},
 		{"switchover does not hold clients at the gate", "../agent/executor/stop_writes.go",
-			"	if err := h.Gate.Hold(ctx, allowResponses); err != nil", "	if err := error(nil); err != nil", 0, nil},
+			"	if err := h.Gate.PauseClientTraffic(ctx, allowResponses); err != nil", "	if err := error(nil); err != nil", 0, nil},
 	}...)
 }
 
