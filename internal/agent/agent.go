@@ -140,7 +140,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 		now := clock.Now()
 		a.tryPostEvent(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
 	}}
-	m, err := loadedContentState(c.StateDir())
+	m, err := loadPersistentState(c.StateDir())
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ type apiAgent struct {
 	*membership.Manager
 }
 
-// sharedKVStore implements auth.ListDocuments, the small key-value entries that all agents share through
+// sharedKVStore implements auth.DocumentStore, the small key-value entries that all agents share through
 // the store. Its methods fail until this node has joined the store.
 type sharedKVStore struct{ *Agent }
 

@@ -30,9 +30,9 @@ type persistentState struct {
 
 const stateFileName = "agent.json"
 
-// loadedContentState reads the state saved by the previous agent on this host. It returns the zero value if
+// loadPersistentState reads the state saved by the previous agent on this host. It returns the zero value if
 // there is none.
-func loadedContentState(dir string) (persistentState, error) {
+func loadPersistentState(dir string) (persistentState, error) {
 	var m persistentState
 	err := atomicfile.ReadJSON(filepath.Join(dir, stateFileName), &m)
 	if errors.Is(err, fs.ErrNotExist) {

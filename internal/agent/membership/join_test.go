@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/ops/join"
 )
 
-// fakeCluster implements Store, Settings and auth.ListDocuments for a cluster with an external store.
+// fakeCluster implements Store, Settings and auth.DocumentStore for a cluster with an external store.
 type fakeCluster struct {
 	Store         // calling any other method panics
 	active        *config.Config

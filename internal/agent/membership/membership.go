@@ -77,7 +77,7 @@ type Options struct {
 	Snapshot func() (api.Snapshot, bool)
 	// JoinedStore returns an error until this node has joined the store.
 	JoinedStore func() (Store, error)
-	Notes       auth.ListDocuments // storage for invitations and the audit log
+	Notes       auth.DocumentStore // storage for invitations and the audit log
 	Wall        func() time.Time
 	Log         *slog.Logger
 }

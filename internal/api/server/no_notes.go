@@ -7,7 +7,7 @@ import (
 
 var errNoSharedStorage = errors.New("this agent has no shared storage for tokens, acknowledgements and scheduled operations")
 
-// noopSharedStorage implements auth.ListDocuments for a server without shared storage. It is always
+// noopSharedStorage implements auth.DocumentStore for a server without shared storage. It is always
 // empty and refuses every write.
 type noopSharedStorage struct{}
 

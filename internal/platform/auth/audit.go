@@ -39,7 +39,7 @@ func FormatTimestamp(t time.Time) string { return t.UTC().Format(timestampLayout
 
 // RecordAction writes an action to the audit log. Call it again to update the entry when the result
 // is known.
-func RecordAction(ctx context.Context, n ListDocuments, a Action) error {
+func RecordAction(ctx context.Context, n DocumentStore, a Action) error {
 	a.Schema = schemaVersion
 	value, err := json.Marshal(a)
 	if err == nil {
@@ -52,7 +52,7 @@ func RecordAction(ctx context.Context, n ListDocuments, a Action) error {
 }
 
 // ListActions returns the audit log, newest entry first.
-func ListActions(ctx context.Context, n ListDocuments) ([]Action, error) {
+func ListActions(ctx context.Context, n DocumentStore) ([]Action, error) {
 	notes, err := n.ListDocuments(ctx, actionsKind)
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", err)

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// ListDocuments gives access to cluster-wide documents that no failover decision depends on, such as
+// DocumentStore gives access to cluster-wide documents that no failover decision depends on, such as
 // API tokens and the audit log.
-type ListDocuments interface {
+type DocumentStore interface {
 	// ListDocuments returns all stored documents of a kind, keyed by name.
 	ListDocuments(ctx context.Context, kind string) (map[string][]byte, error)
 	// PutDocument writes a document and deletes the documents whose names sort first, so that at most
@@ -58,7 +58,7 @@ var (
 
 // TokenStore manages and caches the cluster's API tokens and browser sessions.
 type TokenStore struct {
-	documents ListDocuments
+	documents DocumentStore
 	now       func() time.Time
 
 	mu            sync.Mutex
@@ -68,7 +68,7 @@ type TokenStore struct {
 }
 
 // NewTokenStore returns a TokenStore that reads the tokens from n on demand.
-func NewTokenStore(n ListDocuments, now func() time.Time) *TokenStore {
+func NewTokenStore(n DocumentStore, now func() time.Time) *TokenStore {
 	return &TokenStore{documents: n, now: now}
 }
 

@@ -1,4 +1,4 @@
-// Package authtest provides an in-memory store of tokens and audit log entries (auth.ListDocuments)
+// Package authtest provides an in-memory store of tokens and audit log entries (auth.DocumentStore)
 // for tests. It behaves like the cluster's store.
 package authtest
 
@@ -13,7 +13,7 @@ import (
 // ErrUnavailable is the error that MemoryDocumentStore returns while it is unavailable.
 var ErrUnavailable = errors.New("the store has no quorum")
 
-// MemoryDocumentStore is an in-memory implementation of auth.ListDocuments. The zero value is an
+// MemoryDocumentStore is an in-memory implementation of auth.DocumentStore. The zero value is an
 // empty store.
 type MemoryDocumentStore struct {
 	mu          sync.Mutex
