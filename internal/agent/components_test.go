@@ -26,13 +26,13 @@ func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
 		want  []string
 	}{
 		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Manager{}}},
-			[]string{"1 *endpointmgr.Set"}},
+			[]string{"1 *endpointmgr.Manager"}},
 		"all components": {
 			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
 				host: &hostComponents{endpoints: &endpointmgr.Manager{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
 					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
-			[]string{"0 *agent.commitDelay", "1 *clientconn.Takeover", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
-				"1 *endpointmgr.Set", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
+			[]string{"0 *agent.commitDelay", "1 *clientconn.StaleConnResetter", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
+				"1 *endpointmgr.Manager", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
 	} {
 		l := &loop{}
 		tt.agent.attachComponents(l)
