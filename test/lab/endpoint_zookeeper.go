@@ -84,7 +84,7 @@ func (z zooKeeperEndpoint) serverAddress() string {
 func (z zooKeeperEndpoint) withClient(host string, do func(*zookeeper.Endpoint) error) error {
 	return z.net.RunOnHost(host, func() error {
 		return do(zookeeper.Open("lab", zookeeper.Options{Servers: []string{z.serverAddress()},
-			Node: zookeeperNode, Cluster: clusterName}))
+			Node: zookeeperNode, Cluster: z.ClusterName()}))
 	})
 }
 
@@ -96,7 +96,7 @@ func (l *Layout) nodeFromValue(text []byte) (string, error) {
 		return "", fmt.Errorf("parse %q: %w", text, err)
 	}
 	node, err := l.nodeByAddress(v.Address)
-	if err == nil && (string(v.Node) != node || int(v.Port) != l.publishedPort() || v.Cluster != clusterName) {
+	if err == nil && (string(v.Node) != node || int(v.Port) != l.publishedPort() || v.Cluster != l.ClusterName()) {
 		err = fmt.Errorf("the address belongs to %s, but the value is %s", node, text)
 	}
 	return node, err
@@ -104,7 +104,7 @@ func (l *Layout) nodeFromValue(text []byte) (string, error) {
 
 // endpointValueFor returns a configuration store value that points to the node and has no epoch.
 func (l *Layout) endpointValueFor(node string) []byte {
-	b, err := json.Marshal(endpoint.Value{Cluster: clusterName, Node: cluster.NodeName(node),
+	b, err := json.Marshal(endpoint.Value{Cluster: l.ClusterName(), Node: cluster.NodeName(node),
 		Address: l.host(node).IPv4(), Port: l.publishedPort()})
 	if err != nil {
 		panic(err)
