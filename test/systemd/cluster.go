@@ -81,10 +81,10 @@ func (h *Hosts) CreateAppSchemaAndUser(ctx context.Context, primary string) erro
 }
 
 // StartClients starts clients that write to the given address.
-func (h *Hosts) StartClients(ctx context.Context, address string) (*load.Client, error) {
+func (h *Hosts) StartClients(ctx context.Context, address string, writeInterval time.Duration) (*load.Client, error) {
 	return load.Start(ctx, load.Options{
 		Hosts: []string{ClientHost}, Addresses: []string{net.JoinHostPort(address, strconv.Itoa(lab.Port))},
-		Users: []string{appUser}, Password: appPassword,
+		Users: []string{appUser}, Password: appPassword, WriteInterval: writeInterval,
 		Dial: func(ctx context.Context, host, network, address string) (net.Conn, error) {
 			return h.net.DialContext(ctx, host, network, address)
 		},

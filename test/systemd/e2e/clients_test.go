@@ -24,7 +24,13 @@ func waitSteady(t *testing.T, h *systemd.Hosts) (primary string) {
 // succeeded.
 func startClients(t *testing.T, h *systemd.Hosts, address string) *load.Client {
 	t.Helper()
-	c, err := h.StartClients(testContext(t), address)
+	return startClientsWithInterval(t, h, address, 10*time.Millisecond)
+}
+
+// startClientsWithInterval is like startClients, with the given interval between a client's writes.
+func startClientsWithInterval(t *testing.T, h *systemd.Hosts, address string, interval time.Duration) *load.Client {
+	t.Helper()
+	c, err := h.StartClients(testContext(t), address, interval)
 	if err != nil {
 		t.Fatal(err)
 	}

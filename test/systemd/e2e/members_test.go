@@ -60,7 +60,8 @@ func TestMembership_AddAndRemoveDataNodes(t *testing.T) {
 		}
 		runOn(t, h, n, "apt-get install -y ./baton_*_amd64.deb mariadb-server mariadb-backup")
 	}
-	c := startClients(t, h, systemd.VirtualAddress)
+	// At the usual write rate, five servers saturate two cores, and a new node needs minutes to catch up.
+	c := startClientsWithInterval(t, h, systemd.VirtualAddress, 50*time.Millisecond)
 
 	// Invalid requests are rejected.
 	assertCommandFails(t, h, "db1", "baton node add db4=10.0.0.12", "10.0.0.12")
