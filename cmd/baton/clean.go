@@ -13,7 +13,10 @@ import (
 
 // cleanHost removes the network state that a dead agent left on this host.
 func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
-	all := installed.List()
+	all, err := installed.ListWithAllAgents()
+	if err != nil {
+		return cli.CleanResult{}, err
+	}
 	for _, other := range all {
 		// An agent whose cluster is unknown may be using any of the resources.
 		if other.PID != 0 && (c.Cluster == "" || other.Name == c.Cluster || other.Name == "") {

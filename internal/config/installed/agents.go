@@ -12,16 +12,23 @@ import (
 )
 
 // findAgents returns the clusters of all other `baton run` processes in this network namespace.
-func findAgents() (agents Clusters) {
-	network, _ := os.Readlink("/proc/self/ns/net") // without /proc, no agent can run
-	all, _ := os.ReadDir("/proc")
+// procDir is where the proc file system is mounted.
+func findAgents(procDir string) (agents Clusters, err error) {
+	network, err := os.Readlink(filepath.Join(procDir, "self/ns/net"))
+	if err != nil {
+		return nil, err
+	}
+	all, err := os.ReadDir(procDir)
+	if err != nil {
+		return nil, err
+	}
 	for _, entry := range all {
 		pid, err := strconv.Atoi(entry.Name())
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
 		// Skip a process that exits during the scan, or that belongs to another user.
-		dir := filepath.Join("/proc", entry.Name())
+		dir := filepath.Join(procDir, entry.Name())
 		if in, err := os.Readlink(filepath.Join(dir, "ns/net")); err != nil || in != network {
 			continue
 		}
@@ -36,7 +43,7 @@ func findAgents() (agents Clusters) {
 			agents = append(agents, agent)
 		}
 	}
-	return agents
+	return agents, nil
 }
 
 // isAgentCommandLine reports whether the content of /proc/PID/cmdline belongs to an agent.

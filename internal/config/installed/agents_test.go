@@ -51,3 +51,10 @@ func TestList_MergesFilesAndRunningAgents(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// `baton clean` must not conclude that no agent is running if it cannot see the processes.
+func TestFindAgents_FailsWithoutProcFileSystem(t *testing.T) {
+	if agents, err := findAgents(t.TempDir()); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, %v; want an error about the missing files", agents, err)
+	}
+}

@@ -9,6 +9,7 @@ package installed
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -93,7 +94,21 @@ func IsNodeRemoved(c *config.Config) bool {
 
 // List returns the clusters of this host, beginning with the default cluster. If several
 // configuration files name the same cluster, List uses the file of the running agent.
-func List() Clusters { return mergeRunningAgents(listFiles(), findAgents()) }
+// If the running agents cannot be listed, List returns only the clusters that have files.
+func List() Clusters {
+	all, _ := ListWithAllAgents()
+	return all
+}
+
+// ListWithAllAgents is like List, but also returns an error if the running agents cannot be listed,
+// for example in a chroot without /proc. Use it before deleting anything that an agent may own.
+func ListWithAllAgents() (Clusters, error) {
+	agents, err := findAgents("/proc")
+	if err != nil {
+		err = fmt.Errorf("list the running agents (is /proc mounted?): %w", err)
+	}
+	return mergeRunningAgents(listFiles(), agents), err
+}
 
 func listFiles() (all Clusters) {
 	if _, err := os.Stat(DefaultConfigFile()); err == nil {
