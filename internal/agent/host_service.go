@@ -104,11 +104,7 @@ func (h *serviceHost) startWorkers(ctx context.Context, a *Agent) {
 
 // watchListeners reports to the main loop on which ports the service listens for clients.
 func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
-	addresses := h.scope.Only
-	if !h.hasVIPs() {
-		addresses = []netip.Addr{a.Config.Self().Address}
-	}
-	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: addresses, Log: a.Log,
+	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: a.Config.ServiceAddresses(), Log: a.Log,
 		IsActive: func() bool { return h.clusterRecord().Primary == a.Config.Node },
 		Report: func(listening []uint16, missingSince cluster.Instant) {
 			a.postEvent(func(l *loop) { l.onListeningPortsChange(h.scope.Ports, listening, missingSince) })

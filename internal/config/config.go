@@ -302,6 +302,9 @@ func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, 
 // StateDir returns the directory for the state that the agent keeps across restarts.
 func (c *Config) StateDir() string { return filepath.Join(c.DataDir, c.Cluster, "state") }
 
+// RemovalFile returns the file that exists after `baton node remove` has removed this node.
+func (c *Config) RemovalFile() string { return filepath.Join(c.StateDir(), "removed.json") }
+
 // LostTransactionsDir returns the directory for reports of transactions that only this node's
 // server has.
 func (c *Config) LostTransactionsDir() string { return filepath.Join(c.DataDir, "lost", c.Cluster) }

@@ -135,16 +135,11 @@ func (c *checker) failedChecks() string {
 
 // queryPrometheus runs one Prometheus query and returns its worst value.
 func (c *checker) queryPrometheus(ctx context.Context, q config.PrometheusQuery) (float64, error) {
-	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(c.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(c.self)))
-	switch {
-	case errors.Is(err, hoststat.ErrNoData):
-		return 0, err
-	case err != nil:
+	value, err := hoststat.QueryWorstValue(ctx, q.URLWithLogin(c.passwords[q.Name]), q.Query, string(c.self), q.Threshold().IsLowerBound)
+	if err != nil && !errors.Is(err, hoststat.ErrNoData) {
 		return 0, fmt.Errorf("the query failed: %w", err)
-	case q.Below != "":
-		return slices.Min(values), nil
 	}
-	return slices.Max(values), nil
+	return value, err
 }
 
 func roundToTenth(v float64) float64 { return float64(int(v*10+0.5)) / 10 }

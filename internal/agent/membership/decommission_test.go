@@ -34,7 +34,7 @@ func TestRemovedNode_AgentRefusesToStart(t *testing.T) {
 	if err := CheckNotRemoved(c); err != nil {
 		t.Errorf("error for a node that was not removed: %v", err)
 	}
-	if err := atomicfile.WriteJSON(removalFile(c), removalInfo{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
+	if err := atomicfile.WriteJSON(c.RemovalFile(), removalInfo{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
 		t.Fatal(err)
 	}
 	err := CheckNotRemoved(c)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
@@ -25,10 +24,6 @@ type removalInfo struct {
 	At      string `json:"at"` // time of the removal, in RFC 3339 format
 }
 
-// removalFile returns the path of the removal file in the state directory. `baton join` moves it
-// away together with the other files there.
-func removalFile(c *config.Config) string { return filepath.Join(c.StateDir(), "removed.json") }
-
 // toError returns ErrNodeRemoved with the next steps that the operator can take on this host.
 func (d removalInfo) toError(c *config.Config) error {
 	server := "Its server is read-only and no longer replicates"
@@ -41,7 +36,7 @@ func (d removalInfo) toError(c *config.Config) error {
 // CheckNotRemoved returns an error if this node no longer belongs to the cluster.
 func CheckNotRemoved(c *config.Config) error {
 	var d removalInfo
-	err := atomicfile.ReadJSON(removalFile(c), &d)
+	err := atomicfile.ReadJSON(c.RemovalFile(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -76,7 +71,7 @@ func (m *Manager) registerRemovalHandlers(link PeerLink) {
 			return false, errors.New(cluster.TerminologyFor(m.opts.Config.IsService()).Text("the node is the primary: run a switchover first"))
 		}
 		d := removalInfo{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
-		if err := atomicfile.WriteJSON(removalFile(m.opts.Config), d); err != nil {
+		if err := atomicfile.WriteJSON(m.opts.Config.RemovalFile(), d); err != nil {
 			return false, err
 		}
 		m.opts.Log.Warn("this node was removed from the cluster", "by", by, "said", from)

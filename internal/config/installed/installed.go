@@ -88,7 +88,7 @@ func (all Clusters) Configs() (configs []*config.Config) {
 
 // IsNodeRemoved reports whether `baton node remove` has removed the node from its cluster.
 func IsNodeRemoved(c *config.Config) bool {
-	_, err := os.Stat(filepath.Join(c.StateDir(), "removed.json"))
+	_, err := os.Stat(c.RemovalFile())
 	return err == nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -18,6 +19,19 @@ var ErrNoData = errors.New("the query returned no data")
 
 // maxResponseSize is the maximum number of bytes that are read from a response.
 const maxResponseSize = 1 << 20
+
+// QueryWorstValue runs a query in which $node stands for the given node. It returns the highest
+// value, or the lowest one if isLowerBound is true.
+func QueryWorstValue(ctx context.Context, server, query, node string, isLowerBound bool) (float64, error) {
+	values, err := QueryPrometheus(ctx, server, strings.ReplaceAll(query, "$node", node))
+	switch {
+	case err != nil:
+		return 0, err
+	case isLowerBound:
+		return slices.Min(values), nil
+	}
+	return slices.Max(values), nil
+}
 
 // QueryPrometheus runs an instant query through the Prometheus HTTP API and returns the resulting
 // values. It skips NaN and infinite values, such as those from a division by zero. Credentials in

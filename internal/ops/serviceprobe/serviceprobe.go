@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -96,17 +95,18 @@ func probeCommand(ctx context.Context, check config.ServiceCheck) error {
 // probePrometheus runs a Prometheus query and compares its worst value with the threshold. With an
 // error, it returns Failed if the threshold is violated, and Unknown if the query failed.
 func probePrometheus(ctx context.Context, q config.PrometheusQuery, node cluster.NodeName, password config.Secret) (cluster.CheckState, error) {
-	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(password), strings.ReplaceAll(q.Query, "$node", string(node)))
+	t := q.Threshold()
+	value, err := hoststat.QueryWorstValue(ctx, q.URLWithLogin(password), q.Query, string(node), t.IsLowerBound)
 	if request := (*url.Error)(nil); errors.As(err, &request) {
 		return Unknown, fmt.Errorf("query Prometheus: %w", request.Err) // omit the long URL, which would hide the cause in the status output
 	} else if err != nil {
 		return Unknown, err
 	}
-	switch t := q.Threshold(); {
-	case t.IsLowerBound && slices.Min(values) < t.Limit:
-		return Failed, fmt.Errorf("the value %g is below %g", slices.Min(values), t.Limit)
-	case !t.IsLowerBound && slices.Max(values) > t.Limit:
-		return Failed, fmt.Errorf("the value %g is above %g", slices.Max(values), t.Limit)
+	switch {
+	case t.IsLowerBound && value < t.Limit:
+		return Failed, fmt.Errorf("the value %g is below %g", value, t.Limit)
+	case !t.IsLowerBound && value > t.Limit:
+		return Failed, fmt.Errorf("the value %g is above %g", value, t.Limit)
 	}
 	return Passed, nil
 }
