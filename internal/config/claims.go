@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// A claim is a port, address, file or systemd unit that only one cluster on a host can use.
+// A resourceClaim is a port, address, file or systemd unit that only one cluster on a host can use.
 type resourceClaim struct {
 	key      string     // the configuration key
 	resource string     // description of the resource, such as "TCP port 3306"

@@ -69,7 +69,7 @@ type Endpoint interface {
 	Set(ctx context.Context, target Target) error
 }
 
-// A Maintainer is an Endpoint that needs periodic work while it points to the correct target, such
+// A PeriodicMaintainer is an Endpoint that needs periodic work while it points to the correct target, such
 // as restoring the normal DNS TTL some time after a failover or switchover.
 type PeriodicMaintainer interface {
 	// Maintain is called after every Observe call that returns target. It must not change the
@@ -95,7 +95,7 @@ type StatusReporter interface {
 	StatusText() string
 }
 
-// A Runner is an Endpoint with background work, such as sessions with routers. Its owner calls Run
+// A BackgroundRunner is an Endpoint with background work, such as sessions with routers. Its owner calls Run
 // once, concurrently with the other methods, and waits for it. Run returns when ctx ends.
 type BackgroundRunner interface {
 	Run(ctx context.Context)

@@ -43,7 +43,7 @@ type Reconciler struct {
 	wakeup        chan struct{}
 }
 
-// A Call is the kind of an operation on an endpoint: Set or Observe.
+// A CallKind is the kind of an operation on an endpoint: Set or Observe.
 type CallKind string
 
 // The endpoint calls whose duration is measured.

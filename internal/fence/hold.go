@@ -11,7 +11,7 @@ import (
 
 // PauseClientTraffic pauses client traffic during a switchover. The clients' packets are dropped, not rejected,
 // so their kernels retransmit them and the clients continue normally if the switchover is canceled
-// (see Resume). If passResponses is false, the server's responses are dropped too, so a commit that
+// (see ResumeClientTraffic). If passResponses is false, the server's responses are dropped too, so a commit that
 // has not been acknowledged by then is never acknowledged to the client.
 //
 // Unless DelayNewConns is active, the kernel still accepts new connections, which receive no data
@@ -31,7 +31,7 @@ func (g *Gate) PauseClientTraffic(ctx context.Context, passResponses bool) error
 	return g.applyMode(ctx, "hold clients")
 }
 
-// ResumeClientTraffic lets the client traffic that Hold paused pass again until the lease expires. It does
+// ResumeClientTraffic lets the client traffic that PauseClientTraffic paused pass again until the lease expires. It does
 // nothing if the firewall gate's mode has changed since.
 func (g *Gate) ResumeClientTraffic(ctx context.Context) error {
 	g.mu.Lock()

@@ -1,7 +1,7 @@
 // Package clientconn tracks the primary's client connections and helps clients move to the next
 // primary.
 //
-// Ledger records the connections. Takeover resets the connections of a failed host. PendingConns
+// ConnectionTracker records the connections. Takeover resets the connections of a failed host. PendingConns
 // pauses new connections during a switchover. KeepaliveMonitor observes the clients' TCP
 // keepalives. Two rules must always hold: no cluster decision depends on this package, and only the
 // host that owns the VIPs sends anything to clients.
@@ -48,7 +48,7 @@ type connLister interface {
 	Close()
 }
 
-// Options configures a Ledger.
+// Options configures a ConnectionTracker.
 type Options struct {
 	Self         cluster.NodeName
 	Services     []netip.AddrPort // the addresses that clients connect to
@@ -78,7 +78,7 @@ type ConnectionTracker struct {
 	staleReason    string               // why the copy of the primary's connections is outdated
 }
 
-// NewConnectionTracker returns a Ledger that tracks no client connections yet.
+// NewConnectionTracker returns a ConnectionTracker that tracks no client connections yet.
 func NewConnectionTracker(o Options) *ConnectionTracker {
 	return &ConnectionTracker{Options: o, primaryChanged: make(chan struct{}), openLister: func() (connLister, error) {
 		list, err := fence.NewConnectionLister(o.Services)

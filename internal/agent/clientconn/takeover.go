@@ -35,7 +35,7 @@ type connResetRequest struct {
 	Snapshot
 }
 
-// NewStaleConnResetter returns a Takeover for the connections in a ledger. ownsVIPs reports whether this
+// NewStaleConnResetter returns a StaleConnResetter for the connections in a ledger. ownsVIPs reports whether this
 // node still owns the VIPs in an epoch, and enabled whether resets are configured.
 func NewStaleConnResetter(k *ConnectionTracker, ownsVIPs func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *StaleConnResetter {
 	return &StaleConnResetter{ledger: k, ownsVIPs: ownsVIPs, enabled: enabled, timeline: recorder, requests: make(chan connResetRequest, 1)}

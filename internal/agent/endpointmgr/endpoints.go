@@ -29,7 +29,7 @@ import (
 // initialRetryDelay is the delay after the first failed attempt to update an endpoint.
 const initialRetryDelay = 100 * time.Millisecond
 
-// Options configures a Set.
+// Options configures a Manager.
 type Options struct {
 	Config    *config.Config
 	Passwords config.Passwords
@@ -46,7 +46,7 @@ type Options struct {
 
 // Manager holds the endpoints that this node manages. It points shared endpoints to this node while it
 // is the primary, and host-local endpoints to whichever node is the primary. Each endpoint is
-// updated independently, and no failover or switchover waits for it. The zero Set is empty.
+// updated independently, and no failover or switchover waits for it. The zero Manager is empty.
 type Manager struct {
 	opts      Options
 	endpoints []*managedEndpoint // the managed endpoints, sorted by name

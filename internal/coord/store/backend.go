@@ -53,7 +53,7 @@ type KV struct {
 	Rev   cluster.Revision // revision of the last change; 0 if the key does not exist
 }
 
-// A Guard is a precondition of a commit: the key was last changed at revision Rev. Rev 0 means that
+// A RevisionPrecondition is a precondition of a commit: the key was last changed at revision Rev. Rev 0 means that
 // the key must not exist.
 type RevisionPrecondition struct {
 	Key string

@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// A Keyring provides the currently valid API credentials.
+// A CredentialsProvider provides the currently valid API credentials.
 type CredentialsProvider interface {
 	AccessKeys(ctx context.Context) (Keys, error)
 }
@@ -25,7 +25,7 @@ type Keys struct {
 	Token  string // session token of temporary keys; empty for permanent keys
 }
 
-// AccessKeys implements Keyring for static credentials, such as those from a file.
+// AccessKeys implements CredentialsProvider for static credentials, such as those from a file.
 func (k Keys) AccessKeys(context.Context) (Keys, error) { return k, nil }
 
 // ParseAccessKeys parses a credentials file, which contains ID:SECRET on one line. Errors never include
@@ -39,7 +39,7 @@ func ParseAccessKeys(text string) (Keys, error) {
 	return Keys{ID: id, Secret: secret}, nil
 }
 
-// InstanceRole is a Keyring that fetches the credentials of this instance's role from the vendor's
+// InstanceRole is a CredentialsProvider that fetches the credentials of this instance's role from the vendor's
 // metadata service. It caches them until shortly before they expire.
 type InstanceRole struct {
 	Vendor string
@@ -82,7 +82,7 @@ func NewCVMRole() *InstanceRole {
 // request latency and clock skew.
 const expiryMargin = 2 * time.Minute
 
-// AccessKeys implements Keyring.
+// AccessKeys implements CredentialsProvider.
 func (i *InstanceRole) AccessKeys(ctx context.Context) (Keys, error) {
 	now := APIClient{WallClock: i.WallClock}.now()
 	i.mu.Lock()

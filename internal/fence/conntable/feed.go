@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxRetainedScans is the number of connection scans whose changes the Feed keeps. A reader that
+// maxRetainedScans is the number of connection scans whose changes the Publisher keeps. A reader that
 // lags further behind gets a full snapshot.
 const maxRetainedScans = 16
 

@@ -24,7 +24,7 @@ type OfflineBinlog struct {
 }
 
 // FindMissingTransactions returns the transactions in the log that the receiving server lacks. have is that server's
-// GTID set. If progress is not nil, Find calls it with the number of bytes read.
+// GTID set. If progress is not nil, FindMissingTransactions calls it with the number of bytes read.
 func (l OfflineBinlog) FindMissingTransactions(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	if len(l.Files) == 0 {
 		return Tail{}, unreadableError("no log files were found")

@@ -15,7 +15,7 @@ import (
 )
 
 // SendMissingTransactions writes the transactions that the receiving server lacks to w. have is that server's GTID
-// set. While Send scans the log, it writes progress as JSON lines (StatusMessage). It then writes
+// set. While it scans the log, it writes progress as JSON lines (StatusMessage). It then writes
 // one line with the result, followed by the events as a replication source would send them. Its
 // memory use is limited to one buffer.
 func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Set, w io.Writer) error {

@@ -225,7 +225,7 @@ func TestBackfill_RealServersReceiveMissingTransactions(t *testing.T) {
 	}
 }
 
-// checkFind runs Find on the dead primary's log and on damaged variants of it.
+// checkFind runs FindMissingTransactions on the dead primary's log and on damaged variants of it.
 func checkFind(t *testing.T, log OfflineBinlog, had, has gtid.Set) {
 	t.Helper()
 	first := log.Files[0]
@@ -263,7 +263,7 @@ func checkFind(t *testing.T, log OfflineBinlog, had, has gtid.Set) {
 		t.Errorf("canceled context: got %v, want context.Canceled", err)
 	}
 
-	// Wherever the log is truncated, Find returns only the complete transactions.
+	// Wherever the log is truncated, FindMissingTransactions returns only the complete transactions.
 	b, err := os.ReadFile(last)
 	if err != nil {
 		t.Fatal(err)

@@ -79,18 +79,18 @@ type sentTransaction struct {
 	endOffset int64
 }
 
-// MaxUnappliedBytes is how far the Source sends ahead of what the replica has applied. After a
+// MaxUnappliedBytes is how far the ReplicationSource sends ahead of what the replica has applied. After a
 // timeout, the replica still has to apply this many bytes, or one larger transaction.
 const MaxUnappliedBytes = 4 << 20
 
-// A backfill Source listens on one port in this range. SELinux allows a database server to connect
+// A backfill ReplicationSource listens on one port in this range. SELinux allows a database server to connect
 // to these ports.
 const firstListenPort, lastListenPort = 63132, 63164
 
-// User is the user name with which a server logs in to a Source.
+// User is the user name with which a server logs in to a ReplicationSource.
 const User = "baton-backfill"
 
-// NewReplicationSource creates a Source with a random password and starts listening on the loopback address.
+// NewReplicationSource creates a ReplicationSource with a random password and starts listening on the loopback address.
 func NewReplicationSource(in *TransactionReceiver, flavor string, log *slog.Logger) (*ReplicationSource, error) {
 	s := &ReplicationSource{User: User, incoming: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
 	var b [16]byte
@@ -105,7 +105,7 @@ func NewReplicationSource(in *TransactionReceiver, flavor string, log *slog.Logg
 	return nil, fmt.Errorf("listen for the local database server: %w", err)
 }
 
-// Addr returns the address on which the Source listens.
+// Addr returns the address on which the ReplicationSource listens.
 func (s *ReplicationSource) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
 
 // Serve sends the missing transactions to the first replica that requests them. It then keeps
@@ -343,7 +343,7 @@ func (s *ReplicationSource) waitForSendWindow(ctx context.Context, given int64) 
 	return nil
 }
 
-// SetAppliedGTIDs records the transactions that the server has applied so far, so that the Source can
+// SetAppliedGTIDs records the transactions that the server has applied so far, so that the ReplicationSource can
 // send more.
 func (s *ReplicationSource) SetAppliedGTIDs(set gtid.Set) {
 	s.mu.Lock()
