@@ -1,7 +1,7 @@
 // Package clientconn tracks the primary's client connections and helps clients move to the next
 // primary.
 //
-// ConnectionTracker records the connections. Takeover resets the connections of a failed host. PendingConns
+// ConnectionTracker records the connections. StaleConnResetter resets the connections of a failed host. PendingConns
 // pauses new connections during a switchover. KeepaliveMonitor observes the clients' TCP
 // keepalives. Two rules must always hold: no cluster decision depends on this package, and only the
 // host that owns the VIPs sends anything to clients.
