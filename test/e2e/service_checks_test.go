@@ -142,8 +142,15 @@ func failCheckOnActiveNode(t *testing.T, l *lab.Lab, commands, wantActive string
 	assertOneNodeAnswered(t, l.Requests.Evaluate(c.Stop(), lab.WholeRun()))
 
 	var last timeline.Switch
-	text := mustRunBaton(t, l, wantActive, "history", "last", "-o", "json")
-	noError(t, json.Unmarshal([]byte(text), &last))
+	var text string
+	// The agents save the history shortly after a failover.
+	noError(t, lab.WaitUntil(oneMinuteContext(t), "the history has the failover from "+old, func(context.Context) error {
+		last, text = timeline.Switch{}, mustRunBaton(t, l, wantActive, "history", "last", "-o", "json")
+		if err := json.Unmarshal([]byte(text), &last); err != nil || string(last.From) == old && string(last.To) == wantActive {
+			return err
+		}
+		return fmt.Errorf("its last entry is from %s to %s", last.From, last.To)
+	}))
 	if last.Reason != cluster.CheckFailed {
 		t.Errorf("the reason of the failover is not %s:\n%s", cluster.CheckFailed, text)
 	}
