@@ -84,6 +84,7 @@ type Node struct {
 	Site    string           `key:"site"`
 	Prefer  int              `key:"prefer"`
 	Never   bool             `key:"never"`
+	Follows cluster.NodeName `key:"follows"`
 	// Server is the common server block merged with this node's overrides, or nil if the node has
 	// no overrides. Use Config.ServerConfigOf to read it.
 	Server *Server `key:"server"`
@@ -227,10 +228,11 @@ type TrackedInterface struct {
 	Gateway   netip.Addr `key:"gateway"`
 }
 
-// Automation limits the frequency of automatic failovers.
+// Automation limits the frequency and the destinations of automatic failovers.
 type Automation struct {
-	CoolDown   time.Duration `key:"cool_down"`
-	MaxPerHour int           `key:"max_per_hour"`
+	CoolDown    time.Duration `key:"cool_down"`
+	MaxPerHour  int           `key:"max_per_hour"`
+	ManualSites []string      `key:"manual_sites"`
 }
 
 // Rejoin configures how a node rejoins the cluster if its server has transactions that the primary
@@ -349,12 +351,13 @@ func (c *Config) Settings() cluster.Settings {
 		Durability: c.Durability.Mode, Acks: c.Durability.Acks, OnEmptyAckSet: c.Durability.Alone,
 		AcrossSites: c.Durability.AcrossSites, BackFill: c.Durability.BackFill,
 		FailOverOn: c.Health.failoverCheckNames(),
-		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour,
+		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour, ManualSites: c.Automation.ManualSites,
 		Rejoin: cluster.RejoinPolicy{Acknowledged: c.Rejoin.Acknowledged, Unacknowledged: c.Rejoin.Unacknowledged},
 	}
 
 	for _, n := range c.Nodes {
-		s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never})
+		s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role, Site: n.Site, Preference: n.Prefer,
+			NeverPromote: n.Never, Follows: n.Follows})
 	}
 	cluster.SortNodes(s.Nodes)
 	return s

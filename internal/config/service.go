@@ -198,6 +198,7 @@ func databaseOnlyKeys() []databaseOnlyKey {
 	return []databaseOnlyKey{
 		{"server", noServer},
 		{"nodes[].server", noServer},
+		{"nodes[].follows", noReplication},
 		{"durability", "a service has no commits to protect"},
 		{"rejoin", "a service has no data that could diverge"},
 		{"readers", "a service has no replicas to read from"},

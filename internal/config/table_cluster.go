@@ -42,6 +42,8 @@ func nodeKeys() []Key {
 			withDoc("Among equally good candidates in one site, the node with the highest value becomes primary. A failover never loses data to satisfy this preference."),
 		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().asReloadable().
 			withDoc("Never promote this node under any circumstances. Use it for backup and reporting servers."),
+		newKey("nodes[].follows", Text).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("b1").
+			withDoc("Replicate from this other replica instead of the primary, and from the primary while that replica is unavailable. Needs never: true. The node then does not acknowledge commits."),
 		newKey("nodes[].server", Override).withDoc("Overrides of the keys in server: for this node.").withExample("{port: 3307}"),
 		newKey("sites", StringList).sameOnAllNodes().asReloadable().withExample("[a, b, cloud]").withUniqueValues("list each site only once").
 			withDoc("The sites in order of preference, nearest first. Needed only if nodes have a site."),
@@ -124,6 +126,9 @@ func miscellaneousKeys() []Key {
 			withDoc("For this long after an automatic failover, a primary that still serves clients, even poorly, is not replaced again. A primary on which no client can write is replaced after 10 s, and one that has stopped serving is replaced immediately."),
 		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().asReloadable().
 			withDoc("After this many automatic failovers within an hour, a primary that still serves clients, even poorly, is not replaced. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
+		newKey("automation.manual_sites", StringList).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("[cloud]").
+			withUniqueValues("list each site only once").
+			withDoc("The sites to which only an operator may move the primary role, with `baton switchover --to` or `baton failover --to`. Once the primary is at such a site, failover within that site is automatic."),
 		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().asReloadable().
 			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
 		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",

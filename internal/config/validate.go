@@ -20,6 +20,7 @@ func (l *loader) validate() {
 	l.validateMembers()
 	l.validateRoles()
 	l.validateSites()
+	l.validateManualSites()
 	l.validateSiteLossTolerance()
 	l.validateStore()
 	if l.cfg.IsService() {
@@ -27,6 +28,7 @@ func (l *loader) validate() {
 	} else {
 		l.validateServers()
 		l.validateDurability()
+		l.validateCascadingReplicas()
 	}
 	l.validateAddresses()
 	l.validateEndpoints()

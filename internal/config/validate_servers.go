@@ -185,7 +185,7 @@ func (l *loader) validateInterfaceName(path, name string) {
 
 func (l *loader) validateDurability() {
 	c, d := l.cfg, l.cfg.Durability
-	replicas := len(c.dataNodeNames()) - 1
+	replicas := len(c.Settings().NonCascadingDataNodes()) - 1
 	if d.Mode == cluster.Async {
 		for _, key := range []string{"acks", "alone", "across_sites"} {
 			if path := "durability." + key; l.isKeySet(path) {
@@ -199,7 +199,7 @@ func (l *loader) validateDurability() {
 	case d.Acks > 1 && c.Server.Flavor == flavor.MariaDB:
 		l.reportError("durability.acks", fmt.Sprintf("MariaDB can wait for only one replica, not %d", d.Acks), "set acks: 1")
 	case d.Acks > replicas && replicas > 0:
-		l.reportError("durability.acks", fmt.Sprintf("with %d data nodes, only %d replicas can acknowledge", replicas+1, replicas),
+		l.reportError("durability.acks", fmt.Sprintf("with %d data nodes, only %d replicas can acknowledge", len(c.dataNodeNames()), replicas),
 			fmt.Sprintf("use at most %d", replicas))
 	}
 

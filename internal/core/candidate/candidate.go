@@ -22,6 +22,8 @@ type Replica struct {
 	Errant  gtid.Set
 	// ObserveOnly is true if the node's agent runs with mode: observe, and so would not promote it.
 	ObserveOnly bool
+	// NeedsOperator is true if the node may be chosen only as Election.RequestedNode.
+	NeedsOperator bool
 	// Maintenance describes who put the node in maintenance and why. It is empty if the node is not
 	// in maintenance.
 	Maintenance    string

@@ -49,6 +49,7 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	for _, r := range f.contenders {
 		r.disqualify(e)
 	}
+	f.rejectManualSites()
 	f.rejectDiverged()
 	if e.Planned {
 		for _, r := range f.contenders {
@@ -105,6 +106,17 @@ func (r *evaluatedReplica) disqualify(e Election) {
 		r.reject(cluster.UnfitAsPrimary, s.Connection.UnfitReason)
 	case planned && s.Replica.Broken, !planned && !force && r.isPermanentlyBroken():
 		r.reject(cluster.RejectedFailedBefore, "it cannot apply its relay log: "+s.Replica.Error)
+	}
+}
+
+// rejectManualSites rejects the nodes that only an operator may promote, unless the operator
+// requested them. It runs after disqualify, so a node with this reason is otherwise eligible.
+func (f *candidatePool) rejectManualSites() {
+	for _, r := range f.eligibleNodes() {
+		if r.NeedsOperator && r.Node.Name != f.election.RequestedNode {
+			r.reject(cluster.RejectedManualSite,
+				fmt.Sprintf("site %q is in automation.manual_sites: name the node with --to %s", r.Node.Site, r.Node.Name))
+		}
 	}
 }
 

@@ -48,6 +48,9 @@ type Node struct {
 	Site         string   `json:"site,omitempty"`   // data center; empty means the default site
 	Preference   int      `json:"prefer,omitempty"` // a node with a higher value is preferred as primary
 	NeverPromote bool     `json:"never,omitempty"`  // never promote this node
+	// Follows is the replica from which this cascading replica prefers to replicate. It is empty
+	// for a node that replicates from the primary.
+	Follows NodeName `json:"follows,omitempty"`
 }
 
 // Durability selects when a commit is confirmed to the client.
@@ -126,6 +129,8 @@ type Settings struct {
 
 	CoolDown   time.Duration `json:"cool_down"`    // minimum time between automatic failovers
 	MaxPerHour int           `json:"max_per_hour"` // limit on automatic failovers per hour; 0 means no limit
+	// ManualSites lists the sites to which only an operator may move the primary role.
+	ManualSites []string `json:"manual_sites,omitempty"`
 
 	Rejoin RejoinPolicy `json:"rejoin,omitzero"` // how a node with errant transactions rejoins the cluster
 }

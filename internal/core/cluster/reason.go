@@ -79,6 +79,7 @@ const (
 // Reasons why a node is rejected as a candidate.
 const (
 	RejectedNeverPromote      Reason = "never"          // the node is configured never to be promoted
+	RejectedManualSite        Reason = "manual-site"    // only an operator may promote a node of this site
 	RejectedObserveOnly       Reason = "only-observes"  // the node's agent runs in observe mode
 	RejectedMaintenance       Reason = "in-maintenance" // the node is in maintenance
 	RejectedNoPromise         Reason = "no-promise"     // the node has not given its election promise

@@ -14,7 +14,7 @@ func (s Settings) RequiresRemoteAck() bool {
 	if s.Durability != Lossless || !s.AcrossSites {
 		return false
 	}
-	data := s.DataNodes()
+	data := s.NonCascadingDataNodes()
 	return slices.ContainsFunc(data, func(n NodeName) bool { return s.siteOf(n) != s.siteOf(data[0]) })
 }
 

@@ -146,7 +146,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.mustRecoverOwnTransactions(n, now) {
 			return startAddingToAckSet(w, n) // commits are blocked, and this replica can recover only as a semi-sync replica
 		}
-		if !w.isHealthyReplica(n, now) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
+		if !w.isHealthyReplica(n, now) || w.Settings.IsCascading(n) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
 			continue
 		}
 		if w.countUnreceivedTransactions(n) > maxJoinLag {
@@ -188,8 +188,8 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 		fmt.Sprintf("%s joined the ack set", n))
 }
 
-// isHealthyReplica reports whether n replicates from the current primary and an election could rely
-// on it. A node in observe mode does not qualify, because it would neither vote nor promote its
+// isHealthyReplica reports whether n replicates from the current primary, directly or as a cascading
+// replica, and an election could rely on it. A node in observe mode does not qualify, because it would neither vote nor promote its
 // server. A delayed replica does not qualify, because an election would have to wait for its
 // acknowledged transactions. For a service, it is enough that the service runs on n.
 func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
@@ -198,8 +198,8 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 	}
 	f := w.fact(n)
 	rep := f.Server.Replica
-	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch && rep.Source == w.Record.Primary &&
-		rep.Receiver && rep.Applier && rep.Delay == 0 &&
+	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch &&
+		w.Settings.IsValidSource(n, rep.Source, w.Record.Primary) && rep.Receiver && rep.Applier && rep.Delay == 0 &&
 		f.HoldReason == "" && f.Errant.IsZero()
 }
 
@@ -244,7 +244,8 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	}
 	for _, m := range watched {
 		if !(m == w.Record.Joining && w.isJoiningReplicaBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
-			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) {
+			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) &&
+			!w.mustLeaveAckSetToCascade(m) {
 			continue
 		}
 		if m != w.Record.Joining && w.isPreparingToChangeSource(m, now) {

@@ -31,7 +31,7 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 			if !f.Server.ReadOnly {
 				writable = append(writable, n.Name)
 			}
-			if s := w.replicationSourceOf(n.Name); s != "" && !slices.Contains(sources, s) {
+			if s := w.replicationSourceOf(n.Name); s != "" && n.Follows == "" && !slices.Contains(sources, s) {
 				sources = append(sources, s)
 			}
 		}
@@ -124,8 +124,10 @@ func adoptPrimary(w World, p cluster.NodeName) Outcome {
 	for _, n := range w.Settings.DataNodes() {
 		switch f := w.fact(n).Server; {
 		case n == p:
-		case w.replicationSourceOf(n) == p:
-			members = append(members, n)
+		case w.Settings.IsValidSource(n, w.replicationSourceOf(n), p):
+			if !w.Settings.IsCascading(n) {
+				members = append(members, n)
+			}
 		case f.Empty:
 			empty = append(empty, n)
 		default:

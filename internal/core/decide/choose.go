@@ -40,6 +40,7 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 			continue
 		}
 		r := candidate.NewReplica(n, w.fact(n.Name), w.Record.Epoch)
+		r.NeedsOperator = w.Settings.NeedsOperatorToPromote(n.Name, old)
 		if m := w.Record.MaintenanceOf(n.Name); m != nil {
 			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("put in maintenance by %s: %s", m.By, m.Why), ": ")
 		}

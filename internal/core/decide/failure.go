@@ -400,5 +400,6 @@ func (w World) hasCandidateWithWorkingNetwork(p cluster.NodeName, now cluster.In
 
 func (w World) canTakeOver(n cluster.Node, p cluster.NodeName, now cluster.Instant) bool {
 	return n.Name != p && n.Role == cluster.DataRole && !n.NeverPromote && w.Record.MaintenanceOf(n.Name) == nil &&
+		!w.Settings.NeedsOperatorToPromote(n.Name, p) &&
 		w.isAlive(n.Name, now) && !w.isObserveOnly(n.Name) && w.fact(n.Name).HoldReason == "" && w.fact(n.Name).Errant.IsZero()
 }

@@ -157,7 +157,7 @@ func (w World) initialAckSet(winner cluster.NodeName, now cluster.Instant) []clu
 	}
 	promised, before := w.nodesWithPromise(), w.Record.CurrentAckQuorum().Members
 	var members []cluster.NodeName
-	for _, n := range w.Settings.DataNodes() {
+	for _, n := range w.Settings.NonCascadingDataNodes() {
 		f := w.fact(n)
 		counts := slices.Contains(promised, n) ||
 			slices.Contains(before, n) && w.isAlive(n, now) && w.isAgentConfirmedAlive(n, now) && !w.isObserveOnly(n)

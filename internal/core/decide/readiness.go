@@ -220,7 +220,8 @@ func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []clus
 func (w World) catchUpSourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)
-	electable := !node.NeverPromote && w.Record.MaintenanceOf(member) == nil
+	electable := !node.NeverPromote && !w.Settings.NeedsOperatorToPromote(member, w.Record.Primary) &&
+		w.Record.MaintenanceOf(member) == nil
 	switch support := source.Connection.Support; {
 	case !source.BinLog || !source.LogUpdates:
 		return cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log"

@@ -138,7 +138,7 @@ func (w World) dataNodesRemoteFirst() []cluster.NodeName {
 // would wait for it.
 func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
-	return slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
+	return slices.DeleteFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		f := w.fact(n)
 		electing := w.Record.Phase == cluster.PhaseElecting
 		here := electing && knows(n) || w.isAgentConfirmedAlive(n, now) && (!electing || knows(w.Record.Previous))
@@ -150,7 +150,7 @@ func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cl
 // hasOtherSameSiteAckReplica reports whether a replica at the primary's site could acknowledge commits
 // in place of the given node.
 func (w World) hasOtherSameSiteAckReplica(gone cluster.NodeName, now cluster.Instant) bool {
-	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
+	return slices.ContainsFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})
 }

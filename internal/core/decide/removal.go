@@ -40,6 +40,9 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	case len(left.Nodes) < 3 && !(left.IsTwoNodeService() && w.ExternalStore):
 		return RemovalPlan{Refused: fmt.Sprintf("only %d nodes would remain, and losing one of them would %s: add another node first; a witness is enough",
 			len(left.Nodes), w.terminology().SelectMessage("stop all writes", "leave the VIP on no host"))}
+	case len(w.followersOf(n)) > 0:
+		return RemovalPlan{Refused: fmt.Sprintf("%s is the replication source of %s: remove their follows setting first",
+			n, formatNames(w.followersOf(n)))}
 	case len(left.DataNodes()) < 2:
 		return RemovalPlan{Refused: w.terminology().Sprintf("only %s would have a server, so no node could take over from it: add another data node first",
 			formatNames(left.DataNodes()))}
@@ -68,7 +71,8 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 
 	successor := func(o cluster.NodeName) bool {
 		other, _ := left.Node(o)
-		return o != r.Primary && !other.NeverPromote && w.isHealthyReplica(o, now) && r.MaintenanceOf(o) == nil
+		return o != r.Primary && !other.NeverPromote && !left.NeedsOperatorToPromote(o, r.Primary) &&
+			w.isHealthyReplica(o, now) && r.MaintenanceOf(o) == nil
 	}
 	if !slices.ContainsFunc(left.DataNodes(), successor) {
 		against("no other node could take over from %s now: %s", r.Primary,

@@ -145,17 +145,18 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 }
 
 // handleFailoverRequest starts a failover at the operator's request. If a failover is already in
-// progress, a forced request lets its election be decided with the votes that have arrived.
+// progress, a forced request lets its election be decided with the votes that have arrived, and an
+// unforced request can name a node of a manual site as its candidate.
 func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	r := w.Record
 	switch {
 	case r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting:
-		if !q.Force {
+		if !q.Force && !w.Settings.NeedsOperatorToPromote(q.To, r.Previous) {
 			return refuseRequest(q, fmt.Sprintf("a failover is already in progress (%s at epoch %d); --force decides it with the available promises%s",
 				r.Phase, r.Epoch, w.terminology().SelectMessage(" and may lose acknowledged writes", "")))
 		}
 		next := r
-		next.Force, next.Candidate, next.Request = true, q.To, q.ID
+		next.Force, next.Candidate, next.Request = r.Force || q.Force, q.To, q.ID
 		return markRequestDone(q, replaceRecord(next, r.Reason, r.Detail).withReason(cluster.FailoverRequested, describeRequester(q)))
 	case q.To == r.Primary:
 		return refuseRequest(q, w.terminology().Sprintf("%s is the primary already", q.To))

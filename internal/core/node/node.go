@@ -218,6 +218,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
 	in.AckRemovable = n.RemoteAcks.RemovableLocalAckMembers(w, now)
+	in.CascadeSource = decide.CascadeSource(w, now)
 	in.ReconnectTurn = n.isTurnToReconnect(in.LocalFact, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)

@@ -81,7 +81,7 @@ func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in 
 		return "replication has stopped: " + srv.Replica.Error
 	case r.Phase != cluster.PhaseSteady:
 		return ""
-	case srv.Replica.Source != r.Primary:
+	case !in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary):
 		return fmt.Sprintf("the server does not replicate from %s", r.Primary)
 	}
 

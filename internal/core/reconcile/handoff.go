@@ -72,7 +72,7 @@ func replicasNotRepointed(in Input) []string {
 func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
 	q := r.CurrentAckQuorum()
-	if n == r.Candidate || r.Candidate == "" || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
+	if n == r.Candidate || r.Candidate == "" || in.Settings.IsCascading(n) || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
 		f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0 {
 		return false
 	}
@@ -114,7 +114,7 @@ func willAckAfterSwitchover(in Input) bool {
 	if !in.Settings.RequiresRemoteAck() {
 		return ShouldAcknowledge(in.Record, in.Settings, in.Self)
 	}
-	able := slices.DeleteFunc(in.Settings.DataNodes(), func(n cluster.NodeName) bool {
+	able := slices.DeleteFunc(in.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		f := in.factOf(n)
 		return n == in.Record.Candidate || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
 			f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0

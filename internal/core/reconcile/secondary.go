@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -197,9 +198,10 @@ func planEarlyVIPProbe(in Input, plan *Plan) {
 	}
 }
 
-// planReplication makes this server a replica of the primary.
+// planReplication makes this server a replica of the primary, or of Input.CascadeSource.
 func planReplication(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
+	source := cmp.Or(in.CascadeSource, r.Primary)
 	steadyPause := r.Paused != nil && r.Phase == cluster.PhaseSteady
 	switch {
 	case in.Settings.Service:
@@ -233,22 +235,22 @@ func planReplication(in Input, plan *Plan) {
 		plan.WaitReason = fmt.Sprintf("its server is empty: it gets a copy of the data of %s first", r.Primary)
 		return
 	}
-	if preventTLSDowngrade(in, r.Primary, plan) {
+	if preventTLSDowngrade(in, source, plan) {
 		return
 	}
 	acknowledge := ShouldAcknowledge(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
 	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
-	blocked := slices.Contains(in.Host.Blocked, r.Primary)
+	blocked := slices.Contains(in.Host.Blocked, source)
 	if s, running := runningRelayLogRefetchStep(in, acknowledge); running {
 		plan.addStep(LaneServer, s)
 		return
 	}
-	if s, running := runningReconnectStep(in, acknowledge); running && srv.Replica.Source == r.Primary && !blocked {
+	if s, running := runningReconnectStep(in, acknowledge); running && srv.Replica.Source == source && !blocked {
 		plan.addStep(LaneServer, s)
 		return
 	}
-	if srv.Replica.Source == r.Primary && srv.Replica.Started && !blocked {
+	if srv.Replica.Source == source && srv.Replica.Started && !blocked {
 		if len(in.Host.Blocked) > 0 {
 			// Remove the firewall block on the old replication source. It was needed only until the
 			// new source was set, and it would prevent this node's health checks of the other
@@ -262,7 +264,7 @@ func planReplication(in Input, plan *Plan) {
 			// acknowledge, and then adds the node to the ack set.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		} else if srv.Replica.SemiSync == acknowledge && (acknowledge || lost.IsZero()) && isReconnectDue(in) {
-			plan.addStep(LaneServer, Step{StepKind: StepReconnect, Epoch: r.Epoch, Node: r.Primary, On: acknowledge})
+			plan.addStep(LaneServer, Step{StepKind: StepReconnect, Epoch: r.Epoch, Node: source, On: acknowledge})
 		} else if srv.Replica.SemiSync && !lost.IsZero() {
 			plan.WaitReason = fmt.Sprintf("it is recovering its own lost transactions %s", lost)
 		} else if srv.Replica.SemiSync != acknowledge {
@@ -293,11 +295,17 @@ func planReplication(in Input, plan *Plan) {
 		// The primary's unapplied transactions may include some that this server wrote and then
 		// lost. This server would skip those without semi-sync, so wait.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)
+	case source != r.Primary && !in.Peers[source].Server.Executed.Contains(srv.Executed.Union(srv.Replica.Received)):
+		// A source refuses a replica that is ahead of it.
+		plan.WaitReason = fmt.Sprintf("%s has not applied all transactions of this server yet", source)
+		if srv.Replica.Started {
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
+		}
 	case srv.Replica.Delay > 0 && !p.Executed.Contains(srv.Replica.Received):
 		plan.WaitReason = fmt.Sprintf("it is a delayed replica, and %s does not have %s yet, which it has received", r.Primary,
 			srv.Replica.Received.Subtract(p.Executed))
 	case !srv.Executed.Contains(srv.Replica.Received) && srv.Replica.Delay == 0:
-		if action := relayLogAction(in); action != "" {
+		if action := relayLogAction(in); action != "" && source == r.Primary {
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
 			return
 		}
@@ -316,7 +324,7 @@ func planReplication(in Input, plan *Plan) {
 		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once it is in the ack set", lost)
 
 	default:
-		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge || !lost.IsZero()})
+		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: source, On: acknowledge || !lost.IsZero()})
 	}
 }
 
@@ -327,7 +335,7 @@ func isStoppedForMaintenance(in Input) bool {
 	srv, p := in.LocalFact.Server, in.LocalFact.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoFirewall && p != nil && p.Epoch == in.Record.Epoch
 	return in.Record.MaintenanceOf(in.Self) != nil && in.Record.Phase == cluster.PhaseSteady && !stoppedByUs &&
-		(srv.Replica.Source == in.Record.Primary || srv.Replica.Source == "")
+		(in.Settings.IsValidSource(in.Self, srv.Replica.Source, in.Record.Primary) || srv.Replica.Source == "")
 }
 
 // isAckForbidden reports whether a node outside the ack set must not acknowledge, because the

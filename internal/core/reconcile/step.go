@@ -209,6 +209,9 @@ type Input struct {
 	// already received, which suggests a lost semi-sync acknowledgement. It is 0 if there are no
 	// such commits.
 	CommitsStuckSince cluster.Instant
+	// CascadeSource is the replica from which this node should replicate instead of the primary, or
+	// empty.
+	CascadeSource cluster.NodeName
 	// ReconnectTurn is true if this replica may interrupt its replication channel to update the
 	// connection settings.
 	ReconnectTurn bool
