@@ -1,0 +1,164 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// ForecastLoss predicts what would happen if the hosts of the given nodes were lost now and at the
+// same time. Like AssessReadiness, it runs the real decision code on a simulated state.
+func ForecastLoss(w World, lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+	f := cluster.LossForecast{Outcome: cluster.LossUnknown}
+	switch {
+	case w.RecordRev == 0 || w.Record.Primary == "" || w.whyCannotDecide(now).Why != cluster.NoReason:
+		f.Reasons = []cluster.ReadinessReason{whyNoPrimary(w, now)}
+	case slices.Contains(lost, w.Record.Primary):
+		f = w.forecastLossWithPrimary(lost, now)
+	default:
+		f = w.forecastLossWithoutPrimary(lost, now)
+	}
+	f.Nodes = lost
+	return f
+}
+
+// forecastLossWithPrimary predicts the result of a loss that includes the primary.
+func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+	o := w.forecastFailoverWithout(lost, now)
+	r := w.assessForecast(o, now)
+	f := cluster.LossForecast{Outcome: cluster.LossNeedsOperator, Primary: r.Winner, MayLoseWrites: r.MayLoseWrites, Reasons: r.Reasons}
+	switch next := o.nextRecord.CurrentAckQuorum(); {
+	case r.State == cluster.FailoverNotPossible:
+		f.MayLoseWrites = f.MayLoseWrites || !o.survivors.hasAllAcknowledgedWrites()
+		if len(o.MissingQuorums) > 0 {
+			f.Command = o.survivors.recoverCommand()
+		} else {
+			f.Primary, f.Command = o.survivors.findFailoverCommand(o.DeferReason == cluster.NoReason, now)
+		}
+	case w.wouldBlockCommits(next):
+		f.Command = o.survivors.unblockCommitsCommand(o.survivors.ackCandidates(r.Winner, now), lost)
+	default:
+		f.Outcome = cluster.LossFailover
+	}
+	return f
+}
+
+// forecastLossWithoutPrimary predicts the result of a loss that the primary survives.
+func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+	p, s := w.Record.Primary, w.withoutHosts(now, lost...)
+	// A primary that reaches the store needs no lease voters: it moves the lease to the store.
+	if !slices.Contains(s.deciding, p) && len(s.missingQuorums) > 0 {
+		return cluster.LossForecast{Outcome: cluster.LossNeedsOperator, Command: s.recoverCommand(), Reasons: s.missingQuorums}
+	}
+	f := cluster.LossForecast{Outcome: cluster.LossNoChange, Primary: p}
+	q := w.Record.CurrentAckQuorum()
+	remaining := slices.DeleteFunc(slices.Clone(q.Members), func(n cluster.NodeName) bool { return !s.isHealthyReplica(n, now) })
+	if len(remaining) >= q.K || len(q.Members) == 0 && !w.wouldBlockCommits(q) {
+		return f
+	}
+
+	able := s.ackCandidates(p, now)
+	q.Members = w.Settings.SelectAckSet(p, able)
+	reason := cluster.ReadinessReason{Reason: cluster.AckSetLeft,
+		Detail: fmt.Sprintf("commits would wait until %s can acknowledge them", formatNames(q.Members))}
+	f.Outcome = cluster.LossCommitsStall
+	switch isLocal := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(p, n) }; {
+	case w.wouldBlockCommits(q):
+		f.Outcome, f.Command = cluster.LossNeedsOperator, s.unblockCommitsCommand(able, lost)
+		reason = blockedCommitsReason(q)
+	case len(q.Members) == 0:
+		reason = cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Detail: fmt.Sprintf(
+			"commits would wait for about %s (timing.ack_leave), and then no replica would acknowledge them", w.Settings.AckLeaveTimeout)}
+	case !slices.ContainsFunc(q.Members, func(n cluster.NodeName) bool { return !isLocal(n) }):
+		reason = cluster.ReadinessReason{Reason: cluster.AcksFromOneSite, Detail: fmt.Sprintf(
+			"after a few seconds, %s would acknowledge commits from the primary's own site", formatNames(q.Members))}
+	}
+	f.Reasons = []cluster.ReadinessReason{reason}
+	return f
+}
+
+// hasAllAcknowledgedWrites reports whether the servers that would still run have every acknowledged
+// write, even if they could not hold an election.
+func (s survivingCluster) hasAllAcknowledgedWrites() bool {
+	running := s.runningServers()
+	return s.Settings.Service || !slices.ContainsFunc(s.Record.Quorums, func(q cluster.AckQuorum) bool { return !q.IsSatisfiedBy(running) })
+}
+
+// runningServers returns the surviving data nodes whose data a new primary could use.
+func (s survivingCluster) runningServers() []cluster.NodeName {
+	return slices.DeleteFunc(s.Settings.DataNodes(), func(n cluster.NodeName) bool {
+		f := s.fact(n)
+		return !slices.Contains(s.online, n) || f.Server.State != cluster.ServerUp || f.HoldReason != "" || s.isObserveOnly(n)
+	})
+}
+
+// recoverCommand returns the command that continues the cluster without a majority of its nodes. It
+// returns "" if a majority remains, so that the store itself needs repair, or if no remaining node
+// could become primary.
+func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
+	promotable := slices.ContainsFunc(s.runningServers(), func(name cluster.NodeName) bool {
+		n, _ := s.Settings.Node(name)
+		return !n.NeverPromote
+	})
+	if !promotable || len(s.online) >= s.Settings.Majority() {
+		return ""
+	}
+	gone := slices.DeleteFunc(s.Settings.NodeNames(), func(n cluster.NodeName) bool { return slices.Contains(s.online, n) })
+	if first, _ := s.Settings.Node(gone[0]); first.Site != "" && slices.Equal(gone, s.Settings.NodesInSite(first.Site)) {
+		return cluster.OperatorCommand("baton recover --lost-site " + first.Site)
+	}
+	return cluster.OperatorCommand("baton recover --lost " + joinForFlag(gone))
+}
+
+// findFailoverCommand returns the least forceful failover request that would lead to a new primary,
+// and that primary. started is true if the automatic failover would have begun and then be blocked.
+func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant) (cluster.NodeName, cluster.OperatorCommand) {
+	w := s.World
+	if started {
+		w.Record = s.recordAfterLeaseExpiry()
+	}
+	for _, force := range []bool{false, true} {
+		for _, to := range append([]cluster.NodeName{""}, s.runningServers()...) {
+			asked := handleRequest(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)
+			if asked.Next == nil {
+				continue
+			}
+			out := s.simulateElectionForRecord(*asked.Next, now)
+			if out.Next == nil || out.Choice == nil {
+				continue
+			}
+			command := "baton failover"
+			if to != "" {
+				command += " --to " + string(to)
+			}
+			if force {
+				command += " --force"
+			}
+			return out.Choice.Winner, cluster.OperatorCommand(command)
+		}
+	}
+	return "", ""
+}
+
+// unblockCommitsCommand returns the change of settings after which the primary could commit with
+// acknowledgements from the able replicas only.
+func (s survivingCluster) unblockCommitsCommand(able, lost []cluster.NodeName) cluster.OperatorCommand {
+	var changes []string
+	switch {
+	case len(able) == 0 && s.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
+		changes = append(changes, "durability.alone=continue")
+	case len(able) > 0 && len(able) < s.Settings.Acks:
+		changes = append(changes, fmt.Sprintf("durability.acks=%d", len(able)))
+	}
+	if len(changes) == 0 {
+		return ""
+	}
+	return cluster.OperatorCommand(fmt.Sprintf("baton config set %s --without %s", strings.Join(changes, " "), joinForFlag(lost)))
+}
+
+// joinForFlag formats node names as the value of a command line flag.
+func joinForFlag(names []cluster.NodeName) string {
+	return strings.ReplaceAll(formatNames(names), ", ", ",")
+}
