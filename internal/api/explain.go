@@ -42,6 +42,8 @@ type Explanation struct {
 	// Readiness says whether a failover would work after the loss of the primary's host. Forecast
 	// has the details.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
+	// Sites has the effect of losing each site. It is empty if all nodes are in one site.
+	Sites []SiteStatus `json:"sites,omitempty"`
 	// Forecast describes what would happen if the primary's host were lost now. It is nil while
 	// there is no primary.
 	Forecast *FailoverForecast `json:"if_primary_gone,omitempty"`
@@ -104,6 +106,7 @@ func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 		Schema: ExplanationSchema, Cluster: st.Cluster, Service: st.Service, Node: st.Node, At: st.At, Epoch: st.Epoch,
 		Phase: st.Phase, Primary: st.Primary,
 		Headline: st.Headline(), Verdict: s.Verdict, Evidence: primaryHealthEvidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
+		Sites: st.Sites,
 	}
 
 	e.Meaning = reasons.Describe(s.Verdict.Reason, st.Service, "en")

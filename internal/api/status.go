@@ -55,6 +55,11 @@ type Status struct {
 	Online int          `json:"online"`
 	// Readiness says whether a failover would work if the primary's host were lost now.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
+	// Sites lists the sites in order of preference, each with the effect of its loss. It is empty if
+	// all nodes are in one site.
+	Sites []SiteStatus `json:"sites,omitempty"`
+	// IfLost is the effect of losing the nodes that the request named in the parameter lost.
+	IfLost *cluster.LossForecast `json:"if_lost,omitempty"`
 	// Endpoints has the status of the endpoints other than the primary's VIPs.
 	Endpoints []cluster.EndpointStatus `json:"endpoints,omitempty"`
 
@@ -172,7 +177,7 @@ func NewStatus(s Snapshot) Status {
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining},
 		Endpoints: endpointStatuses(s),
 		Waiting:   s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
-		Readiness: assessReadiness(s), Applying: newApplyProgress(s),
+		Readiness: assessReadiness(s), Sites: siteStatuses(s), Applying: newApplyProgress(s),
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {

@@ -12,11 +12,6 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func (s *Server) status(context.Context) (api.Status, error) {
-	snap, err := s.snapshot()
-	return api.NewStatus(snap), err
-}
-
 func (s *Server) rawStoreContents(context.Context) (api.RawFacts, error) {
 	snap, err := s.snapshot()
 	return api.NewRawFacts(snap), err

@@ -81,7 +81,8 @@ func (s *Server) Routes() []Route {
 	const viewer, operator, administrator = auth.Viewer, auth.Operator, auth.Administrator
 	type none = struct{}
 	return []Route{
-		jsonGetRoute("/v1/status", viewer, "get the cluster status as seen by this node", s, (*Server).status),
+		jsonRoute[api.Status]("/v1/status", viewer, "get the cluster status as seen by this node", s.handleStatus,
+			Parameter{"lost", "also predict the effect of losing these nodes, separated by commas"}),
 		jsonGetRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explainClusterState),
 		jsonGetRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
 		jsonGetRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),

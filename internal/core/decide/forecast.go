@@ -55,17 +55,32 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 	if w.RecordRev == 0 || p == "" || w.DecodeError != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return FailoverForecast{}, false
 	}
-	o := FailoverForecast{Primary: p}
 	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
-		o.MissingQuorums = []cluster.ReadinessReason{{Reason: out.Why,
-			Detail: out.Detail + "; ask another node for the current state"}}
+		return FailoverForecast{Primary: p, MissingQuorums: []cluster.ReadinessReason{{Reason: out.Why,
+			Detail: out.Detail + "; ask another node for the current state"}}}, true
+	}
+	o := w.forecastFailoverWithout([]cluster.NodeName{p}, now)
+	if o.nextRecord.Primary == "" {
 		return o, true
 	}
-	s := w.withoutHosts(now, p)
+	for _, n := range o.survivors.deciding {
+		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
+			o.CriticalNodes = append(o.CriticalNodes, n)
+		}
+	}
+	return o, true
+}
+
+// forecastFailoverWithout simulates the loss of the given hosts, which include the primary's. It
+// does not set CriticalNodes.
+func (w World) forecastFailoverWithout(lost []cluster.NodeName, now cluster.Instant) FailoverForecast {
+	p := w.Record.Primary
+	o := FailoverForecast{Primary: p}
+	s := w.withoutHosts(now, lost...)
 	held := s.failoverObstacle(now)
 	o.survivors, o.MissingQuorums, o.DeferReason, o.DeferDetail = s, s.missingQuorums, held.Why, held.Detail
 	if len(o.MissingQuorums) > 0 {
-		return o, true
+		return o
 	}
 
 	for _, n := range w.Settings.DataNodes() {
@@ -81,7 +96,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 			o.Choice = *out.Choice
 		}
 		if w.Settings.Service && out.Why == cluster.NoEligibleCandidate {
-			o.BlockDetail = describeRejections(withoutRejectionOfNode(o.Choice, p))
+			o.BlockDetail = describeRejections(withoutRejectionsOfNodes(o.Choice, lost))
 		}
 		out = s.simulateFailover(now, true)
 	case out.Choice == nil:
@@ -89,33 +104,28 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 	}
 	if out.Next == nil {
 		o.Unreplicated = w.fact(p).Server.Executed
-		return o, true
+		return o
 	}
 	if out.Choice == nil { // the election would rewind the node first
 		o.ForcedWinner = out.Next.Rejoin.Node
 		o.Unreplicated = w.fact(p).Server.Executed.Subtract(w.fact(o.ForcedWinner).Server.Transactions())
-		return o, true
+		return o
 	}
 	winner := out.Choice.Winner
 	o.Unreplicated = w.fact(p).Server.Executed.Subtract(out.Choice.Required)
 	o.ToApply = out.Choice.Required.CountMissingFrom(s.fact(winner).Server.Executed)
 	if o.BlockReason != cluster.NoReason {
 		o.ForcedWinner = winner
-		return o, true
+		return o
 	}
 	o.Choice, o.nextRecord = *out.Choice, *out.Next
 	o.ProvenLossless = len(w.dataLossRisks(winner)) == 0
-	for _, n := range s.deciding {
-		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
-			o.CriticalNodes = append(o.CriticalNodes, n)
-		}
-	}
-	return o, true
+	return o
 }
 
-// withoutRejectionOfNode removes the node whose loss is only simulated from the list of rejected
+// withoutRejectionsOfNodes removes the nodes whose loss is only simulated from the list of rejected
 // candidates, so that no message reports a healthy node as down.
-func withoutRejectionOfNode(c candidate.Choice, lost cluster.NodeName) candidate.Choice {
-	c.Rejected = slices.DeleteFunc(slices.Clone(c.Rejected), func(r candidate.Rejection) bool { return r.Node == lost })
+func withoutRejectionsOfNodes(c candidate.Choice, lost []cluster.NodeName) candidate.Choice {
+	c.Rejected = slices.DeleteFunc(slices.Clone(c.Rejected), func(r candidate.Rejection) bool { return slices.Contains(lost, r.Node) })
 	return c
 }

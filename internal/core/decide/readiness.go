@@ -18,7 +18,11 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	if !ok {
 		return cluster.Readiness{State: cluster.FailoverNotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
 	}
+	return w.assessForecast(o, now)
+}
 
+// assessForecast returns the verdict on a simulated failover.
+func (w World) assessForecast(o FailoverForecast, now cluster.Instant) cluster.Readiness {
 	obstacles := slices.Clone(o.MissingQuorums)
 	var risks []cluster.ReadinessReason
 	switch o.DeferReason {
@@ -156,12 +160,20 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 	}
 
-	q := o.nextRecord.CurrentAckQuorum()
-	if len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait) {
-		add(cluster.TooFewAckReplicas, "", "commits on %s would block: %d replicas would remain, and %d must acknowledge",
-			winner, len(q.Members), q.K)
+	if q := o.nextRecord.CurrentAckQuorum(); w.wouldBlockCommits(q) {
+		all = append(all, blockedCommitsReason(q))
 	}
 	return all
+}
+
+// wouldBlockCommits reports whether commits would wait indefinitely with the ack set of q.
+func (w World) wouldBlockCommits(q cluster.AckQuorum) bool {
+	return len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait)
+}
+
+func blockedCommitsReason(q cluster.AckQuorum) cluster.ReadinessReason {
+	return cluster.ReadinessReason{Reason: cluster.TooFewAckReplicas, Detail: fmt.Sprintf(
+		"commits on %s would block: %d replicas would remain, and %d must acknowledge", q.Primary, len(q.Members), q.K)}
 }
 
 // electionWinnerRisks lists why the winner would be a poor primary. The election takes such a node

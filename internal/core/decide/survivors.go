@@ -199,9 +199,14 @@ func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 
 // simulateFailover returns the result of the election that follows the loss of the primary.
 func (s survivingCluster) simulateFailover(now cluster.Instant, force bool) *Outcome {
-	next := *endEpoch(s.World, primaryFailure{why: cluster.LeaseExpired, cannotServe: true}).Next
+	next := s.recordAfterLeaseExpiry()
 	next.Force = force
 	return s.simulateElectionForRecord(next, now)
+}
+
+// recordAfterLeaseExpiry returns the cluster record with which the election would start.
+func (s survivingCluster) recordAfterLeaseExpiry() cluster.Record {
+	return *endEpoch(s.World, primaryFailure{why: cluster.LeaseExpired, cannotServe: true}).Next
 }
 
 // simulateElectionForRecord returns the result of the election for the cluster record r. A replica with a
