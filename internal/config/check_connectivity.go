@@ -46,7 +46,7 @@ func (c *checker) reportMissingTLS(n Node, why string) {
 // not listen with the given bind_address.
 func (c *Config) UnreachableAddresses(n Node, bind string) (unreachable []netip.Addr) {
 	wanted := []netip.Addr{n.Address}
-	for _, a := range append(slices.Clone(c.Addresses), c.Readers.Addresses...) {
+	for _, a := range addressesUsableIn(slices.Concat(c.Addresses, c.Readers.Addresses), n.Site) {
 		wanted = append(wanted, a.Address)
 	}
 	for _, a := range wanted {

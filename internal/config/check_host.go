@@ -52,6 +52,10 @@ func (c *checker) checkVIPs(seen HostInfo) {
 func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 	for i, a := range all {
 		key := entryPath(list, i, "address")
+		if !a.IsUsableIn(c.cfg.Self().Site) {
+			c.checkVIPOfOtherSite(seen, key, a)
+			continue
+		}
 		in, ok := findInterface(seen.Interfaces, a.Interface)
 		if !ok {
 			c.reportKeyProblem(Error, entryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
@@ -72,6 +76,8 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 			remedy := "use an address in one of these networks"
 			if there := suggestInterface(seen, a.Address); !strings.HasPrefix(there, "one of") {
 				remedy = "use interface: " + there
+			} else if a.Site != "" || c.cfg.Self().Site != "" && len(all) > 1 {
+				remedy += ", or set site: to the site whose network contains this VIP"
 			}
 			c.reportKeyProblem(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
 				a.Interface, formatNetworks(in)), remedy)
@@ -84,6 +90,21 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 				}
 				c.reportActiveModeConflict(key, fmt.Sprintf("%s is already configured on %s outside Baton", p, other.Name),
 					"remove it from this host's network configuration, or stop the program that moves it: Baton must bind it, on only one host")
+			}
+		}
+	}
+}
+
+// checkVIPOfOtherSite warns about a VIP of another site that is in the local node's network, although
+// no node of that site is. Only the hosts of that site can prove that the VIP is outside their networks.
+func (c *checker) checkVIPOfOtherSite(seen HostInfo, key string, a Address) {
+	self := c.cfg.Self()
+	for _, in := range seen.Interfaces {
+		for _, p := range in.Networks {
+			if p.Addr() == self.Address && p.Contains(a.Address) &&
+				!slices.ContainsFunc(c.cfg.Nodes, func(n Node) bool { return n.Site == a.Site && p.Contains(n.Address) }) {
+				c.reportKeyProblem(Warning, key, fmt.Sprintf("%s is a VIP of site %s, but it is in the network of %s (%s)", a.Address, a.Site,
+					describeSite(self.Site), p.Masked()), "use an address in the network of site "+a.Site+", or correct site:")
 			}
 		}
 	}

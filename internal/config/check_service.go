@@ -37,17 +37,13 @@ type ServiceCheckInfo struct {
 // ServiceCheckFailed is the finding that a health check failed when it was run once.
 const ServiceCheckFailed FindingKind = "service-check-failed"
 
-// ServiceAddresses returns the addresses at which clients reach the service on this node: the VIPs,
+// ServiceAddresses returns the addresses at which clients reach the service on this node: its VIPs,
 // or the node's own address if there are none.
 func (c *Config) ServiceAddresses() []netip.Addr {
-	if len(c.Addresses) == 0 {
-		return []netip.Addr{c.Self().Address}
+	if vips := c.AddressesOf(c.Node); len(vips) > 0 {
+		return IPsOf(vips)
 	}
-	var all []netip.Addr
-	for _, a := range c.Addresses {
-		all = append(all, a.Address)
-	}
-	return all
+	return []netip.Addr{c.Self().Address}
 }
 
 func (c *Config) isVIP(address netip.Addr) bool {
@@ -118,7 +114,7 @@ func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckI
 // mode, so only the gate stops a former active node from answering when its lease expires.
 func (c *checker) requireFirewallGateForService(seen HostInfo) {
 	switch {
-	case len(c.cfg.Addresses) == 0:
+	case len(c.cfg.AddressesOf(c.cfg.Node)) == 0:
 	case seen.FirewallGateError != "" || seen.MissingGateFeature != "":
 		c.reportActiveModeConflict("gate", "the gate (firewall fencing) is not available on this host, so two nodes could answer on the VIP: "+
 			seen.FirewallGateError+seen.MissingGateFeature, "use Linux 5.4 or later with nf_tables, and run the agent as root")

@@ -85,8 +85,9 @@ func (c *Config) resourceClaims() []resourceClaim {
 
 func (l *resourceClaimList) addVIPs(c *Config, list string, all []Address) {
 	for i, a := range all {
-		*l = append(*l, resourceClaim{key: entryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: c.IsWitness()})
-		if a.MAC != AutoMAC && !c.IsWitness() {
+		isRemote := c.IsWitness() || !a.IsUsableIn(c.Self().Site)
+		*l = append(*l, resourceClaim{key: entryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: isRemote})
+		if a.MAC != AutoMAC && !isRemote {
 			l.addName(entryPath(list, i, "mac"), "virtual MAC", strings.ToLower(strings.ReplaceAll(a.MAC, "-", ":")))
 		}
 	}
@@ -114,12 +115,13 @@ func (l *resourceClaimList) addEndpoints(c *Config) {
 // addServicePorts reserves the ports of a service on the addresses where its firewall gate controls
 // them: on its VIPs, or on all addresses if it has no VIP.
 func (l *resourceClaimList) addServicePorts(c *Config) {
+	vips := c.AddressesOf(c.Node)
 	for i, port := range c.Service.Ports {
 		key := entryPath("service.ports", i, "")
-		for _, a := range c.Addresses {
+		for _, a := range vips {
 			l.addPort(key, "TCP", a.Address, port)
 		}
-		if len(c.Addresses) == 0 {
+		if len(vips) == 0 {
 			l.addPort(key, "TCP", netip.Addr{}, port)
 		}
 	}

@@ -163,7 +163,8 @@ type BusinessQueries struct {
 type Address struct {
 	Address   netip.Addr `key:"address"`
 	Interface string     `key:"interface"`
-	MAC       string     `key:"mac"` // empty, AutoMAC, or a literal MAC address
+	MAC       string     `key:"mac"`  // empty, AutoMAC, or a literal MAC address
+	Site      string     `key:"site"` // the only site whose nodes bind the VIP; empty for all sites
 }
 
 // AutoMAC makes Baton derive the MAC address from the cluster name and the VIP.

@@ -38,9 +38,9 @@ func dnsKeys() []Key {
 				"use a value such as 10.77.0.11:53, \"[fd77::11]:53\", or 0.0.0.0:53 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node's own address with port 53."),
 		newKey("dns.primary", Text).withDefault("primary").
-			withDoc("The name in the zone that points to the primary. The SRV record _mysql._tcp below it provides the port. For a service, that record is _CLUSTER._tcp and has the first of service.ports."),
+			withDoc("The name in the zone that points to the primary, or to the VIP of its site. The SRV record _mysql._tcp below it provides the port. For a service, that record is _CLUSTER._tcp and has the first of service.ports."),
 		newKey("dns.replicas", Text).withDefault("replicas").
-			withDoc("The name in the zone that points to the healthy replicas."),
+			withDoc("The name in the zone that points to the healthy replicas, or to the reader VIPs of their sites."),
 		newKey("dns.max_lag", Duration).withDefault("10s").withRange("1s", "24h").
 			withDoc("A replica with more replication lag than this is left out of the DNS response. The resolution is limited by timing.beat."),
 		newChoiceKey("dns.no_replica", "fallback for readers", FallbackPrimary, FallbackNone).withDefault(FallbackPrimary).

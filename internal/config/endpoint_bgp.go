@@ -134,9 +134,9 @@ func sameAddressFamily(a netip.Addr) func(netip.Addr) bool {
 
 func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	b := endpoint.BGP
-	l.requireLoopbackVIP(block, "announces")
-	for i := range l.cfg.Endpoints {
-		if other := entryPath("endpoints", i, "bgp"); l.isKeySet(other) {
+	l.requireLoopbackVIP(block, "announces", endpoint, l.cfg.announceableVIPs(endpoint))
+	for i, e := range l.cfg.Endpoints {
+		if other := entryPath("endpoints", i, "bgp"); l.isKeySet(other) && (endpoint.Site == "" || e.IsActiveIn(endpoint.Site)) {
 			if other != block {
 				l.reportError(block, "a host can have only one BGP speaker, and "+other+" already defines it", "add the neighbours there")
 			}
@@ -158,7 +158,7 @@ func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	}
 
 	l.validateBGPNeighbors(block, b)
-	for _, a := range l.cfg.LoopbackVIPs() {
+	for _, a := range l.cfg.announceableVIPs(endpoint) {
 		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), sameAddressFamily(a)) &&
 			!slices.ContainsFunc(b.Neighbors, func(n BGPRouter) bool { return sameAddressFamily(a)(n.Address) }) {
 			l.reportError(block+".neighbors", fmt.Sprintf("%s cannot be announced to any neighbour", a),

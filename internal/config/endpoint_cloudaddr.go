@@ -120,7 +120,7 @@ func cloudAddressKinds() []cloudAddressKind {
 func (v cloudAddressKind) endpointKind() endpointKindSpec {
 	return endpointKindSpec{kind: v.kind, managedBy: managedByPrimary, keys: v.keys, secretKey: "keys_file",
 		validate: func(l *loader, block string, e Endpoint) {
-			l.validateCloudTargets(block+".to", e.fieldValue(v.kind, "to").Interface().([]string), v)
+			l.validateCloudTargets(block+".to", e.fieldValue(v.kind, "to").Interface().([]string), v, e)
 			l.validateCloudURL(block, e.fieldValue(v.kind, "url").String())
 		}}
 }
@@ -129,7 +129,7 @@ func (v cloudAddressKind) keys() []Key {
 	block := "endpoints[]." + v.kind
 	return append(v.specificKeys(block),
 		newKey(block+".to", StringList).sameOnAllNodes().withExample("[db1="+v.exampleTarget+"]").
-			withDoc("The cloud resource of each data node, listed once each as NODE=ID. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
+			withDoc("The cloud resource of each data node (of the endpoint's site, if it has one), listed once each as NODE=ID. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
 		newKey(block+".region", Text).sameOnAllNodes().withExample(v.region).asRequiredWithExample().withFormat(regionPattern.MatchString, "is not a valid region", "").
 			withDoc("The cloud region."),
 		newKey(block+".keys_file", File).sameOnAllNodes().
@@ -193,8 +193,8 @@ func (v cloudAddressKind) stripPrivateIP(id string) string {
 }
 
 // validateCloudTargets verifies that the key `to` assigns one valid and unique resource ID to each
-// data node.
-func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKind) {
+// data node that the endpoint e can point to.
+func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKind, e Endpoint) {
 	seenNode, seenID := map[string]int{}, map[string]int{}
 	for i, pair := range to {
 		node, id, ok := strings.Cut(pair, "=")
@@ -209,6 +209,8 @@ func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKi
 			l.reportError(path, fmt.Sprintf("%q is not listed in nodes:", node), "use "+joinWithOr(l.cfg.dataNodeNames()))
 		case n.Role != cluster.DataRole:
 			l.reportError(path, node+" has no database server", "remove it")
+		case !e.IsActiveIn(n.Site):
+			l.reportError(path, fmt.Sprintf("%s is not in site %s, which this endpoint is limited to", node, e.Site), "remove it, or remove the endpoint's site:")
 		case !validID:
 			l.reportError(path, fmt.Sprintf("%q is not an ID that starts with %s", id, joinWithOr(v.targetPrefixes)), "use a value such as "+node+"="+v.exampleTarget)
 		}
@@ -218,8 +220,14 @@ func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKi
 	}
 
 	for _, node := range l.cfg.dataNodeNames() {
-		if _, listed := seenNode[node]; !listed {
-			l.reportError(path, node+" is missing, so the address could not point to it if it became primary", "add "+node+"="+v.exampleTarget)
+		site := l.cfg.SiteOf(cluster.NodeName(node))
+		if _, listed := seenNode[node]; listed || !e.IsActiveIn(site) {
+			continue
 		}
+		remedy := "add " + node + "=" + v.exampleTarget
+		if site != "" && e.Site == "" && l.cfg.HasSiteAddresses() {
+			remedy += "; if site " + site + " is not in this cloud, limit the endpoint to the cloud's site with site:"
+		}
+		l.reportError(path, node+" is missing, so the address could not point to it if it became primary", remedy)
 	}
 }

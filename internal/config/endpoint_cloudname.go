@@ -88,7 +88,7 @@ func (v cloudDNSProvider) keys() []Key {
 	}
 	return append([]Key{
 		newKey(block+".name", Text).sameOnAllNodes().withExample("db.shop.example.org").asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
-			withDoc(v.doc + ". Specify the fully qualified name. Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME."),
+			withDoc(v.doc + ". Specify the fully qualified name. Baton sets its A or AAAA record to the VIP of the primary's site, or else to the primary's address, and writes the epoch to a TXT record at _baton.NAME."),
 		zone, keys.withDoc(v.keysDoc), cloudURLKey(block, v.url),
 	}, ttlKeys(block, v.ttl, v.switchTTL, v.minTTL,
 		"The normal TTL of the record. If your plan does not allow the value, the provider rejects it and Baton reports the error.")...)

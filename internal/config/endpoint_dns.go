@@ -26,7 +26,7 @@ func dnsNameKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].dns.name", Text).sameOnAllNodes().withExample("db.shop.example.org").
 			asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
-			withDoc("A fully qualified name in a DNS zone that accepts dynamic updates (RFC 2136). Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME. An update never overwrites a newer epoch."),
+			withDoc("A fully qualified name in a DNS zone that accepts dynamic updates (RFC 2136). Baton sets its A or AAAA record to the VIP of the primary's site, or else to the primary's address, and writes the epoch to a TXT record at _baton.NAME. An update never overwrites a newer epoch."),
 		newKey("endpoints[].dns.zone", Text).sameOnAllNodes().withExample("shop.example.org").
 			asRequiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("The zone that contains the name."),

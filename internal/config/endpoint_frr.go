@@ -3,6 +3,7 @@ package config
 import (
 	"net/netip"
 	"regexp"
+	"slices"
 )
 
 // FRR configures the announcements that FRRouting on each data node sends to its routers.
@@ -31,15 +32,19 @@ func frrKeys() []Key {
 	}
 }
 
-// LoopbackVIPs returns the VIPs on the loopback interface, which clients reach through routing.
-func (c *Config) LoopbackVIPs() []netip.Addr {
-	var all []netip.Addr
-	for _, a := range c.Addresses {
-		if a.Interface == loopbackInterface {
-			all = append(all, a.Address)
-		}
-	}
-	return all
+// loopbackVIPs returns the matching VIPs on the loopback interface, which clients reach through routing.
+func (c *Config) loopbackVIPs(matches func(Address) bool) []netip.Addr {
+	return IPsOf(slices.DeleteFunc(slices.Clone(c.Addresses), func(a Address) bool { return a.Interface != loopbackInterface || !matches(a) }))
+}
+
+// AnnouncedVIPs returns the VIPs that a bgp or frr endpoint announces while this node is the primary.
+func (c *Config) AnnouncedVIPs() []netip.Addr {
+	return c.loopbackVIPs(func(a Address) bool { return a.IsUsableIn(c.Self().Site) })
+}
+
+// announceableVIPs returns the VIPs that the bgp or frr endpoint e announces in any site.
+func (c *Config) announceableVIPs(e Endpoint) []netip.Addr {
+	return c.loopbackVIPs(func(a Address) bool { return e.Site == "" || a.IsUsableIn(e.Site) })
 }
 
 // NeighborAddresses returns the parsed addresses of the BGP neighbors.
@@ -67,12 +72,21 @@ func (c *Config) checkFRR() Findings {
 	return found
 }
 
-// requireLoopbackVIP reports a routing endpoint if no VIP is configured on the loopback interface.
-func (l *loader) requireLoopbackVIP(block, verb string) {
-	if len(l.cfg.LoopbackVIPs()) == 0 {
+// requireLoopbackVIP reports a routing endpoint that has no VIPs on the loopback interface.
+func (l *loader) requireLoopbackVIP(block, verb string, e Endpoint, vips []netip.Addr) {
+	switch {
+	case len(vips) > 0:
+	case e.Site != "":
+		l.reportError(block, verb+" the VIPs on lo of site "+e.Site+", but no such VIP is configured",
+			"add one to addresses:, such as {address: 10.99.0.50, interface: lo, site: "+e.Site+"}")
+	case len(l.cfg.announceableVIPs(e)) > 0:
+		l.reportError(block, verb+" the VIPs on lo without a site, but all VIPs on lo have one", "use one such endpoint for each site, with site:")
+	default:
 		l.reportError(block, verb+" the VIPs on lo, but no such VIP is configured",
 			"add one to addresses:, such as {address: 10.99.0.50, interface: lo}")
 	}
 }
 
-func (l *loader) validateFRR(block string, _ Endpoint) { l.requireLoopbackVIP(block, "announces") }
+func (l *loader) validateFRR(block string, e Endpoint) {
+	l.requireLoopbackVIP(block, "announces", e, l.cfg.announceableVIPs(e))
+}

@@ -38,6 +38,12 @@ func routeKeys() []Key {
 	}
 }
 
+// RoutedVIPs returns the VIPs whose routes the route endpoint e sets: those on lo with the endpoint's
+// site, so that each route belongs to one endpoint and leads only to nodes that bind the VIP.
+func (c *Config) RoutedVIPs(e Endpoint) []netip.Addr {
+	return c.loopbackVIPs(func(a Address) bool { return a.Site == e.Site })
+}
+
 // RoutePathsTo returns the configured paths to a data node. If there are none, it returns one path
 // through the node's own address.
 func (c *Config) RoutePathsTo(n Node, r Routes) []RoutePath {
@@ -55,7 +61,7 @@ func (c *Config) RoutePathsTo(n Node, r Routes) []RoutePath {
 
 func (l *loader) validateRoutes(block string, e Endpoint) {
 	c := l.cfg
-	l.requireLoopbackVIP(block, "routes to")
+	l.requireLoopbackVIP(block, "routes to", e, c.RoutedVIPs(e))
 	witness := len(e.Nodes) > 0
 	for _, name := range e.Nodes {
 		n, ok := c.NodeByName(cluster.NodeName(name))
@@ -77,8 +83,8 @@ func (l *loader) validateRoutes(block string, e Endpoint) {
 	}
 
 	for _, n := range c.Nodes {
-		for _, a := range c.LoopbackVIPs() {
-			if n.Role == cluster.DataRole &&
+		for _, a := range c.RoutedVIPs(e) {
+			if n.Role == cluster.DataRole && e.IsActiveIn(n.Site) &&
 				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return sameAddressFamily(a)(w.Gateway) }) {
 				l.reportError(block+".ways", fmt.Sprintf("there is no path to %s for %s", n.Name, a),
 					"add one: {node: "+string(n.Name)+", gateway: …}, with a gateway of the same address family")

@@ -19,6 +19,7 @@ type Endpoint struct {
 	Check   time.Duration `key:"check"`
 	Nodes   []string      `key:"nodes"`
 	Port    int           `key:"port"`
+	Site    string        `key:"site"`
 	Etcd    EtcdKey       `key:"etcd"`
 
 	Consul    ConsulKey     `key:"consul"`
@@ -165,8 +166,11 @@ func (c *Config) IsPerNodeEndpoint(i int) bool {
 // ManagesEndpoint reports whether this node's agent updates the i-th endpoint, either always or
 // while the node is primary.
 func (c *Config) ManagesEndpoint(i int) bool {
+	if kind := c.EndpointKindOf(i); (kind == "bgp" || kind == "frr") && len(c.AnnouncedVIPs()) == 0 {
+		return false // only other sites have VIPs on lo
+	}
 	if !c.IsPerNodeEndpoint(i) {
-		return !c.IsWitness()
+		return !c.IsWitness() && c.Endpoints[i].IsActiveIn(c.Self().Site)
 	}
 	on := c.Endpoints[i].Nodes
 	return len(on) == 0 || slices.Contains(on, string(c.Node))
@@ -187,6 +191,7 @@ func endpointListKeys() []Key {
 			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of them, including a witness, points it to the current primary. If empty, all nodes."),
 		newKey("endpoints[].port", Integer).withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().asAddedInLaterRelease().withExample("443").
 			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the first one."),
+		siteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, it follows the primary to every site."),
 	}
 
 	for _, b := range endpointKindSpecs() {

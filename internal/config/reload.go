@@ -48,7 +48,7 @@ func Diff(old, new *Config) []Change {
 		if had && formatValue(was.v) == formatValue(x.v) {
 			continue
 		}
-		c := Change{Key: x.namedPath, New: x.redactedText(), Line: max(0, new.lineNumberOfKey(x.path)), Reloadable: had && x.key.Reloadable}
+		c := Change{Key: x.namedPath, New: x.redactedText(), Line: max(0, new.lineNumberOfKey(x.path)), Reloadable: had && old.isReloadable(x.key)}
 		if had {
 			c.Old = was.redactedText()
 		} else if c.New == "" || c.New == "[]" {
@@ -86,7 +86,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	for _, x := range next.values() {
 		w, ok := wanted[x.namedPath]
 		_, isSet := new.lines[w.path]
-		if ok && x.key.Reloadable && (isSet || x.key.DefaultRule == "") {
+		if ok && old.isReloadable(x.key) && (isSet || x.key.DefaultRule == "") {
 			x.v.Set(w.v)
 		}
 	}

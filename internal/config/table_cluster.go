@@ -88,7 +88,7 @@ func storeKeys() []Key {
 func vipKeys() []Key {
 	return []Key{
 		newKey("addresses", BlockList).sameOnAllNodes().
-			withDoc("The virtual IP addresses (VIPs), which are always bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
+			withDoc("The virtual IP addresses (VIPs), which are bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
 		newKey("addresses[].address", IP).asRequiredWithHint("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
 			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. The VIP must be in a network of the interface or, on lo, outside all networks of this host. The VIP must not be configured anywhere else."),
 		newKey("addresses[].interface", Text).asRequiredWithHint(
@@ -96,6 +96,7 @@ func vipKeys() []Key {
 			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
 		newKey("addresses[].mac", Text).sameOnAllNodes().withExample("auto").
 			withDoc("A MAC address that moves with the VIP, for neighbours that ignore ARP announcements or have static entries. Use auto, or a unique locally administered address. The VIP is then bound on a macvlan of the interface. If empty, the interface's own MAC address is used and announced to the neighbours."),
+		siteKey("addresses", "The site whose network contains the VIP. The VIP is bound only while the primary is in that site, and DNS names then point to the site's first VIP. If empty, the primary binds the VIP in every site."),
 	}
 }
 

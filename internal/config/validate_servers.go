@@ -105,6 +105,7 @@ func (l *loader) validateAddresses() {
 		}
 	}
 	l.validateReaders(seen, macs)
+	l.validateSiteAddresses()
 	for i, t := range l.cfg.Detection.TrackedInterfaces {
 		l.validateInterfaceName(entryPath("detection.track", i, "interface"), t.Interface)
 		if t.Interface == loopbackInterface {

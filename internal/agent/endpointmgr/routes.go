@@ -13,7 +13,7 @@ func newBGPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.ParsedCommunities()
 	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), ListenPort: b.Listen,
-		Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
+		Addresses: o.config.AnnouncedVIPs(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
 		options.LargeCommunities = append(options.LargeCommunities, l)
@@ -36,12 +36,12 @@ func newBGPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 
 func newFRREndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	f := o.FRR
-	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress,
+	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.AnnouncedVIPs(), HasAddress: isLocalAddress,
 		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Timeout: o.Timeout}), nil
 }
 
 func newKernelRouteEndpoint(o endpointParams) (endpoint.Endpoint, error) {
-	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.LoopbackVIPs(),
+	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedVIPs(o.Endpoint),
 		NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for _, n := range o.config.Nodes {
 		if n.Role != cluster.DataRole {

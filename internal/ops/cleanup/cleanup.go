@@ -128,7 +128,7 @@ func routeOptionsOf(cfg *config.Config) (all []route.Options) {
 	}
 	for i, e := range cfg.Endpoints {
 		if cfg.EndpointKindOf(i) == "route" {
-			all = append(all, route.Options{Owner: cfg.Cluster + "/" + e.Name, Addresses: cfg.LoopbackVIPs()})
+			all = append(all, route.Options{Owner: cfg.Cluster + "/" + e.Name, Addresses: cfg.RoutedVIPs(e)})
 		}
 	}
 	return all

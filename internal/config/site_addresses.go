@@ -1,0 +1,75 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// siteKey defines the key that limits a VIP or an endpoint to one site.
+func siteKey(list, doc string) Key {
+	return newKey(list+"[].site", Text).sameOnAllNodes().asAddedInLaterRelease().withExample("a").withDoc(doc)
+}
+
+// IsUsableIn reports whether the nodes of a site may bind the VIP.
+func (a Address) IsUsableIn(site string) bool { return a.Site == "" || a.Site == site }
+
+// IsActiveIn reports whether the endpoint follows a primary in the given site.
+func (e Endpoint) IsActiveIn(site string) bool { return e.Site == "" || e.Site == site }
+
+// SiteOf returns the site of a node, or "" if it has none.
+func (c *Config) SiteOf(node cluster.NodeName) string {
+	n, _ := c.NodeByName(node)
+	return n.Site
+}
+
+// AddressesOf returns the VIPs that a node binds while it is the primary: those of its site, and
+// those without a site.
+func (c *Config) AddressesOf(node cluster.NodeName) []Address {
+	return addressesUsableIn(c.Addresses, c.SiteOf(node))
+}
+
+// ReaderAddressesOf returns the reader VIPs that may be assigned to a node: those of its site, and
+// those without a site.
+func (c *Config) ReaderAddressesOf(node cluster.NodeName) []Address {
+	return addressesUsableIn(c.Readers.Addresses, c.SiteOf(node))
+}
+
+func addressesUsableIn(all []Address, site string) []Address {
+	return slices.DeleteFunc(slices.Clone(all), func(a Address) bool { return !a.IsUsableIn(site) })
+}
+
+// IPsOf returns the IP addresses of a list of VIPs.
+func IPsOf(addresses []Address) (ips []netip.Addr) {
+	for _, a := range addresses {
+		ips = append(ips, a.Address)
+	}
+	return ips
+}
+
+// SiteVIPs maps each data node to the VIP that DNS names publish while the node is the primary: the
+// first VIP with the node's site. A node whose site has no such VIP is omitted, and DNS names
+// publish its own address.
+func (c *Config) SiteVIPs() map[cluster.NodeName]netip.Addr {
+	all := map[cluster.NodeName]netip.Addr{}
+	for _, n := range c.Nodes {
+		i := slices.IndexFunc(c.Addresses, func(a Address) bool { return a.Site != "" && a.Site == n.Site })
+		if i >= 0 && n.Role == cluster.DataRole {
+			all[n.Name] = c.Addresses[i].Address
+		}
+	}
+	return all
+}
+
+// HasSiteAddresses reports whether a VIP, a reader VIP or an endpoint is limited to one site.
+func (c *Config) HasSiteAddresses() bool {
+	return slices.ContainsFunc(slices.Concat(c.Addresses, c.Readers.Addresses), func(a Address) bool { return a.Site != "" }) ||
+		slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Site != "" })
+}
+
+// isReloadable reports whether a key can change without a restart. The site of a node cannot if it
+// selects VIPs or endpoints, which the agent sets up when it starts.
+func (c *Config) isReloadable(k Key) bool {
+	return k.Reloadable && (k.Path != "nodes[].site" || !c.HasSiteAddresses())
+}

@@ -1,0 +1,127 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// validateSiteAddresses validates the VIPs and endpoints that are limited to one site.
+func (l *loader) validateSiteAddresses() {
+	c := l.cfg
+	if !c.HasSiteAddresses() {
+		return
+	}
+	for i, a := range c.Addresses {
+		l.validateSiteReference(entryPath("addresses", i, "site"), a.Site, "this VIP")
+	}
+	for i, a := range c.Readers.Addresses {
+		l.validateSiteReference(entryPath("readers.addresses", i, "site"), a.Site, "this VIP")
+	}
+	for i, e := range c.Endpoints {
+		l.validateSiteReference(entryPath("endpoints", i, "site"), e.Site, "this endpoint")
+	}
+	sites := c.sitesOf(func(n Node) bool { return n.Role == cluster.DataRole && !n.Never })
+	l.warnUnreachableSites(sites)
+	if len(sites) > 1 {
+		l.warnNameServersInOneSite()
+	}
+}
+
+// sitesOf returns the sites of the nodes that match, in the order of the nodes.
+func (c *Config) sitesOf(matches func(Node) bool) (sites []string) {
+	for _, n := range c.Nodes {
+		if matches(n) && !slices.Contains(sites, n.Site) {
+			sites = append(sites, n.Site)
+		}
+	}
+	return sites
+}
+
+// validateSiteReference rejects an unknown site. A site of sites: without data nodes is only a
+// warning, so that the operator can remove or lose the nodes of a site and add them again.
+func (l *loader) validateSiteReference(path, site, subject string) {
+	c := l.cfg
+	known := c.sitesOf(func(n Node) bool { return n.Site != "" && !slices.Contains(c.Sites, n.Site) })
+	known = append(known, c.Sites...)
+	switch {
+	case site == "":
+	case len(known) == 0:
+		l.reportError(path, fmt.Sprintf("no node is in site %q, because no node has a site", site), "add site: to the nodes, or remove this key")
+	case !slices.Contains(known, site):
+		l.reportUnknownValue(path, site, "is not the site of any node", known)
+	case !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Site == site && n.Role == cluster.DataRole }):
+		l.warn(path, fmt.Sprintf("site %s has no data node, so %s is never used", site, subject), "add a data node with site: "+site+", or remove the entry")
+	}
+}
+
+// warnUnreachableSites warns about each site in which a primary would have neither a VIP nor an
+// endpoint.
+func (l *loader) warnUnreachableSites(sites []string) {
+	c := l.cfg
+	if c.DNS.Zone != "" || len(c.Addresses)+len(c.Endpoints) == 0 {
+		return
+	}
+	for _, site := range sites {
+		if len(addressesUsableIn(c.Addresses, site)) > 0 || slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.IsActiveIn(site) }) {
+			continue
+		}
+		i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Site == site && n.Role == cluster.DataRole })
+		l.warn(entryPath("nodes", i, "site"), fmt.Sprintf("%s has no VIP and no endpoint, so clients would not find the %s there",
+			describeSite(site), c.terminology().Text("primary")), "add a VIP for that site or a DNS endpoint, or set never: true on its nodes")
+	}
+}
+
+// warnNameServersInOneSite warns about each DNS name that could not follow a failover after the
+// loss of one site, because all of its name servers are there.
+func (l *loader) warnNameServersInOneSite() {
+	c := l.cfg
+	warn := func(path string, sites []string) {
+		if sites = slices.Compact(sites); len(sites) == 1 && sites[0] != "" {
+			l.warn(path, fmt.Sprintf("all name servers are in site %s, so clients cannot find the new %s if that site is lost",
+				sites[0], c.terminology().Text("primary")), "add a name server in another site")
+		}
+	}
+	for i, e := range c.Endpoints {
+		if e.Site != "" {
+			continue
+		}
+		var sites []string
+		for _, server := range ParseDNSServers(e.DNS.Servers) {
+			sites = append(sites, c.siteNearestTo(server.Addr()))
+		}
+		warn(entryPath("endpoints", i, "dns.servers"), sites)
+	}
+
+	var sites []string
+	zone, _ := normalizeDNSName(c.DNS.Zone)
+	for _, server := range c.DNS.NameServers {
+		name, _ := normalizeDNSName(server)
+		sites = append(sites, c.SiteOf(cluster.NodeName(strings.TrimSuffix(name, "."+zone))))
+	}
+	warn("dns.name_servers", sites)
+}
+
+// siteNearestTo returns the site that a host appears to be in, or "" if its address does not show
+// it. The configuration lists no networks, so it uses the smallest network that contains the address
+// and a node or site VIP: from /24 to /16, or from /64 to /48. That network must belong to one site.
+func (c *Config) siteNearestTo(host netip.Addr) string {
+	longest, shortest := 24, 16
+	if host.Is6() {
+		longest, shortest = 64, 48
+	}
+	for bits := longest; bits >= shortest; bits-- {
+		network := netip.PrefixFrom(host, bits)
+		sites := c.sitesOf(func(n Node) bool {
+			return network.Contains(n.Address) ||
+				slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Site != "" && a.Site == n.Site && network.Contains(a.Address) })
+		})
+		if len(sites) == 1 {
+			return sites[0]
+		}
+	}
+	return ""
+}
