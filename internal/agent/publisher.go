@@ -55,6 +55,6 @@ func (p *storeValuePublisher[T]) run(ctx context.Context) {
 			p.pendingValue = v
 		}
 		p.mu.Unlock()
-		retry.Reset(p.timeout / 4)
+		retry.Reset(clock.JitterRetry(p.timeout / 4))
 	}
 }

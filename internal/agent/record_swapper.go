@@ -2,9 +2,11 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -22,6 +24,10 @@ type recordCASRequest struct {
 	requestRev cluster.Revision
 	outcome    decide.Outcome
 }
+
+// recordRetryDelay is the pause after the store has failed to write a cluster record. The main loop
+// retries at once, which would flood a store that rejects writes quickly, for example when it is full.
+const recordRetryDelay = 20 * time.Millisecond
 
 // clusterRecordWriter writes new cluster records to the store, one compare-and-swap at a time. A conflict
 // is normal: another node made the same decision first.
@@ -84,6 +90,9 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 		rev, err := p.swap(ctx, s)
 		if s.newLease != nil {
 			p.finishVoterChange(ctx, s.nextRecord.Epoch, rev, sent, err)
+		}
+		if err != nil && !errors.Is(err, store.ErrConflict) {
+			clock.Sleep(ctx, clock.JitterRetry(recordRetryDelay))
 		}
 		p.onResult(s, rev, err)
 	}()

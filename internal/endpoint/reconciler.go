@@ -20,6 +20,8 @@ type Timing struct {
 	// RetryDelay is the initial delay between two attempts to set or poll the endpoint. The delay
 	// doubles up to PollInterval, and is reset when the endpoint's state changes.
 	RetryDelay time.Duration
+	// Jitter randomizes every pause. The first attempt for a target is never delayed.
+	Jitter clock.Jitter
 }
 
 // A Reconciler keeps one endpoint pointed at the desired target. It sets the endpoint, verifies the
@@ -41,6 +43,8 @@ type Reconciler struct {
 	desiredTarget Target
 	cancel        context.CancelFunc // cancels the work for an outdated target
 	wakeup        chan struct{}
+	// replicasChanged signals a new list of replicas for the same primary.
+	replicasChanged chan struct{}
 }
 
 // A CallKind is the kind of an operation on an endpoint: Set or Observe.
@@ -63,30 +67,38 @@ func (r *Reconciler) timedCall(ctx context.Context, call CallKind, what string, 
 }
 
 // SetTarget sets the desired target and cancels the work for the previous one. With the zero
-// Target, the endpoint keeps its last setting, and a HostLocalEndpoint endpoint goes on standby.
+// Target, the endpoint keeps its last setting, and a HostLocalEndpoint endpoint goes on standby. A
+// change of only the replicas cancels nothing: it is published after the call in progress.
 func (r *Reconciler) SetTarget(target Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.initChannelsLocked()
 	if r.desiredTarget.Epoch == target.Epoch && r.desiredTarget.HasSameNode(target) {
+		if r.desiredTarget.Replicas.Sequence < target.Replicas.Sequence {
+			r.desiredTarget.Replicas = target.Replicas
+			signal(r.replicasChanged)
+		}
 		return
 	}
 	r.desiredTarget = target
 	if r.cancel != nil {
 		r.cancel()
 	}
+	signal(r.wakeup)
+}
+
+func signal(c chan<- struct{}) {
 	select {
-	case r.wakeupChanLocked() <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
-// wakeupChanLocked returns the wake-up channel and creates it on first use. The caller must hold
-// mu.
-func (r *Reconciler) wakeupChanLocked() chan struct{} {
+// initChannelsLocked creates the channels on first use. The caller must hold mu.
+func (r *Reconciler) initChannelsLocked() {
 	if r.wakeup == nil {
-		r.wakeup = make(chan struct{}, 1)
+		r.wakeup, r.replicasChanged = make(chan struct{}, 1), make(chan struct{}, 1)
 	}
-	return r.wakeup
 }
 
 // currentTarget returns the desired target, with a context that is cancelled when the target
@@ -95,7 +107,8 @@ func (r *Reconciler) currentTarget(ctx context.Context) (context.Context, contex
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ctx, r.cancel = context.WithCancel(ctx)
-	return ctx, r.cancel, r.desiredTarget, r.wakeupChanLocked()
+	r.initChannelsLocked()
+	return ctx, r.cancel, r.desiredTarget, r.wakeup
 }
 
 // Run keeps the endpoint pointed at the desired target until ctx ends.
@@ -122,18 +135,24 @@ const staleAfter = 2 * time.Minute
 // reconcileTarget keeps the endpoint pointed at want until ctx ends.
 func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
-	pause := r.Timing.RetryDelay
+	pauses := newSchedule(r.Timing, r.Endpoint)
 	var failingSince time.Time // time of the first Observe failure since the last success
-	for observeOnly := false; ; observeOnly = state.Converged {
-		before := state
-		if !observeOnly {
+	var lastSequence int64     // sequence number of the replicas in the previous attempt
+	for {
+		r.takeNewestReplicas(&state)
+		want, before := state.Want, state
+		var setErr error
+		if !state.Converged {
 			state.Attempts++
-			state.Problem = r.timedCall(ctx, CallSet, "set target",
+			setErr = r.timedCall(ctx, CallSet, "set target",
 				func(ctx context.Context) error { return r.Endpoint.Set(ctx, want) })
 		}
 
-		setErr := state.Problem
-		r.readEndpointTarget(ctx, &state)
+		state.Problem = setErr
+		if RetryAfter(setErr) == 0 { // a server that throttles would reject the read too
+			r.readEndpointTarget(ctx, &state)
+		}
+		retryAfter := max(RetryAfter(setErr), RetryAfter(state.Problem))
 		if state.Problem == nil || errors.Is(state.Problem, ErrUnmanagedTarget) || errors.Is(state.Problem, ErrUnobservable) {
 			failingSince = time.Time{}
 		} else if failingSince.IsZero() {
@@ -143,6 +162,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		state.Stale = state.Observed && !failingSince.IsZero() && time.Since(failingSince) >= staleAfter
 		if maintainer, isMaintainer := r.Endpoint.(PeriodicMaintainer); isMaintainer && state.Converged && state.Problem == nil {
 			state.Problem = r.callWithTimeout(ctx, "maintain endpoint", func(ctx context.Context) error { return maintainer.Maintain(ctx, want) })
+			retryAfter = RetryAfter(state.Problem)
 		}
 		if ctx.Err() != nil {
 			return
@@ -154,7 +174,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		if errors.Is(state.Problem, ErrUnobservable) {
 			state.SetUnverified, state.Problem = setErr == nil, nil
 		}
-		if !observeOnly && setErr != nil && !state.Converged {
+		if setErr != nil && !state.Converged {
 			state.Problem = setErr // report why Set failed; the wrong target is only a symptom
 		}
 		r.reportState(before, state)
@@ -165,22 +185,22 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		if state.Converged != before.Converged {
 			// Poll again soon, because a Set call from the previous epoch may still be in flight
 			// and could overwrite the new target.
-			pause = r.Timing.RetryDelay
+			pauses.reset()
 			if before.Converged {
 				continue // the endpoint was changed externally, so repair it immediately
 			}
 		}
 
-		if state.SetUnverified && !before.SetUnverified {
-			pause = r.Timing.RetryDelay // repeat Set soon, in case a delayed Set of the previous epoch overwrites the target
+		if state.SetUnverified && (!before.SetUnverified || want.Replicas.Sequence != lastSequence) {
+			pauses.reset() // repeat Set soon, in case a delayed earlier Set overwrites the target
 		}
+		lastSequence = want.Replicas.Sequence
 		if state.Converged || state.SetUnverified {
 			state.Attempts = 0
 		}
-		if !clock.Sleep(ctx, max(pause, retryAfterDelay(setErr))) {
+		if total, requested := pauses.nextPause(state, retryAfter); !r.waitForNextCall(ctx, total, requested) {
 			return
 		}
-		pause = min(2*pause, r.Timing.PollInterval)
 	}
 }
 
@@ -197,19 +217,41 @@ func (r *Reconciler) keepReadyButInactive(ctx context.Context, local HostLocalEn
 			pause = r.Timing.RetryDelay
 		}
 		r.reportState(before, state)
-		if !clock.Sleep(ctx, pause) {
+		if !clock.Sleep(ctx, r.Timing.Jitter.Poll(pause)) {
 			return
 		}
 	}
 }
 
-// retryAfterDelay returns the retry delay that the error requests, limited to one minute.
-func retryAfterDelay(err error) time.Duration {
-	var throttled interface{ RetryAfter() time.Duration }
-	if errors.As(err, &throttled) {
-		return min(throttled.RetryAfter(), time.Minute)
+// waitForNextCall waits for the total pause. After the part that the server has requested, a new
+// list of replicas ends the wait. It returns false if ctx ends.
+func (r *Reconciler) waitForNextCall(ctx context.Context, total, requested time.Duration) bool {
+	timer := time.NewTimer(total)
+	defer timer.Stop()
+	if requested > 0 && !clock.Sleep(ctx, requested) {
+		return false
 	}
-	return 0
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-r.replicasChanged:
+	}
+	return ctx.Err() == nil
+}
+
+// takeNewestReplicas puts the newest list of replicas into state.Want, and skips all lists between.
+// The endpoint must then be set again, which is not a repair.
+func (r *Reconciler) takeNewestReplicas(state *State) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case <-r.replicasChanged:
+	default:
+	}
+	newest := r.desiredTarget
+	if newest.Epoch == state.Want.Epoch && newest.HasSameNode(state.Want) && newest.Replicas.Sequence != state.Want.Replicas.Sequence {
+		state.Want.Replicas, state.Converged = newest.Replicas, false
+	}
 }
 
 // readEndpointTarget reads the endpoint's target into state. If the read fails, state keeps the last known
@@ -222,6 +264,9 @@ func (r *Reconciler) readEndpointTarget(ctx context.Context, state *State) {
 	})
 	if state.Problem != nil && !errors.Is(state.Problem, ErrUnmanagedTarget) {
 		return
+	}
+	if state.Problem == nil && got.HasSameNode(state.Want) && !got.hasReplicasOf(state.Want) {
+		state.Problem = WrongTargetErrorf("its list of healthy replicas is outdated")
 	}
 	if state.Converged && (state.Problem != nil || !got.HasSameNode(state.Want)) {
 		state.RepairCount++

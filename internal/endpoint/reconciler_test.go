@@ -75,7 +75,8 @@ type testReconciler struct {
 func startReconciler(t *testing.T, b endpoint.Endpoint) *testReconciler {
 	r := &testReconciler{}
 	r.Reconciler = &endpoint.Reconciler{Name: "board", Endpoint: b, Log: slog.New(slog.DiscardHandler),
-		Timing: endpoint.Timing{CallTimeout: time.Second, PollInterval: 8 * time.Second, RetryDelay: time.Second},
+		Timing: endpoint.Timing{CallTimeout: time.Second, PollInterval: 8 * time.Second, RetryDelay: time.Second,
+			Jitter: func() float64 { return 0 }},
 		Report: func(s endpoint.State) {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -18,11 +18,12 @@ type Value struct {
 	Node    cluster.NodeName `json:"node"`
 	Address netip.Addr       `json:"address,omitzero"`
 	Port    int              `json:"port,omitempty"`
+	ReplicaList
 }
 
 // NewValue returns the Value that routes the cluster's clients to target.
 func NewValue(cluster string, target Target) Value {
-	v := Value{Cluster: cluster, Epoch: target.Epoch, Node: target.Node, Port: target.Port}
+	v := Value{Cluster: cluster, Epoch: target.Epoch, Node: target.Node, Port: target.Port, ReplicaList: target.Replicas}
 	if len(target.Addresses) > 0 {
 		v.Address = target.Addresses[0]
 	}
@@ -39,16 +40,29 @@ func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Dat
 	primary := tmpl.Server{Node: target.Node, Address: value.Address, Port: target.Port}
 	d := tmpl.NewData(all, cluster, target.Epoch, primary, target.Planned)
 	d.Value = string(text)
+	if target.Replicas.IsPublished() {
+		healthy := []tmpl.Server{}
+		for _, r := range target.Replicas.Healthy {
+			healthy = append(healthy, tmpl.Server{Node: r.Node, Address: r.Address, Port: r.Port})
+		}
+		d = d.WithHealthyReplicas(healthy, target.Replicas.Sequence)
+	}
 	return d, nil
 }
 
 // Target returns the target that the value points to.
 func (v Value) Target() Target {
-	t := Target{Epoch: v.Epoch, Node: v.Node, Port: v.Port}
+	t := Target{Epoch: v.Epoch, Node: v.Node, Port: v.Port, Replicas: v.ReplicaList}
 	if v.Address.IsValid() {
 		t.Addresses = []netip.Addr{v.Address}
 	}
 	return t
+}
+
+// satisfies reports whether a stored value needs no update.
+func (v Value) satisfies(want Value) bool {
+	return v.Cluster == want.Cluster && v.Epoch == want.Epoch && v.Node == want.Node && v.Address == want.Address &&
+		v.Port == want.Port && v.ReplicaList.Satisfies(want.ReplicaList)
 }
 
 // A CASValue is one value in an external key-value store, updated by compare-and-swap.
@@ -61,7 +75,8 @@ type CASValue interface {
 }
 
 // CASEndpoint is an endpoint that stores its Value in a CASValue. It never overwrites the value of
-// a newer epoch, because the comparison and the write are one atomic swap.
+// a newer epoch, because the comparison and the write are one atomic swap. For the same reason, a
+// delayed write never replaces a later list of replicas.
 type CASEndpoint struct {
 	Name    string // endpoint name
 	Key     string // key name, for messages
@@ -119,10 +134,6 @@ func (c *CASEndpoint) readValue(ctx context.Context) (v Value, revision int64, e
 // Set implements Endpoint.
 func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 	want := NewValue(c.Cluster, target)
-	text, err := json.Marshal(want)
-	if err != nil {
-		return fmt.Errorf("encode the value of %s: %w", c.Key, err)
-	}
 	for ctx.Err() == nil {
 		have, revision, err := c.readValue(ctx)
 		var foreign *UnmanagedValueError
@@ -132,10 +143,14 @@ func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 			return err
 		case have.Epoch > want.Epoch:
 			return &StaleEpochError{Endpoint: c.Name, Requested: want.Epoch, Known: have.Epoch}
-		case have == want:
+		case have.satisfies(want):
 			return nil
 		}
 
+		text, err := json.Marshal(NewValue(c.Cluster, target.WithSequenceAfter(have.Target())))
+		if err != nil {
+			return fmt.Errorf("encode the value of %s: %w", c.Key, err)
+		}
 		done, err := c.Store.Swap(ctx, text, revision)
 		if err != nil {
 			return fmt.Errorf("write %s: %w", c.Key, PreferContextError(ctx, err))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // receiverQueue is one receiver's queue. A message that the receiver rejects is retried after the
@@ -90,10 +92,10 @@ func (l *receiverQueue) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		wait := pause
+		wait := clock.JitterRetry(pause)
 		var throttled interface{ RetryAfter() time.Duration }
 		if errors.As(err, &throttled) {
-			wait = max(wait, min(throttled.RetryAfter(), maxRetryDelay))
+			wait = max(wait, clock.Jitter(nil).Throttled(min(throttled.RetryAfter(), maxRetryDelay)))
 		}
 		l.wait(ctx, wait, isMessageRejected(err))
 		pause = min(2*pause, maxRetryDelay)

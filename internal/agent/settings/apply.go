@@ -99,7 +99,7 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 		}
 		if err != nil && ctx.Err() == nil {
 			a.opts.Log.Debug("failed to watch the cluster settings", "err", err)
-			clock.Sleep(ctx, time.Second)
+			clock.Sleep(ctx, clock.JitterRetry(time.Second))
 		}
 	}
 }

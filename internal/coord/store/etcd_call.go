@@ -25,8 +25,13 @@ const (
 	statusCall                 // a health query, which must also work without a quorum
 )
 
-// retryDelay is the pause before a retry after every endpoint has temporarily rejected a call.
-const retryDelay = 5 * time.Millisecond
+// retryDelay is the pause before a retry after every endpoint has temporarily rejected a call. For
+// an external etcd, which many clusters may share, it doubles up to maxSharedRetryDelay. A longer
+// pause would use up much of the timeout of a lease renewal.
+const (
+	retryDelay          = 5 * time.Millisecond
+	maxSharedRetryDelay = 20 * time.Millisecond
+)
 
 // connectTimeout limits the wait for a connection to one endpoint.
 const connectTimeout = time.Second
@@ -35,6 +40,10 @@ const connectTimeout = time.Second
 // that one does not respond. Until ctx is done, it retries a call only if the call is read-only or
 // was certainly not applied.
 func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.Context, *clientv3.Client) error) error {
+	backoff := clock.Backoff{Initial: retryDelay, Max: maxSharedRetryDelay}
+	if e.isEmbedded {
+		backoff.Max = retryDelay
+	}
 	for tries := 1; ; tries++ {
 		n := e.currentEndpoint.Load()
 		err := e.callOnce(ctx, k, e.endpoints[int(n)%len(e.endpoints)], call)
@@ -49,7 +58,7 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 		if !v.retryable || k == writeCall && !v.notApplied || ctx.Err() != nil {
 			return v.wrapError(ctx, k, err)
 		}
-		if tries >= len(e.endpoints) && !clock.Sleep(ctx, retryDelay) {
+		if tries >= len(e.endpoints) && !clock.Sleep(ctx, clock.JitterRetry(backoff.NextDelay())) {
 			return v.wrapError(ctx, k, err)
 		}
 	}

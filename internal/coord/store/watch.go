@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Timing of a watch's recovery after a failure.
@@ -124,7 +125,7 @@ func (w *watcher) relist(ctx context.Context, reason error) {
 		if pause == minListBackoff {
 			w.pendingBatch = WatchBatch{Err: errors.Join(reason, err)}
 		}
-		w.waitWhileDeliveringBatch(ctx, pause)
+		w.waitWhileDeliveringBatch(ctx, clock.JitterRetry(pause))
 	}
 }
 

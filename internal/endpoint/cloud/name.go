@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -41,6 +42,19 @@ type Zone interface {
 	// Apply executes a plan. It returns false if steps remain or if another writer changed the
 	// records first. The caller must then read the records again.
 	Apply(ctx context.Context, p Plan) (done bool, err error)
+}
+
+// An atomicZone is a Zone that changes a name and its epoch record in one conditional request, and
+// that can read both in one request.
+type atomicZone interface {
+	// listNameAndEpoch returns records that include those of the name and of its epoch record,
+	// unless isComplete is false.
+	listNameAndEpoch(ctx context.Context, name string) (all []Record, isComplete bool, err error)
+}
+
+// recordsNamed returns the records that have the given name.
+func recordsNamed(all []Record, name string) []Record {
+	return slices.DeleteFunc(slices.Clone(all), func(r Record) bool { return r.Name != name })
 }
 
 // Record is one DNS record in a vendor's zone.
@@ -80,7 +94,7 @@ type Plan struct {
 }
 
 // DNSEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
-// endpoint.Endpoint and endpoint.PeriodicMaintainer.
+// endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.MeteredEndpoint.
 //
 // It reads the name from the vendor's API, not from a resolver, and does not wait until a change
 // has reached all of the vendor's name servers. An older epoch must not overwrite a name that a
@@ -92,6 +106,10 @@ type DNSEndpoint struct {
 	record.ManagedName
 	endpointName string // the endpoint's name in the configuration
 	options      DNSOptions
+	// observed holds the result of the last Observe call until Maintain or Set is called.
+	observed atomic.Pointer[record.Records]
+	// isListTooLong is true if other records have filled the response to a combined read.
+	isListTooLong atomic.Bool
 }
 
 // propagationDelay is how long after its TTL an old record may still be found in a resolver. The
@@ -115,17 +133,38 @@ func canonicalName(name string) string { return strings.ToLower(strings.TrimSuff
 
 // Observe implements endpoint.Endpoint. A name that does not exist has an empty target.
 func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
+	e.observed.Store(nil)
 	have, err := e.readRecords(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return e.Name.Target(summarizeRecords(have))
+	current := summarizeRecords(have)
+	e.observed.Store(&current)
+	return e.Name.Target(current)
+}
+
+// Set implements endpoint.Endpoint. Unlike Maintain, it never relies on an earlier read.
+func (e *DNSEndpoint) Set(ctx context.Context, target endpoint.Target) error {
+	e.observed.Store(nil)
+	return e.ManagedName.Set(ctx, target)
+}
+
+// RecheckDelays implements endpoint.MeteredEndpoint. Only a zone without conditional updates needs
+// the early check, because a delayed write of the old primary can succeed there.
+func (e *DNSEndpoint) RecheckDelays() []time.Duration {
+	if _, isAtomic := e.options.Zone.(atomicZone); isAtomic {
+		return []time.Duration{30 * time.Second}
+	}
+	return []time.Duration{2 * time.Second, 30 * time.Second}
 }
 
 // maxWriteAttempts limits how often one write reads the DNS records and tries to change them.
 const maxWriteAttempts = 8
 
 func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
+	if current := e.observed.Swap(nil); current != nil && isSatisfied(*current) {
+		return nil
+	}
 	for range maxWriteAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -163,9 +202,17 @@ func findNewerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, 
 // zoneRecords holds the DNS records of a name, and those at _baton.NAME, where the epoch is stored.
 type zoneRecords struct{ name, epoch []Record }
 
-// readRecords fetches the DNS records of the name and its epoch TXT record in parallel, because
-// each API call is slow.
+// readRecords fetches the DNS records of the name and its epoch TXT record. It uses one request if
+// possible, to save quota, and otherwise two parallel ones, because each API call is slow.
 func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
+	if zone, isAtomic := e.options.Zone.(atomicZone); isAtomic && !e.isListTooLong.Load() {
+		all, isComplete, err := zone.listNameAndEpoch(ctx, e.options.Name)
+		if err != nil || isComplete {
+			return zoneRecords{recordsNamed(all, e.options.Name), recordsNamed(all, record.EpochTXTName(e.options.Name))}, err
+		}
+		e.isListTooLong.Store(true)
+	}
+
 	var have zoneRecords
 	var epochErr error
 	var both sync.WaitGroup
@@ -173,7 +220,7 @@ func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	var err error
 	have.name, err = e.options.Zone.Records(ctx, e.options.Name)
 	both.Wait()
-	if err == nil {
+	if err == nil || endpoint.RetryAfter(epochErr) > endpoint.RetryAfter(err) {
 		err = epochErr // report only one error; if both calls fail, the cause is usually the same
 	}
 	return have, err

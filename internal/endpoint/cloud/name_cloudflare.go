@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 )
 
 // CloudflareZone is a DNS zone hosted by Cloudflare. A batch of changes is atomic, and every record
@@ -23,11 +24,26 @@ type cloudflareRecord struct {
 	Proxied *bool  `json:"proxied,omitempty"`
 }
 
+// cloudflarePageSize is the number of records that one request asks for.
+const cloudflarePageSize = 100
+
 // Records implements Zone.
 func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, error) {
+	all, err := z.list(ctx, "name.exact", name)
+	return recordsNamed(all, name), err
+}
+
+// listNameAndEpoch implements atomicZone. The name of the epoch record ends with the name.
+func (z *CloudflareZone) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
+	all, err := z.list(ctx, "name.endswith", name)
+	return all, len(all) < cloudflarePageSize, err
+}
+
+// list returns the first page of the records that match a filter.
+func (z *CloudflareZone) list(ctx context.Context, filter, name string) ([]Record, error) {
 	var got []cloudflareRecord
 	if err := z.callDNS(ctx, http.MethodGet, z.Zone, "",
-		url.Values{"name.exact": {name}, "per_page": {"100"}}, nil, &got); err != nil {
+		url.Values{filter: {name}, "per_page": {strconv.Itoa(cloudflarePageSize)}}, nil, &got); err != nil {
 		return nil, err
 	}
 	var all []Record
@@ -36,9 +52,7 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 		if g.Proxied != nil && *g.Proxied {
 			r.UnmanagedReason = "is proxied by Cloudflare, which does not forward database connections"
 		}
-		if r.Name == name {
-			all = append(all, r)
-		}
+		all = append(all, r)
 	}
 	return all, nil
 }

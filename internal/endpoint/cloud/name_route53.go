@@ -30,21 +30,26 @@ type rrset struct {
 
 // Records implements Zone.
 func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
+	all, _, err := z.listNameAndEpoch(ctx, name)
+	return recordsNamed(all, name), err
+}
+
+// listNameAndEpoch implements atomicZone. Route 53 sorts by the labels from right to left, so the
+// names below a name follow it directly.
+func (z *Route53) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
 	var answer struct {
-		Sets []rrset `xml:"ResourceRecordSets>ResourceRecordSet"`
+		NextRecordName string  // the first name of the next page; empty on the last page
+		Sets           []rrset `xml:"ResourceRecordSets>ResourceRecordSet"`
 	}
 	// The API lists record sets in name order, starting at this name.
 	query := url.Values{"name": {name}, "maxitems": {"100"}}
 	if err := z.callRoute53(ctx, "ListResourceRecordSets", "GET", "hostedzone/"+z.Zone+"/rrset",
 		query, nil, &answer); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	var all []Record
 	for i, s := range answer.Sets {
-		if canonicalName(s.Name) != name {
-			continue
-		}
-		r := Record{Name: name, Type: s.Type, TTL: s.TTL, raw: &answer.Sets[i]}
+		r := Record{Name: canonicalName(s.Name), Type: s.Type, TTL: s.TTL, raw: &answer.Sets[i]}
 		switch {
 		case s.AliasTargetName != "":
 			r.UnmanagedReason = "is a Route 53 alias for " + strings.TrimSuffix(s.AliasTargetName, ".")
@@ -58,7 +63,8 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 		}
 	}
 
-	return all, nil
+	next := canonicalName(answer.NextRecordName)
+	return all, next != name && !strings.HasSuffix(next, "."+name), nil
 }
 
 // route53Change is one entry of a change batch. It contains either a record set exactly as it

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -224,7 +225,7 @@ func fakeCloudflare() dnsVendor {
 					case !ok:
 						return fault(404, 7003, "Could not route to "+r.URL.Path+", perhaps your object identifier is invalid?")
 					case r.Method == http.MethodGet:
-						return cloudflareListResponse(s, r.URL.Query().Get("name.exact"))
+						return cloudflareListResponse(s, r.URL.Query())
 					case path != "/batch":
 						return fault(405, 10000, "method not allowed")
 					}
@@ -248,9 +249,13 @@ type cloudflareEntry struct {
 	Proxied bool   `json:"proxied"`
 }
 
-func cloudflareListResponse(s *fakeZone, name string) cloudtest.Response {
+func cloudflareListResponse(s *fakeZone, query url.Values) cloudtest.Response {
 	all := []cloudflareEntry{}
-	for _, e := range s.entriesNamed(name) {
+	for _, e := range s.entries {
+		if query.Has("name.exact") && e.name != query.Get("name.exact") || !strings.HasSuffix(e.name, query.Get("name.endswith")) ||
+			strconv.Itoa(len(all)) == query.Get("per_page") {
+			continue
+		}
 		c := cloudflareEntry{e.id, e.kind, e.name, e.value, e.ttl, e.proxied}
 		if e.kind == "TXT" {
 			c.Content = `"` + e.value + `"`

@@ -67,6 +67,7 @@ type loadedContentState struct {
 	Epoch cluster.Epoch    `json:"epoch"`
 	Node  cluster.NodeName `json:"node"`
 	Sum   string           `json:"sha256"` // checksum of the file
+	endpoint.ReplicaList
 }
 
 // Observe implements endpoint.Endpoint by reading the file. A missing file has an empty target. A
@@ -87,7 +88,7 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, fmt.Errorf("%s differs from the content that was last loaded: %w",
 			e.o.File, endpoint.ErrUnmanagedTarget)
 	}
-	return endpoint.Target{Epoch: n.Epoch, Node: n.Node}, nil
+	return endpoint.Target{Epoch: n.Epoch, Node: n.Node, Replicas: n.ReplicaList}, nil
 }
 
 // readState reads the state file. It returns an empty state if the file is missing or cannot be
@@ -124,7 +125,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return fmt.Errorf("render %s: %w", e.o.File, err)
 	}
-	want := loadedContentState{target.Epoch, target.Node, checksum([]byte(text))}
+	want := loadedContentState{target.Epoch, target.Node, checksum([]byte(text)), target.Replicas}
 	before, err := e.readCurrentFile()
 	if err != nil {
 		return err
@@ -134,7 +135,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		return err
 	}
 	if before.hasContent([]byte(text)) && have.Sum == want.Sum {
-		if have == want {
+		if have.Epoch == want.Epoch && have.Node == want.Node && have.Satisfies(want.ReplicaList) {
 			return nil
 		}
 		return e.saveState(want)

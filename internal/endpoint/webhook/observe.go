@@ -71,7 +71,10 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, fmt.Errorf("unexpected response %q: %w: %w",
 			httpclient.Excerpt(answer, e.secretsToRedact()), err, endpoint.ErrUnmanagedTarget)
 	}
-	return e.parseTarget(value)
+	target, err := e.parseTarget(value)
+	target.ReplicasUnobservable = !target.Replicas.IsPublished()
+	e.mustResendReplicas.Store(target.ReplicasUnobservable)
+	return target, err
 }
 
 // extractPrimary returns the text in a response that names the primary.

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint"
@@ -53,6 +54,9 @@ type Endpoint struct {
 
 	mu    sync.Mutex
 	guard endpoint.EpochGuard
+	// mustResendReplicas is true if the last Observe call could not read the list of replicas, and
+	// hasJustSent is true if the requests were sent since the last Maintain call.
+	mustResendReplicas, hasJustSent atomic.Bool
 }
 
 type requestTemplate struct {
@@ -123,14 +127,33 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if e.observer != nil {
 		have, err := e.Observe(ctx)
 		switch {
+		case endpoint.RetryAfter(err) > 0:
+			return err
 		case err != nil: // ignore the Observe error, because sending the requests may fix it
 		case have.Epoch > target.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.guard.Endpoint, Requested: target.Epoch, Known: have.Epoch}
-		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0):
+		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0) && have.Replicas.Satisfies(target.Replicas):
 			return nil
+		default:
+			target = target.WithSequenceAfter(have)
 		}
 	}
+	return e.sendAll(ctx, target)
+}
 
+// Maintain implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, it
+// sends the replicas again, because an earlier request may have been lost or delayed.
+func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
+	if e.hasJustSent.Swap(false) || !target.Replicas.IsPublished() || !e.mustResendReplicas.Load() {
+		return nil
+	}
+	defer e.hasJustSent.Store(false)
+	return e.sendAll(ctx, target)
+}
+
+// sendAll sends the requests in order, until one fails.
+func (e *Endpoint) sendAll(ctx context.Context, target endpoint.Target) error {
+	e.hasJustSent.Store(false)
 	data, err := endpoint.NewTemplateData(e.o.Cluster, target, e.o.Servers)
 	if err != nil {
 		return err
@@ -144,6 +167,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		}
 	}
 
+	e.hasJustSent.Store(true)
 	return nil
 }
 

@@ -37,6 +37,8 @@ type Client struct {
 	NoProxy bool
 	// NoRedirects returns a redirect to the caller instead of following it.
 	NoRedirects bool
+	// Transport, if not nil, replaces the network. Simulations with a virtual clock use it.
+	Transport http.RoundTripper
 }
 
 // MaxResponseBytes limits how much of a response body is read.
@@ -75,6 +77,9 @@ func (c Client) DoWithStatus(ctx context.Context, q Request) (status int, body [
 		transport.Proxy = nil
 	}
 	client := http.Client{Transport: transport, CheckRedirect: checkRedirect}
+	if c.Transport != nil {
+		client.Transport = c.Transport
+	}
 	if c.NoRedirects {
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}
@@ -158,8 +163,14 @@ func (e *StatusError) Error() string {
 	return text
 }
 
-// RetryAfter returns how long the server asks the client to wait before a retry.
-func (e *StatusError) RetryAfter() time.Duration { return e.RetryDelay }
+// RetryAfter returns how long the server asks the client to wait before a retry. It is one
+// second for status 429 without a Retry-After header.
+func (e *StatusError) RetryAfter() time.Duration {
+	if e.RetryDelay == 0 && e.Status == http.StatusTooManyRequests {
+		return time.Second
+	}
+	return e.RetryDelay
+}
 
 // parseRetryAfter parses the Retry-After header (RFC 9110, section 10.2.3). A date is measured from
 // the server's Date header, so that clock skew does not matter.

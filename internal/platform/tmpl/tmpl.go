@@ -39,6 +39,34 @@ type Data struct {
 	Planned  bool
 	// Value is the JSON document that identifies the primary in key-value stores.
 	Value string
+
+	// These fields are not exported, so that {{json .}} does not contain them.
+	healthy  []Server
+	sequence int64
+}
+
+// errReplicasDisabled means that a template uses .Healthy or .Sequence, but its endpoint does not
+// publish the healthy replicas.
+var errReplicasDisabled = errors.New("the endpoint does not have replicas: true")
+
+// WithHealthyReplicas returns the data with a list of healthy replicas and its sequence number.
+func (d Data) WithHealthyReplicas(healthy []Server, sequence int64) Data {
+	d.healthy, d.sequence = healthy, sequence
+	return d
+}
+
+// Healthy returns the replicas to which clients may send reads.
+func (d Data) Healthy() ([]Server, error) {
+	_, err := d.Sequence()
+	return d.healthy, err
+}
+
+// Sequence returns the number that orders the lists of healthy replicas within one epoch.
+func (d Data) Sequence() (int64, error) {
+	if d.sequence == 0 {
+		return 0, errReplicasDisabled
+	}
+	return d.sequence, nil
 }
 
 // NewData returns the template data for a primary. All other servers become the replicas.
@@ -82,8 +110,21 @@ func Parse(text, secret string) (Template, error) {
 		return Template{}, trimErrorPrefix(err)
 	}
 	t := Template{parsed}
-	_, err = t.Render(sampleData())
+	sample := sampleData()
+	_, err = t.Render(sample.WithHealthyReplicas(sample.Replicas, 1))
 	return t, err
+}
+
+// UsesHealthyReplicas reports whether the template uses .Healthy or .Sequence.
+func (t Template) UsesHealthyReplicas() bool {
+	return errors.Is(t.parsed.Execute(&limitedBuffer{}, sampleData()), errReplicasDisabled)
+}
+
+// CheckWithoutHealthyReplicas returns an error if the template cannot be rendered while no replica
+// is healthy, for example because it uses the first entry of .Healthy.
+func (t Template) CheckWithoutHealthyReplicas() error {
+	_, err := t.Render(sampleData().WithHealthyReplicas([]Server{}, 1))
+	return err
 }
 
 // Render executes the template with d and returns the text.
