@@ -2,6 +2,7 @@ package lab
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -22,17 +23,18 @@ func (a *Agents) buildConfig(node string) (configSection, error) {
 	var nodes, addresses []configSection
 	for _, n := range a.Nodes() {
 		entry := configSection{"name": n, "role": "data", "address": a.address(n)}
-		if n == witnessName {
+		if slices.Contains(a.witnesses(), n) {
 			entry["role"] = "witness"
 		}
-		if site := a.siteOf(n); site != "" {
+		if site := a.SiteOf(n); site != "" {
 			entry["site"] = site
 		}
+		maps.Copy(entry, a.NodeConfig[n])
 		nodes = append(nodes, entry)
 	}
 
 	for _, at := range a.WriterVIPs() {
-		virtual := configSection{"address": at.String(), "interface": network.InterfaceFor(at)}
+		virtual := a.vipConfig(at)
 		if a.VirtualMAC {
 			virtual["mac"] = "auto"
 		}
@@ -72,11 +74,36 @@ func (a *Agents) buildConfig(node string) (configSection, error) {
 	if a.Readers {
 		config["readers"] = a.readersConfig()
 	}
+	if a.RoutedSites {
+		config["sites"] = a.SiteNames()
+	}
 	a.endpoints.configure(config)
+	mergeConfig(config, a.ExtraConfig)
 	for _, block := range a.OmitSections {
 		delete(config, block)
 	}
 	return config, nil
+}
+
+// mergeConfig copies the keys of extra into config, and merges the sections that both have.
+func mergeConfig(config, extra configSection) {
+	for key, value := range extra {
+		have, isSection := config[key].(configSection)
+		if add, addsSection := value.(configSection); isSection && addsSection {
+			mergeConfig(have, add)
+		} else {
+			config[key] = value
+		}
+	}
+}
+
+// vipConfig returns the configuration entry of a writer or reader VIP.
+func (a *Agents) vipConfig(vip netip.Addr) configSection {
+	entry := configSection{"address": vip.String(), "interface": network.InterfaceFor(vip)}
+	if site := a.siteOfVIP(vip); site != "" {
+		entry["site"] = site
+	}
+	return entry
 }
 
 // readerMaxLag is the maximum replication lag of a replica that serves readers.
@@ -87,7 +114,7 @@ const readerMaxLag = "2s"
 func (a *Agents) readersConfig() configSection {
 	var all []configSection
 	for _, at := range a.ReaderVIPs() {
-		all = append(all, configSection{"address": at.String(), "interface": network.InterfaceFor(at)})
+		all = append(all, a.vipConfig(at))
 	}
 	return configSection{"addresses": all, "max_lag": readerMaxLag, "no_replica": "nobody"}
 }

@@ -74,7 +74,7 @@ func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target
 		return FaultSpan{}, err
 	}
 	settled, elsewhere := faultDuration, false
-	if f.MovesPrimary && target == primary {
+	if l.mustMovePrimary(f, target, primary) {
 		first, err := c.WaitForAck(ctx, span.InjectedAt, func(a load.Ack) bool { return l.nodeByServerID(a.Server) != primary })
 		if err != nil {
 			return FaultSpan{}, fmt.Errorf("no other server took over from %s: %w", primary, err)

@@ -25,8 +25,13 @@ type Fault struct {
 	BlocksWrites bool
 	// NeedsClientNet is true if the fault requires a lab with a separate client network.
 	NeedsClientNet bool
-	// NeedsSites is true if the fault requires a lab with several sites.
+	// NeedsSites is true if the fault requires a lab with several sites. Its target is a site, or a
+	// node that stands for its site.
 	NeedsSites bool
+	// NeedsRoutedSites is true if the fault requires a subnet per site.
+	NeedsRoutedSites bool
+	// AcceptsLink is true if the target can also be the link between two sites, such as a:b.
+	AcceptsLink bool
 	// NeedsDisks is true if the fault requires a lab whose servers have dedicated disks.
 	NeedsDisks bool
 	// NeedsDatabase and NeedsService are true if the fault applies only to that kind of lab.
@@ -73,8 +78,13 @@ func (fs *Faults) supported() []Fault {
 			inject: fs.signalServer(unix.SIGKILL), heal: fs.program.Start},
 		{Name: "power", MovesPrimary: true, Help: "the host loses power without closing its connections",
 			inject: fs.power.powerOff, heal: fs.power.powerOn},
-		{Name: "site", MovesPrimary: true, NeedsSites: true, Help: "all hosts in the node's site lose power at the same time",
-			inject: fs.power.powerOffSite, heal: fs.power.powerOnSite},
+		{Name: "site", MovesPrimary: true, NeedsSites: true, Help: "all hosts in the site lose power at the same time",
+			inject: fs.onSite(fs.power.powerOffSite), heal: fs.onSite(fs.power.powerOnSite)},
+		fs.siteLinkFault("site-link", "the site's links to the other sites fail, or only the link SITE:SITE", linkLoss{in: true, out: true}),
+		fs.siteLinkFault("site-link-in", "like site-link, but only packets to the site are dropped", linkLoss{in: true}),
+		fs.siteLinkFault("site-link-out", "like site-link, but only packets from the site are dropped", linkLoss{out: true}),
+		fs.siteLinkFault("site-isolated", "the site is cut off from the other sites, the name servers and the outside clients",
+			linkLoss{in: true, out: true, outside: true}),
 		{Name: "link", MovesPrimary: true, Help: "the host's switch port goes down; the host detects the loss of carrier",
 			inject: fs.portAction(fs.net.SetPort, false), heal: fs.portAction(fs.net.SetPort, true)},
 		{Name: "freeze", MovesPrimary: true, Help: "the server or service hangs (SIGSTOP); it still accepts connections",
@@ -242,6 +252,8 @@ func (fs *Faults) checkApplicable(f Fault) error {
 		return fmt.Errorf("%s needs a service lab: `baton lab up --service haproxy`", f.Name)
 	case f.NeedsClientNet && !fs.ClientNet:
 		return fmt.Errorf("%s needs a separate client network: `baton lab up --client-net`", f.Name)
+	case f.NeedsRoutedSites && !fs.RoutedSites:
+		return fmt.Errorf("%s needs a lab with a subnet per site: `baton lab up --sites a,a,b --routed-sites`", f.Name)
 	case f.NeedsSites && len(fs.Sites) == 0:
 		return fmt.Errorf("%s needs a lab with sites: `baton lab up --servers 4 --witness --sites a,a,b,b,c`", f.Name)
 	case f.NeedsDisks && !fs.Disks:
@@ -258,7 +270,7 @@ func (fs *Faults) checkApplicable(f Fault) error {
 
 // Validate returns an error if the fault cannot be injected on the target now.
 func (fs *Faults) Validate(f Fault, target string) error {
-	if all := append(fs.Nodes(), fs.StoreHosts()...); !slices.Contains(all, target) {
+	if all := append(fs.Nodes(), fs.StoreHosts()...); !f.NeedsSites && !slices.Contains(all, target) {
 		return fmt.Errorf("cannot inject %s: unknown node %q; use one of %s", f.Name, target, strings.Join(all, ", "))
 	}
 	if f.NeedsService && fs.Service != nil && !slices.Contains(fs.DataNodes(), target) {
@@ -266,6 +278,11 @@ func (fs *Faults) Validate(f Fault, target string) error {
 	}
 	if err := fs.checkApplicable(f); err != nil {
 		return err
+	}
+	if f.NeedsSites {
+		if err := fs.validateSiteTarget(f, target); err != nil {
+			return err
+		}
 	}
 	broken, err := fs.Active()
 	if err != nil {
@@ -309,6 +326,22 @@ func (fs *Faults) Inject(ctx context.Context, f Fault, target string) error {
 
 // Heal ends every active fault, newest first. It does not wait for the cluster to recover.
 func (fs *Faults) Heal(ctx context.Context) ([]ActiveFault, error) {
+	return fs.healSelected(ctx, func(ActiveFault) bool { return true })
+}
+
+// ErrFaultNotActive is returned by HealOne if there is nothing to heal.
+var ErrFaultNotActive = errors.New("fault is not active")
+
+// HealOne ends one active fault and keeps the others.
+func (fs *Faults) HealOne(ctx context.Context, f ActiveFault) error {
+	healed, err := fs.healSelected(ctx, func(a ActiveFault) bool { return a == f })
+	if err == nil && len(healed) == 0 {
+		return fmt.Errorf("%s on %s: %w; `baton lab status` lists the active faults", f.Fault, f.Target, ErrFaultNotActive)
+	}
+	return err
+}
+
+func (fs *Faults) healSelected(ctx context.Context, isSelected func(ActiveFault) bool) ([]ActiveFault, error) {
 	unlock, err := fs.lock("lab")
 	if err != nil {
 		return nil, err
@@ -319,8 +352,10 @@ func (fs *Faults) Heal(ctx context.Context) ([]ActiveFault, error) {
 		return nil, err
 	}
 	var healed []ActiveFault
-	for len(broken) > 0 {
-		b := broken[len(broken)-1]
+	for i, b := range slices.Backward(broken) {
+		if !isSelected(b) {
+			continue
+		}
 		f, err := findFault(fs.supported(), b.Fault)
 		if err != nil {
 			return healed, err
@@ -329,7 +364,7 @@ func (fs *Faults) Heal(ctx context.Context) ([]ActiveFault, error) {
 			return healed, fmt.Errorf("heal %s on %s: %w", b.Fault, b.Target, err)
 		}
 		healed = append(healed, b)
-		broken = broken[:len(broken)-1]
+		broken = slices.Delete(broken, i, i+1)
 		if err := fs.saveActive(broken); err != nil {
 			return healed, err
 		}

@@ -3,7 +3,6 @@ package lab
 import (
 	"crypto/rand"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -43,8 +42,11 @@ var dataNodeNames = [...]string{"db1", "db2", "db3", "db4", "db5", "db6", "db7"}
 // gatewayName is the host that acts as the gateway of the separate client network.
 const gatewayName = "gw"
 
-// witnessName is the host of the witness, if there is one.
+// witnessName is the host of the first witness, if there is one.
 const witnessName = "w1"
+
+// witnessNames lists the names of all witnesses that a lab can have.
+var witnessNames = [...]string{witnessName, "w2", "w3"}
 
 // routerName is the host of the router, if there is one.
 const routerName = "rt"
@@ -67,11 +69,14 @@ const (
 func (l *Layout) DataNodes() []string { return slices.Clone(l.plan().nodeNames[:l.Servers]) }
 
 // Nodes returns all hosts with an agent, in order.
-func (l *Layout) Nodes() []string {
-	if l.Witness {
-		return append(l.DataNodes(), witnessName)
+func (l *Layout) Nodes() []string { return append(l.DataNodes(), l.witnesses()...) }
+
+// witnesses returns the hosts with an agent but no server or service, in order.
+func (l *Layout) witnesses() []string {
+	if !l.Witness {
+		return nil
 	}
-	return l.DataNodes()
+	return slices.Clone(witnessNames[:max(l.Witnesses, 1)])
 }
 
 func (l *Layout) nodesExcept(node string) []string {
@@ -82,19 +87,6 @@ func (l *Layout) nodesExcept(node string) []string {
 func (l *Layout) dataNodeAfter(node string) string {
 	all := l.DataNodes()
 	return all[(slices.Index(all, node)+1)%len(all)]
-}
-
-// siteOf returns the site of a node, or "" if the lab has no sites.
-func (l *Layout) siteOf(node string) string {
-	if len(l.Sites) == 0 {
-		return ""
-	}
-	return l.Sites[slices.Index(l.Nodes(), node)]
-}
-
-// nodesInSameSite returns all nodes in the given node's site, including that node.
-func (l *Layout) nodesInSameSite(node string) []string {
-	return slices.DeleteFunc(l.Nodes(), func(n string) bool { return l.siteOf(n) != l.siteOf(node) })
 }
 
 // ClientHosts returns the hosts that clients run on.
@@ -138,14 +130,14 @@ func (l *Layout) hosts() []network.Host {
 	for i, n := range l.StoreHosts() {
 		hosts = append(hosts, network.Host{Name: n, Number: 31 + i})
 	}
-	if l.Witness {
-		hosts = append(hosts, network.Host{Name: witnessName, Number: 20, IsRouter: l.Uplinks, HasSecondInterface: l.Uplinks})
+	for i, n := range l.witnesses() {
+		hosts = append(hosts, network.Host{Name: n, Number: 20 - i, IsRouter: l.Uplinks, HasSecondInterface: l.Uplinks})
 	}
 	if l.Routed {
 		hosts = append(hosts, network.Host{Name: routerName, Number: 1, IsRouter: true},
 			network.Host{Name: "rc", Number: 100, Network: 1})
 	}
-	return slices.Concat(hosts, l.endpointHosts(), l.ExtraHosts)
+	return l.placeInSites(slices.Concat(hosts, l.endpointHosts(), l.ExtraHosts))
 }
 
 // host returns the host with the given name. It panics if the name is unknown.
@@ -188,8 +180,12 @@ func (l *Layout) nodeByServerID(serverID uint32) string {
 	return fmt.Sprintf("server %d", serverID)
 }
 
-// WriterVIPs returns the VIPs through which clients connect to the primary.
+// WriterVIPs returns the VIPs through which clients connect to the primary. With routed sites,
+// these are the VIPs of all sites.
 func (l *Layout) WriterVIPs() []netip.Addr {
+	if l.RoutedSites {
+		return l.addressesInAllSites(l.plan().vip)
+	}
 	v4, v6, last := "10.77.0.", "fd77::", strconv.Itoa(l.plan().vip)
 	if l.ClientNet {
 		v4, v6 = "10.77.2.", "fd77:2::"
@@ -197,20 +193,19 @@ func (l *Layout) WriterVIPs() []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr(v4 + last), netip.MustParseAddr(v6 + last)}
 }
 
-// clientAddresses returns host:port for every writer VIP.
-func (l *Layout) clientAddresses() []string {
-	var all []string
-	for _, a := range l.WriterVIPs() {
-		all = append(all, net.JoinHostPort(a.String(), strconv.Itoa(Port)))
-	}
-	return all
-}
+// clientAddresses returns the host:port addresses through which clients connect to the primary.
+func (l *Layout) clientAddresses() []string { return l.addressesWithPort(Port) }
+
+// readerVIPNumber is the host number of the reader VIPs of a routed site.
+const readerVIPNumber = 70
 
 // ReaderVIPs returns the VIPs that route readers to replicas, or nil if the lab has none.
 func (l *Layout) ReaderVIPs() []netip.Addr {
 	switch {
 	case !l.Readers:
 		return nil
+	case l.RoutedSites:
+		return l.addressesInAllSites(readerVIPNumber)
 	case l.ClientNet:
 		return []netip.Addr{netip.MustParseAddr("10.77.2.70"), netip.MustParseAddr("fd77:2::70")}
 	}

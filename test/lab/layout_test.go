@@ -42,7 +42,7 @@ func TestLabLayout_AssignsHostsNodesAndSites(t *testing.T) {
 			if got := strings.Join(l.Nodes(), " "); got != tt.nodes {
 				t.Errorf("nodes %q, want %q", got, tt.nodes)
 			}
-			if got := strings.Join(l.nodesInSameSite("db1"), " "); got != tt.inSite {
+			if got := strings.Join(l.NodesInSite(l.SiteOf("db1")), " "); got != tt.inSite {
 				t.Errorf("nodes in the site of db1: %q, want %q", got, tt.inSite)
 			}
 			slices.Sort(addresses)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"slices"
 	"time"
 
@@ -20,12 +19,13 @@ type Load struct {
 	agents  *Agents
 }
 
-// Start starts clients that write through the VIPs, unless o specifies other addresses. Zero values
-// for the client counts and intervals in o select the defaults.
+// Start starts clients that write through the VIPs, or through the name in a lab with routed sites,
+// unless o specifies other addresses. Zero values for the client counts and intervals in o select
+// the defaults.
 func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) {
 	o.Hosts, o.TLS = l.ClientHosts(), l.Hardened
 	if len(o.Addresses) == 0 {
-		o.Addresses = l.clientAddresses()
+		o.Addresses, o.LocalWriters = l.clientAddresses(), l.siteWriters()
 	}
 	if len(o.Users) == 0 {
 		o.Users, o.Password = []string{appUser}, l.Secrets.App
@@ -37,9 +37,7 @@ func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) 
 	if len(l.Settings) > 0 {
 		o.Session = map[string]string{"autocommit": "1"} // override the servers' default
 	}
-	o.Dial = func(ctx context.Context, host, network, address string) (net.Conn, error) {
-		return l.net.DialContext(ctx, host, network, address)
-	}
+	o.Dial = l.dialAsClient
 	return load.Start(ctx, o)
 }
 
@@ -110,9 +108,10 @@ func (l *Load) evaluateAgainst(ctx context.Context, primary string, j load.Journ
 		return Verdict{}, fmt.Errorf("evaluate the client results: %w", err)
 	}
 	gap := load.LongestGap(j, s.InjectedAt, s.HealedAt)
-	lost, double := load.LostWrites(j.Acks, have), load.OverlappingAcks(j.Acks, minEpoch)
+	acks := slices.Concat(j.Acks, j.LocalAcks)
+	lost, double := load.LostWrites(acks, have), load.OverlappingAcks(acks, minEpoch)
 	v := Verdict{
-		Acknowledged: len(j.Acks), OutageMS: milliseconds(gap.Length()), OutageOngoing: gap.Ongoing,
+		Acknowledged: len(acks), OutageMS: milliseconds(gap.Length()), OutageOngoing: gap.Ongoing,
 		Lost: len(lost), LostSample: lost[:min(len(lost), maxSampleSize)],
 		DoubleWriters: len(double), DoubleSample: double[:min(len(double), maxSampleSize)],
 		Connects: load.CountConnects(j, s.InjectedAt, true), Reconnects: load.CountConnects(j, s.InjectedAt, false),
@@ -123,7 +122,7 @@ func (l *Load) evaluateAgainst(ctx context.Context, primary string, j load.Journ
 	if s.HealedAt < j.Length {
 		v.AfterHealMS = milliseconds(load.LongestGap(j, s.HealedAt, math.MaxInt64).Length())
 	}
-	for _, a := range j.Acks {
+	for _, a := range acks {
 		v.Servers[l.nodeByServerID(a.Server)]++
 	}
 	return v, nil

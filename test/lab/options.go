@@ -36,11 +36,24 @@ type Options struct {
 	Manager string `json:"manager"` // failover manager; default ManagerBaton
 	Servers int    `json:"servers"` // number of data nodes, 2 to 7; default 3, or 2 with a witness
 	Witness bool   `json:"witness"` // adds the witness host w1
+	// Witnesses is the number of witnesses, w1 to w3. It implies Witness.
+	Witnesses int `json:"witnesses,omitempty"`
 	// Sites lists the site of each node in order, with the witness last. It is empty in a lab
 	// without sites.
 	Sites  []string `json:"sites,omitempty"`
 	Store  string   `json:"store"`  // store type; default StoreEmbedded
 	Routed bool     `json:"routed"` // adds the client host rc behind the router rt
+	// RoutedSites gives each site its own subnet and VIPs, behind a router. Clients connect through a
+	// name in the endpoint dns. The default of Servers then follows from Sites.
+	RoutedSites bool `json:"routed_sites,omitempty"`
+	// SiteRTT is the round-trip time between two sites, and between a site and the hosts outside all
+	// sites. It implies RoutedSites.
+	SiteRTT time.Duration `json:"site_rtt,omitempty"`
+	// SitesWithoutVIP lists the routed sites in which the name points to the primary's own address.
+	SitesWithoutVIP []string `json:"sites_without_vip,omitempty"`
+	// StoreSites lists the routed site of each host of an external store. By default they are in the
+	// first three sites, or two in the first site and one in the second.
+	StoreSites []string `json:"store_sites,omitempty"`
 	// Uplinks gives all nodes, including the witness, a second interface in another network.
 	Uplinks bool `json:"uplinks,omitempty"`
 	// ClientNet gives the clients a separate network, which neither the store nor replication uses.
@@ -89,6 +102,11 @@ type Options struct {
 	AgentBinary string `json:"agent,omitempty"`
 	// OmitSections lists the sections to leave out of the agent configuration.
 	OmitSections []string `json:"without,omitempty"`
+	// ExtraConfig holds additional keys for the agent configuration. A section is merged with the
+	// lab's own section of that name.
+	ExtraConfig map[string]any `json:"extra_config,omitempty"`
+	// NodeConfig holds additional keys for the entries of the nodes section, by node.
+	NodeConfig map[string]map[string]any `json:"node_config,omitempty"`
 	// Settings holds additional lines for every server's option file.
 	Settings []string `json:"settings,omitempty"`
 
@@ -125,7 +143,14 @@ func (o Options) withDefaults() (Options, error) {
 	or(&o.Manager, ManagerBaton)
 	or(&o.Flavor, flavor.MariaDB)
 	or(&o.Store, StoreEmbedded)
+	if o.Witnesses < 0 || o.Witnesses > len(witnessNames) {
+		return o, fmt.Errorf("%d witnesses: use 0 to %d", o.Witnesses, len(witnessNames))
+	}
+	o.Witness = o.Witness || o.Witnesses > 0
 	var err error
+	if o, err = o.withRoutedSites(); err != nil {
+		return o, err
+	}
 	if o, err = o.withEndpoints(); err != nil {
 		return o, err
 	}

@@ -97,23 +97,33 @@ func (l *Lab) startPrograms(ctx context.Context, host string) error {
 	return l.program.Start(ctx, host)
 }
 
-// powerOffSite cuts the power of all hosts in a node's site. It first disconnects all of them at
-// once, so that they appear to fail at the same time.
-func (p *PowerControl) powerOffSite(ctx context.Context, node string) error {
-	var frames network.DropRules
-	for _, n := range p.nodesInSameSite(node) {
-		frames = frames.And(network.DropFrom(n)).And(network.DropTo(n))
-	}
-	const unplugged = "site"
-	return RunSteps(
-		func() error { return p.net.StartDropping(ctx, unplugged, frames) },
-		func() error {
-			return ForEachParallel(p.nodesInSameSite(node), func(n string) error { return p.powerOff(ctx, n) })
-		},
-		func() error { return p.net.StopDropping(ctx, unplugged) },
-	)
+// hostsInSite returns the nodes and store hosts of a site.
+func (p *PowerControl) hostsInSite(site string) []string {
+	return p.filterBySite(append(p.StoreHosts(), p.Nodes()...), site)
 }
 
-func (p *PowerControl) powerOnSite(ctx context.Context, node string) error {
-	return ForEachParallel(p.nodesInSameSite(node), func(n string) error { return p.powerOn(ctx, n) })
+// powerLossRulesName returns the name of the rules that drop the packets of a site without power.
+func powerLossRulesName(site string) string { return fmt.Sprintf("site-%x", site) }
+
+// powerOffSite cuts the power of all nodes and store hosts in a site. It first disconnects all of
+// them at once, so that they appear to fail at the same time.
+func (p *PowerControl) powerOffSite(ctx context.Context, site string) error {
+	var frames network.DropRules
+	for _, h := range p.hostsInSite(site) {
+		frames = frames.And(isolateHost(h))
+	}
+	if p.RoutedSites {
+		frames = frames.And(network.DropNetwork(p.networkOfSite(site)))
+	}
+	if err := p.net.StartDropping(ctx, powerLossRulesName(site), frames); err != nil {
+		return err
+	}
+	return ForEachParallel(p.hostsInSite(site), func(h string) error { return p.powerOff(ctx, h) })
+}
+
+func (p *PowerControl) powerOnSite(ctx context.Context, site string) error {
+	if err := p.net.StopDropping(ctx, powerLossRulesName(site)); err != nil {
+		return err
+	}
+	return ForEachParallel(p.hostsInSite(site), func(h string) error { return p.powerOn(ctx, h) })
 }

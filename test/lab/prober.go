@@ -106,6 +106,30 @@ func (v *Prober) resolveNode(ctx context.Context, from, server, name string) (no
 // resolveNodes queries a name server and returns all nodes that the name points to. It returns at
 // least one node or an error.
 func (v *Prober) resolveNodes(ctx context.Context, from, server, name string) (nodes []string, err error) {
+	addresses, err := v.resolve(ctx, from, server, name)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range addresses {
+		node, err := v.nodeByAddress(a)
+		if v.siteOfVIP(a) != "" {
+			node, err = v.identifyNode(ctx, from, netip.AddrPortFrom(a, uint16(v.publishedPort())).String())
+		}
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, nil
+}
+
+// ResolveSiteName returns the IPv4 addresses of SiteDNSName, as a client outside the sites sees them.
+func (v *Prober) ResolveSiteName(ctx context.Context) ([]netip.Addr, error) {
+	return v.resolve(ctx, "cl", v.ResolverAddress()+":53", bindName)
+}
+
+// resolve queries a name server and returns at least one IPv4 address of the name, or an error.
+func (v *Prober) resolve(ctx context.Context, from, server, name string) (addresses []netip.Addr, err error) {
 	answer, err := v.exchangeDNS(ctx, from, server, new(dns.Msg).SetQuestion(name, dns.TypeA), nil)
 	if err != nil {
 		return nil, err
@@ -113,18 +137,13 @@ func (v *Prober) resolveNodes(ctx context.Context, from, server, name string) (n
 	for _, rr := range answer.Answer {
 		if a, ok := rr.(*dns.A); ok {
 			ip, _ := netip.AddrFromSlice(a.A)
-			node, err := v.nodeByAddress(ip.Unmap())
-			if err != nil {
-				return nil, err
-			}
-			nodes = append(nodes, node)
+			addresses = append(addresses, ip.Unmap())
 		}
 	}
-
-	if len(nodes) == 0 {
+	if len(addresses) == 0 {
 		return nil, fmt.Errorf("query %s for %s: the response (%s) has no address", server, name, dns.RcodeToString[answer.Rcode])
 	}
-	return nodes, nil
+	return addresses, nil
 }
 
 // exchangeDNS sends a DNS message over UDP from a host to a name server, and returns the response.

@@ -30,7 +30,7 @@ func (l *Lab) RunServiceDrill(ctx context.Context, f Fault, target string) (Serv
 		func() error { return l.Requests.WaitForEachHost(ctx, c, 0) },
 		func() error { span.InjectedAt = c.Now(); return l.Faults.Inject(ctx, f, target) },
 		func() error {
-			if f.MovesPrimary && target == active {
+			if l.mustMovePrimary(f, target, active) {
 				return l.waitForTakeover(ctx, c, span.InjectedAt, active)
 			}
 			return sleepContext(ctx, l.LeaseDuration())

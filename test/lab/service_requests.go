@@ -3,9 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/baton-db/baton/test/lab/httpload"
@@ -18,21 +16,16 @@ type Requests struct{ labEnv }
 // requestInterval is the time between two requests of one client.
 const requestInterval = 20 * time.Millisecond
 
-// ServiceAddresses returns host:port of the service's first port for every VIP.
-func (l *Layout) ServiceAddresses() []string {
-	var all []string
-	for _, a := range l.WriterVIPs() {
-		all = append(all, net.JoinHostPort(a.String(), strconv.Itoa(l.servicePorts()[0])))
-	}
-	return all
-}
+// ServiceAddresses returns host:port of the service's first port for every VIP, or for the name in a
+// lab with routed sites.
+func (l *Layout) ServiceAddresses() []string { return l.addressesWithPort(l.servicePorts()[0]) }
 
 // Start starts clients on the client hosts and on the data nodes. A client on a data node is on
 // that node's side of every partition and does not depend on a neighbor cache, so it notices
 // whenever its node answers on the VIP.
 func (r *Requests) Start(ctx context.Context) *httpload.Clients {
 	return httpload.Start(ctx, httpload.Options{Hosts: append(r.ClientHosts(), r.DataNodes()...),
-		Addresses: r.ServiceAddresses(), Interval: requestInterval, Dial: r.net.DialContext})
+		Addresses: r.ServiceAddresses(), Interval: requestInterval, Dial: r.dialAsClient})
 }
 
 // WaitForEachHost waits until every client host has received a response from every VIP, on a new

@@ -104,6 +104,7 @@ func (l *Lab) buildNetwork(ctx context.Context) error {
 		// A lab whose directory was removed by hand may have left namespaces.
 		func() error { return l.Network.Remove(ctx) },
 		func() error { return l.Network.Build(ctx) },
+		func() error { return l.buildSiteRouter(ctx) },
 	}
 	for _, h := range l.hosts() {
 		steps = append(steps, func() error { return l.addHost(ctx, h.Name) })

@@ -13,7 +13,7 @@ type VIPs struct{ labEnv }
 
 // addTo manually adds the VIPs to a host.
 func (v *VIPs) addTo(ctx context.Context, host string) error {
-	for _, a := range v.WriterVIPs() {
+	for _, a := range v.VIPsOf(host) {
 		if err := v.net.AddAddress(ctx, host, a); err != nil {
 			return err
 		}
@@ -24,7 +24,7 @@ func (v *VIPs) addTo(ctx context.Context, host string) error {
 // removeFrom removes the VIPs from a host. It is not an error if the agent has already removed
 // them.
 func (v *VIPs) removeFrom(ctx context.Context, host string) error {
-	for _, a := range v.WriterVIPs() {
+	for _, a := range v.VIPsOf(host) {
 		if err := v.net.RemoveAddress(ctx, host, a); err != nil {
 			if has, checkErr := v.net.HasAddress(ctx, host, a); has || checkErr != nil {
 				return errors.Join(err, checkErr)
@@ -67,14 +67,19 @@ func (v *VIPs) onlyHolder(ctx context.Context) (string, error) {
 	return holders[0], nil
 }
 
-// checkOnlyHolder returns an error unless the node, and no other node, has all VIPs.
+// checkOnlyHolder returns an error unless the node, and no other node, has all its VIPs. The VIPs
+// of other sites must be on no node.
 func (v *VIPs) checkOnlyHolder(ctx context.Context, node string) error {
 	for _, a := range v.WriterVIPs() {
 		holders, err := v.HoldersOf(ctx, a)
 		if err != nil {
 			return err
 		}
-		if !slices.Equal(holders, []string{node}) {
+		var want []string
+		if slices.Contains(v.VIPsOf(node), a) {
+			want = []string{node}
+		}
+		if !slices.Equal(holders, want) {
 			return fmt.Errorf("the primary is %s, but VIP %s is on %v", node, a, holders)
 		}
 	}

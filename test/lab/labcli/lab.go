@@ -55,7 +55,7 @@ and reports any missing programs.`,
 	cli.AddCommandGroup(root, "Inject faults into a running lab",
 		newClientCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o), newScenarioCommand(e, &o))
 	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newBenchCommand(e, &o))
-	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o)) // hidden
+	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o), newRelayCommand(e, &o)) // hidden
 
 	e.Prepare(root)
 	return root
@@ -98,6 +98,7 @@ func addLayoutFlags(cmd *cobra.Command, o *lab.Options) {
 	cmd.Flags().IntVar(&o.Servers, "servers", 0, "`number` of servers, 2 to 7 (default: 3, or 2 with a witness)")
 	cmd.Flags().StringSliceVar(&o.Sites, "sites", nil,
 		"the `site` of each node in order, the witness last, such as a,a,b,b,c")
+	addSiteFlags(cmd, o)
 	cmd.Flags().BoolVar(&o.ClientNet, "client-net", false,
 		"put the clients in a separate network, which the agents monitor")
 	cmd.Flags().BoolVar(&o.Disks, "disks", false,
@@ -145,7 +146,7 @@ func progressWriter(e *cli.Env) io.Writer {
 func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and leave it running",
-		Example: "  baton lab up\n  baton lab up --witness --profile balanced\n  baton lab up --routed\n  baton lab up --store external\n  baton lab up --endpoints dns,haproxy,nginx\n  baton lab up --flavor mysql --endpoints mysqlrouter\n  baton lab up --readers --mac\n  baton lab up --adopt\n  baton lab up --mode observe\n  baton lab up --flavor mysql\n  baton lab up --service haproxy\n  baton lab up --service nginx --store external",
+		Example: "  baton lab up\n  baton lab up --witness --profile balanced\n  baton lab up --routed\n  baton lab up --sites a,a,b --site-rtt 20ms\n  baton lab up --store external\n  baton lab up --endpoints dns,haproxy,nginx\n  baton lab up --flavor mysql --endpoints mysqlrouter\n  baton lab up --readers --mac\n  baton lab up --adopt\n  baton lab up --mode observe\n  baton lab up --flavor mysql\n  baton lab up --service haproxy\n  baton lab up --service nginx --store external",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Up(cmd.Context(), *o, progressWriter(e))
@@ -271,9 +272,9 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		fmt.Fprintf(&list, "  %-16s %s\n", f.Name, f.Help)
 	}
 	return &cobra.Command{
-		Use: "fault FAULT [NODE]", Short: "Inject a fault (on the primary, unless a node is given)",
+		Use: "fault FAULT [NODE|SITE]", Short: "Inject a fault (on the primary, unless a node is given)",
 		Long:    "Injects a fault into a lab. It lasts until you run `baton lab heal`. Available faults:\n\n" + list.String(),
-		Example: "  baton lab fault crash\n  baton lab fault partition db2\n  baton lab heal",
+		Example: "  baton lab fault crash\n  baton lab fault partition db2\n  baton lab fault site-link a:b\n  baton lab heal",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 1 || len(args) > 2 {
 				return cli.UsageErrorf("specify a fault and optionally a target node; `baton lab fault --help` lists the faults")
@@ -310,11 +311,16 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "heal", Short: "End all active faults",
-		Example: "  baton lab heal\n  baton lab heal --wait",
-		Args:    cli.NoArgs,
-		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
-			healed, err := l.Faults.Heal(ctx)
+		Use: "heal [FAULT TARGET]", Short: "End all active faults, or one of them",
+		Example: "  baton lab heal\n  baton lab heal --wait\n  baton lab heal site a",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 0 && len(args) != 2 {
+				return cli.UsageErrorf("specify a fault and its target as `baton lab status` lists them, or no arguments to end all faults")
+			}
+			return nil
+		},
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
+			healed, err := healFaults(ctx, l, args)
 			if err != nil {
 				return err
 			}
@@ -339,6 +345,19 @@ func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the cluster is steady again")
 	return cmd
+}
+
+// healFaults ends the fault that args names, or all faults if args is empty.
+func healFaults(ctx context.Context, l *lab.Lab, args []string) ([]lab.ActiveFault, error) {
+	if len(args) == 0 {
+		return l.Faults.Heal(ctx)
+	}
+	f := lab.ActiveFault{Fault: args[0], Target: args[1]}
+	err := l.Faults.HealOne(ctx, f)
+	if errors.Is(err, lab.ErrFaultNotActive) {
+		err = cli.UsageErrorf("%w", err)
+	}
+	return []lab.ActiveFault{f}, err
 }
 
 func newDownCommand(e *cli.Env, o *lab.Options) *cobra.Command {
@@ -390,7 +409,7 @@ without a response, and the requests that were answered while two nodes answered
 				return runServiceClients(e, ctx, l, length)
 			}
 			if e.IsTerminal && !e.IsJSONOutput() {
-				fmt.Fprintf(e.Err, "writing to %s; press Ctrl-C to stop and show the results\n", l.WriterVIPs()[0])
+				fmt.Fprintf(e.Err, "writing to %s; press Ctrl-C to stop and show the results\n", l.ClientTarget())
 			}
 			// An operator may switch over and back quickly, so accept epochs as short as one
 			// second.

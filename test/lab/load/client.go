@@ -35,6 +35,9 @@ type Options struct {
 	Users     []string // client accounts, assigned round-robin
 	Password  string   // password of all client accounts
 
+	// LocalWriters are additional clients that each write to one address from one host.
+	LocalWriters []LocalWriter
+
 	// Session holds variables that every connection sets, as many drivers do.
 	Session map[string]string
 	// TLS encrypts the connections, without verification.
@@ -51,6 +54,10 @@ type Options struct {
 	PlainClients    int           // clients that only log in and disconnect, with a long timeout; default 2, -1 for none
 	IdleConns       int           // connections that are opened and never used; default 4, -1 for none
 }
+
+// A LocalWriter is a client that can write only while the primary is near it. Its writes show lost
+// writes and split-brain, but its failures are no outage.
+type LocalWriter struct{ Host, Address string }
 
 // PlainClientTimeout is the connect timeout of the clients that only log in and disconnect. It
 // allows three SYN retransmissions.
@@ -116,6 +123,11 @@ func Start(ctx context.Context, opts Options) (*Client, error) {
 	c := &Client{opts: opts, rec: newRecorder(opts.RunID), stop: stop, group: new(errgroup.Group)}
 	for i := range opts.Workers {
 		w := &worker{client: c, number: i, route: c.routeFor(i)}
+		c.group.Go(func() error { w.run(ctx); return nil })
+	}
+	for i, local := range opts.LocalWriters {
+		route := clientRoute{host: local.Host, address: local.Address, user: opts.Users[0], isLocal: true}
+		w := &worker{client: c, number: opts.Workers + i, route: route}
 		c.group.Go(func() error { w.run(ctx); return nil })
 	}
 	for i := range opts.PlainClients {

@@ -12,7 +12,10 @@ import (
 )
 
 // A clientRoute is a client host, the address that it connects to, and the account that it uses.
-type clientRoute struct{ host, address, user string }
+type clientRoute struct {
+	host, address, user string
+	isLocal             bool // the route of a LocalWriter
+}
 
 // A conn is an authenticated connection that keeps the underlying network error, because the driver
 // reports a reset and a timeout in the same way.
@@ -74,7 +77,9 @@ func (c *Client) connect(ctx context.Context, p clientRoute, connect, responseTi
 
 	class := classifyWithNetworkError(w, err)
 	done := ConnectAttempt{Began: began, Took: c.rec.now() - began, Plain: connect == PlainClientTimeout, Class: class}
-	c.rec.update(func(j *Journal) { j.Connects = append(j.Connects, done) })
+	if !p.isLocal {
+		c.rec.update(func(j *Journal) { j.Connects = append(j.Connects, done) })
+	}
 	if err != nil {
 		return nil, class
 	}

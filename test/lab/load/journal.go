@@ -43,6 +43,7 @@ type Journal struct {
 	Start     time.Time // includes a monotonic clock reading
 	Length    time.Duration
 	Acks      []Ack
+	LocalAcks []Ack // writes of the local writers, which Acks omits
 	Connects  []ConnectAttempt
 	Failures  []Failure
 	IdleConns []IdleConn
@@ -84,6 +85,7 @@ func (r *recorder) snapshot() (Journal, <-chan struct{}) {
 	j := r.journal
 	j.Length = r.now()
 	j.Acks = slices.Clone(j.Acks)
+	j.LocalAcks = slices.Clone(j.LocalAcks)
 	j.Connects = slices.Clone(j.Connects)
 	j.Failures = slices.Clone(j.Failures)
 	j.IdleConns = slices.Clone(j.IdleConns)

@@ -50,14 +50,19 @@ func (w *worker) write(ctx context.Context) {
 	// Ignore the cancellation of ctx: a write that has started must complete or time out.
 	server, err := insertRow(context.WithoutCancel(ctx), w.conn, rec.journal.RunID, ack)
 	ack.Acked = rec.now()
-	if err != nil {
+	ack.Server = server
+	switch {
+	case err == nil && w.route.isLocal:
+		rec.update(func(j *Journal) { j.LocalAcks = append(j.LocalAcks, ack) })
+	case err == nil:
+		rec.recordAck(ack)
+	case w.route.isLocal:
+		w.disconnect()
+	default:
 		failure := Failure{At: ack.Acked, Class: w.conn.errorClass(err)}
 		rec.update(func(j *Journal) { j.Failures = append(j.Failures, failure) })
 		w.disconnect()
-		return
 	}
-	ack.Server = server
-	rec.recordAck(ack)
 }
 
 // insertRow writes one row and returns the server_id of the server that acknowledged it.

@@ -21,10 +21,12 @@ import (
 type Host struct {
 	Name     string
 	Number   int  // last byte of the host's addresses, 1 to 254
-	Network  int  // 0 for the main switch, 1 for behind the router, or ClientNet
+	Network  int  // 0 for the main switch, 1 for behind the router, ClientNet, or a SiteNetwork
 	IsRouter bool // forwards packets between the main switch and network 1
 	// HasSecondInterface is true if the host also has the interface eth1 in ClientNet.
 	HasSecondInterface bool
+	// UsesSiteRouter is true if the host reaches other networks through the router of AddSiteRouter.
+	UsesSiteRouter bool
 }
 
 // ClientNet is the number of the optional separate network for clients.
@@ -75,13 +77,13 @@ func (n Network) Build(ctx context.Context) error {
 	if err := process.Run(ctx, "ip", "netns", "add", sw); err != nil {
 		return err
 	}
-	return runIPBatch(ctx, sw, []string{
-		"link set lo up",
-		"link add br0 type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
-		"link set br0 up",
-		"link add br2 type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
-		"link set br2 up",
-	})
+	return runIPBatch(ctx, sw, slices.Concat([]string{"link set lo up"}, addBridge(0), addBridge(ClientNet)))
+}
+
+// addBridge returns the ip(8) commands that create the bridge of a network.
+func addBridge(number int) []string {
+	name := bridgeName(number)
+	return []string{"link add " + name + " type bridge stp_state 0 forward_delay 0 mcast_snooping 0", "link set " + name + " up"}
 }
 
 // routerSysctls holds the kernel settings that turn a host into a router. They must be applied
@@ -131,6 +133,8 @@ func (n Network) connectVeth(ctx context.Context, h Host, card, far, farPort str
 
 	switch {
 	case h.IsRouter, h.Network == ClientNet:
+	case h.UsesSiteRouter:
+		here = append(here, siteRoutes(h)...)
 	case h.Network != 0:
 		here = append(here, "route add default via 10.77.1.1", "route add ::/0 via fd77:1::1")
 	default:
