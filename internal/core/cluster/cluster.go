@@ -119,6 +119,9 @@ type Settings struct {
 	OnEmptyAckSet EmptyAckSetPolicy `json:"alone"`
 	// AcrossSites requires an acknowledgement from another site before a commit is confirmed.
 	AcrossSites bool `json:"across_sites,omitempty"`
+	// StrictAcrossSites makes commits wait if no other site acknowledges. Read it with
+	// IsStrictAcrossSites.
+	StrictAcrossSites bool `json:"strict_across_sites,omitempty"`
 	// BackFill limits how long a new primary fetches transactions from the failed primary's binary
 	// log in asynchronous mode. 0 disables the backfill.
 	BackFill time.Duration `json:"back_fill,omitempty"`

@@ -120,6 +120,9 @@ type Fact struct {
 	// Links lists, in sorted order, the nodes whose agents this agent can reach over a direct
 	// connection.
 	Links []NodeName `json:"links,omitempty"`
+	// Unconfirmed is true if this node's site is a majority by itself, and the node has no recent
+	// evidence that the cluster was not recovered at another site.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// BlockedBy lists, in sorted order, the nodes whose database servers refuse this host with
 	// error 1129 (too many connection errors).
 	BlockedBy []NodeName `json:"blocked_by,omitempty"`

@@ -51,29 +51,30 @@ const (
 
 // Reasons why Baton takes no action although there is a problem.
 const (
-	NoReason             Reason = ""                   // there is no problem
-	ClusterPaused        Reason = "paused"             // the operator paused the cluster
-	ObserveOnly          Reason = "observe-only"       // the node runs in observe mode
-	StoreUnavailable     Reason = "store-silent"       // no quorum of the store responds
-	ObserversPartitioned Reason = "observers-cut-off"  // nodes cannot reach the primary, but its replicas still receive from it
-	NoMajority           Reason = "no-majority"        // too few nodes confirm the failure
-	CoolingDown          Reason = "cooling-down"       // the last failover was too recent
-	TooManyFailovers     Reason = "too-many-failovers" // the hourly failover limit is reached
-	NoEligibleCandidate  Reason = "nobody-to-promote"  // no node can take over
-	AwaitingFence        Reason = "awaiting-fence"     // the old primary may still hold its lease
-	AwaitingPromises     Reason = "awaiting-promises"  // an election waits for more nodes to vote
-	AwaitingCatchUp      Reason = "awaiting-catch-up"  // the candidate is applying its backlog
-	AwaitingDrain        Reason = "awaiting-drain"     // transactions are open on the primary
-	AwaitingEpochMarker  Reason = "awaiting-marker"    // no replica has acknowledged the new epoch marker yet
-	AwaitingEndpoints    Reason = "awaiting-endpoints" // the endpoints do not point to the new primary yet
-	AwaitingDetach       Reason = "awaiting-detach"    // the new primary is still configured as a replica
-	AwaitingNodes        Reason = "awaiting-nodes"     // bootstrap: not all nodes have reported
-	ConfigDiffers        Reason = "config-differs"     // nodes run with different settings
-	SettingsOutdated     Reason = "settings-behind"    // this node does not use the newest cluster settings
-	NewerSchema          Reason = "newer-schema"       // a newer version of Baton wrote the stored value
-	StoreRolledBack      Reason = "store-went-back"    // the cluster record is older than one that this node has seen
-	MultipleWritable     Reason = "two-writable"       // bootstrap: more than one server is writable
-	NoCompleteReplica    Reason = "no-one-holds-all"   // no server has all transactions, so a bootstrap or election cannot choose one
+	NoReason             Reason = ""                    // there is no problem
+	ClusterPaused        Reason = "paused"              // the operator paused the cluster
+	ObserveOnly          Reason = "observe-only"        // the node runs in observe mode
+	StoreUnavailable     Reason = "store-silent"        // no quorum of the store responds
+	ObserversPartitioned Reason = "observers-cut-off"   // nodes cannot reach the primary, but its replicas still receive from it
+	NoMajority           Reason = "no-majority"         // too few nodes confirm the failure
+	CoolingDown          Reason = "cooling-down"        // the last failover was too recent
+	TooManyFailovers     Reason = "too-many-failovers"  // the hourly failover limit is reached
+	NoEligibleCandidate  Reason = "nobody-to-promote"   // no node can take over
+	AwaitingFence        Reason = "awaiting-fence"      // the old primary may still hold its lease
+	AwaitingPromises     Reason = "awaiting-promises"   // an election waits for more nodes to vote
+	AwaitingOtherSite    Reason = "awaiting-other-site" // the majority site has had an outage and reaches no other site
+	AwaitingCatchUp      Reason = "awaiting-catch-up"   // the candidate is applying its backlog
+	AwaitingDrain        Reason = "awaiting-drain"      // transactions are open on the primary
+	AwaitingEpochMarker  Reason = "awaiting-marker"     // no replica has acknowledged the new epoch marker yet
+	AwaitingEndpoints    Reason = "awaiting-endpoints"  // the endpoints do not point to the new primary yet
+	AwaitingDetach       Reason = "awaiting-detach"     // the new primary is still configured as a replica
+	AwaitingNodes        Reason = "awaiting-nodes"      // bootstrap: not all nodes have reported
+	ConfigDiffers        Reason = "config-differs"      // nodes run with different settings
+	SettingsOutdated     Reason = "settings-behind"     // this node does not use the newest cluster settings
+	NewerSchema          Reason = "newer-schema"        // a newer version of Baton wrote the stored value
+	StoreRolledBack      Reason = "store-went-back"     // the cluster record is older than one that this node has seen
+	MultipleWritable     Reason = "two-writable"        // bootstrap: more than one server is writable
+	NoCompleteReplica    Reason = "no-one-holds-all"    // no server has all transactions, so a bootstrap or election cannot choose one
 )
 
 // Reasons why a node is rejected as a candidate.
@@ -138,6 +139,8 @@ const (
 	ChannelNotOnPrimary       Reason = "channel-left-behind"   // a replication channel from outside the cluster is not on the primary
 	ChannelOnReplica          Reason = "channel-on-replica"    // an external channel writes on a replica, or occupies its default channel
 	AckSetEmpty               Reason = "ack-set-empty"         // no replica is left to acknowledge commits
+	NoRemoteAck               Reason = "no-remote-ack"         // commits wait, because no replica at another site acknowledges
+	Superseded                Reason = "superseded"            // the cluster was recovered without this node
 	AcksFromOneSite           Reason = "acks-of-one-site"      // commits may exist only at the primary's site
 	AddressDuplicate          Reason = "address-duplicate"     // another host responds for the VIP
 	AddressOnUnmanagedHost    Reason = "address-foreign"       // a host outside the cluster has the VIP

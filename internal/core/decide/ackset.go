@@ -76,7 +76,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 		return Outcome{} // the GTID position at the replication block is unknown; package reconcile repeats the block
 	}
 	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
-	if len(rest) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
+	if len(rest) == 0 && w.Settings.MustKeepLastAckMembers(q) {
 		return Outcome{}
 	}
 	if !may {
@@ -116,6 +116,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 // Replicas at the primary's site are considered last, and are usually not added (see
 // isAllowedInAckSetBySite). A replica that must acknowledge in order to replicate is added regardless, until
 // it has recovered its own lost transactions (see RemoteSiteAckState.RemovableLocalAckMembers).
+// With durability.across_sites: strict, it recovers them from another replica instead.
 func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	own := w.fact(w.Self)
 	if j := w.Record.Joining; j != "" {
@@ -126,7 +127,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			next.Joining = ""
 			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft,
 				fmt.Sprintf("replication to %s was blocked before it joined the ack set", j))
-		case !w.isHealthyReplica(j, now):
+		case !w.isHealthyReplica(j, now), w.isForbiddenInAckSet(j):
 		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasReachedCheckpoint(j):
 			return addAckMember(w, q, j)
 		}
@@ -140,10 +141,13 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if !w.isAgentConfirmedAlive(n, now) {
 			continue
 		}
+		if w.isForbiddenInAckSet(n) {
+			continue
+		}
 		if len(q.Members) > 0 && w.mustRecoverOwnTransactions(n, now) {
 			return addAckMember(w, q, n)
 		}
-		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.mustRecoverOwnTransactions(n, now) {
+		if len(q.Members) == 0 && w.Settings.WaitsOnEmptyAckSet() && w.mustRecoverOwnTransactions(n, now) {
 			return startAddingToAckSet(w, n) // commits are blocked, and this replica can recover only as a semi-sync replica
 		}
 		if !w.isHealthyReplica(n, now) || w.Settings.IsCascading(n) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
@@ -158,7 +162,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if len(q.Members) > 0 {
 			return addAckMember(w, q, n)
 		}
-		if w.JoinBackoff.isBackingOff(n, now) && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait {
+		if w.JoinBackoff.isBackingOff(n, now) && !w.Settings.WaitsOnEmptyAckSet() {
 			continue
 		}
 		return startAddingToAckSet(w, n)
@@ -243,7 +247,7 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 		watched = append(watched, w.Record.Joining)
 	}
 	for _, m := range watched {
-		if !(m == w.Record.Joining && w.isJoiningReplicaBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
+		if !(m == w.Record.Joining && (w.isJoiningReplicaBlockingCommits() || w.isForbiddenInAckSet(m))) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
 			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) &&
 			!w.mustLeaveAckSetToCascade(m) {
 			continue
@@ -296,7 +300,7 @@ func (w World) isPreparingToChangeSource(m cluster.NodeName, now cluster.Instant
 	if w.Record.Paused != nil || w.Record.MaintenanceOf(m) != nil {
 		return false // during a pause or maintenance, the agent does not change replication
 	}
-	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetContinue &&
+	if left, known := rep.Backlog.Current.SecondsLeft(); known && !w.Settings.WaitsOnEmptyAckSet() &&
 		left > w.Settings.HandoffTimeout.Seconds() {
 		return false
 	}

@@ -144,6 +144,9 @@ func adoptPrimary(w World, p cluster.NodeName) Outcome {
 	case !w.clusterHasData():
 		first.EmptyBootstrapEpoch = first.Epoch
 		why = fmt.Sprintf("all servers are empty, and %s is writable", p)
+	case w.Settings.IsStrictAcrossSites() && !slices.ContainsFunc(members, func(m cluster.NodeName) bool { return !w.Settings.AreAtSameSite(p, m) }):
+		return noChange(cluster.NoCompleteReplica, fmt.Sprintf(
+			"%s has the data and %s are empty: commits would wait for another site (durability.across_sites: strict), so the copy could not start. Set across_sites: true until the other nodes have the data", p, formatNames(empty)))
 	case len(members) == 0 && w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
 		return noChange(cluster.NoCompleteReplica, fmt.Sprintf(
 			"%s has the data and %s are empty: commits would wait for acknowledgements (durability.alone: wait), and a server with waiting commits cannot be copied. Set alone: continue until the other nodes have the data", p, formatNames(empty)))

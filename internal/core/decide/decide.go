@@ -12,6 +12,8 @@ import (
 // Next decides the next state of the cluster record, from the point of view of node w.Self at now.
 func Next(w World, now cluster.Instant) Outcome {
 	switch {
+	case w.Record.Reason == cluster.Superseded:
+		return noChange(cluster.Superseded, w.Record.Detail)
 	case w.StoreUnavailable:
 		return noChange(cluster.StoreUnavailable, "this node cannot reach a quorum of the store")
 	case w.StoreRollback != "":

@@ -17,6 +17,9 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	if out, applies := forceFailoverWithoutVoterQuorum(w, now); applies {
 		return out
 	}
+	if w.AwaitsOtherSite && !w.Record.Force {
+		return awaitOtherSite(w)
+	}
 	promised := w.nodesWithPromise()
 	awaitPromises := awaitPromisesCoveringData
 	if w.Settings.Service {

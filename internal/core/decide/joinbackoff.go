@@ -54,6 +54,6 @@ func (j AckSetJoinBackoff) isBackingOff(n cluster.NodeName, now cluster.Instant)
 // isJoiningReplicaBlockingCommits reports whether commits are stalled only because a replica is joining the
 // empty ack set.
 func (w World) isJoiningReplicaBlockingCommits() bool {
-	return w.Record.Joining != "" && len(w.Record.CurrentAckQuorum().Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait &&
+	return w.Record.Joining != "" && len(w.Record.CurrentAckQuorum().Members) == 0 && !w.Settings.WaitsOnEmptyAckSet() &&
 		w.fact(w.Self).Server.SemiSyncSource.Stuck
 }

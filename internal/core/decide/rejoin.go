@@ -206,16 +206,18 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 	}
 
 	acks := w.Record.CurrentAckQuorum().Members
+	waitSetting, relaxedSetting := w.Settings.DescribeWaitSetting()
 	if w.Record.HasOutdatedGTIDHistory(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
-		w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
-		p.Refused = fmt.Sprintf("commits on %s wait for a replica (durability.alone: wait), and such a server cannot be copied: "+
-			"set durability.alone to continue until the repair is complete", p.Donor)
+		w.Settings.Durability == cluster.Lossless && w.Settings.WaitsOnEmptyAckSet() {
+		p.Refused = fmt.Sprintf("commits on %s wait for a replica (%s), and such a server cannot be copied: "+
+			"set %s until the repair is complete", p.Donor, waitSetting, relaxedSetting)
 		return
 	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
 		len(acks) == 1 && !w.hasOtherSameSiteAckReplica(q.Node, now) {
-		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
-			p.Refused = fmt.Sprintf("%s is the only acknowledging replica, and commits wait for it (durability.alone: wait): restore another replica first", q.Node)
+		if w.Settings.WaitsOnEmptyAckSet() {
+			p.Refused = fmt.Sprintf("%s is the only acknowledging replica, and commits wait for it (%s): restore another replica first, "+
+				"or set %s until the reclone is complete", q.Node, waitSetting, relaxedSetting)
 			return
 		}
 		alone := fmt.Sprintf("%s is the only acknowledging replica: until it has rejoined, %s has the only copy of the newest writes", q.Node, w.Record.Primary)

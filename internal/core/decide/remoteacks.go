@@ -65,8 +65,11 @@ func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckSt
 // needed. That requires that the remote members have passed their probation, and that one of them
 // has caught up, so that commits do not wait for its backlog. A member that is recovering its own
 // lost transactions must keep acknowledging until it has them (see
-// cluster.ServerFact.MissingOwnTransactions).
+// cluster.ServerFact.MissingOwnTransactions). With durability.across_sites: strict, they leave at once.
 func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
+	if w.Settings.IsStrictAcrossSites() {
+		return w.Settings.ForbiddenAckMembers(w.Record.CurrentAckQuorum())
+	}
 	if a.epoch == 0 || a.epoch != w.Record.Epoch || a.Unavailable || a.missingSince != 0 || w.StoreUnavailable ||
 		now < a.lastUnavailableAt.Add(a.requiredHealthyDuration(w.Settings)) {
 		return nil
@@ -150,7 +153,7 @@ func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cl
 // hasOtherSameSiteAckReplica reports whether a replica at the primary's site could acknowledge commits
 // in place of the given node.
 func (w World) hasOtherSameSiteAckReplica(gone cluster.NodeName, now cluster.Instant) bool {
-	return slices.ContainsFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
+	return !w.Settings.IsStrictAcrossSites() && slices.ContainsFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})
 }
@@ -161,4 +164,12 @@ func (w World) isAllowedInAckSetBySite(n cluster.NodeName) bool {
 	members := w.Record.CurrentAckQuorum().Members
 	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.RemoteAcks.Unavailable ||
 		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
+}
+
+// isForbiddenInAckSet reports whether durability.across_sites: strict keeps replica n out of the ack
+// set, because the primary's site could then confirm a commit by itself.
+func (w World) isForbiddenInAckSet(n cluster.NodeName) bool {
+	q := w.Record.CurrentAckQuorum()
+	q.Members = append(slices.Clone(q.Members), n)
+	return slices.Contains(w.Settings.ForbiddenAckMembers(q), n)
 }

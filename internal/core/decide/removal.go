@@ -80,7 +80,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	}
 	acks := r.CurrentAckQuorum().Members
 	if slices.Contains(acks, n) && len(acks) == 1 {
-		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
+		if w.Settings.WaitsOnEmptyAckSet() {
 			out.Refused = fmt.Sprintf("only %s acknowledges the commits of %s, and without it commits would wait indefinitely: restore another replica first", n, r.Primary)
 		} else {
 			against("only %s acknowledges the commits of %s: without it, acknowledged writes are lost if %s fails",

@@ -79,6 +79,10 @@ type World struct {
 	// nodes.
 	ExternalStore bool
 
+	// AwaitsOtherSite is true if the restart rule forbids an election: this node's site is a majority
+	// by itself, and no live node has evidence that the cluster was not recovered at another site.
+	AwaitsOtherSite bool
+
 	// StoreUnavailable is true if the store currently does not respond to this node.
 	StoreUnavailable bool
 	// StoreRespondedAt is the time of the store's last response.

@@ -62,7 +62,7 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
-	f.Store = n.Store
+	f.Store, f.Unconfirmed = n.Store, n.isUnconfirmed(in.Now)
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
 	if n.Settings.Service { // a service has nothing to catch up with, and writes no epoch marker
 		f.RunsCatchUp, f.MarkerAckedEpoch = false, f.ServingEpoch

@@ -129,6 +129,10 @@ type Node struct {
 	probesBlocked      []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
 	reconnectTurnSince cluster.Instant    // when this replica's turn to reconnect began; 0 if it is not its turn
 
+	// SupersededBy is the generation in which the cluster was recovered without this node, or 0.
+	SupersededBy cluster.Generation
+	confirmation siteConfirmation
+
 	checkpoint   checkpointTracker
 	checkHistory decide.CheckHistory
 
@@ -184,6 +188,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	now := s.Now
 	var result TickResult
 	n.trackFlapping(now)
+	n.updateSiteConfirmation(s)
 	in := n.ReconcileInput(s)
 	n.Divergence = n.Divergence.Update(in)
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
@@ -283,7 +288,7 @@ func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt,
 		LocalFact: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.voteGrantedUntil(s), Peers: n.Cache.LatestFacts(),
 		RunningSteps: s.Running, CommitsStuckSince: n.commitsStuckSince, ShuttingDown: n.ShuttingDown, PublishedBlocks: n.Cache.Facts[n.Self].Value.PendingCuts,
-		StoreUnavailable: s.StoreUnavailable, Now: s.Now,
+		AwaitsOtherSite: n.awaitsOtherSite(s), StoreUnavailable: s.StoreUnavailable, Now: s.Now,
 	}
 }
 
@@ -294,7 +299,8 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 		Record: n.Cache.Record, RecordRev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt, Lease: n.Cache.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Cache.Views, Requests: n.Cache.SortedRequests(), Announcement: n.Cache.Announcement,
 		Checkpoint: n.checkpoint.GTIDCheckpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, CheckHistory: n.checkHistory,
-		ExternalStore: n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
+		AwaitsOtherSite: n.awaitsOtherSite(s),
+		ExternalStore:   n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
 	}
 
 	w.Lease.StoreRecoveredAt, w.Lease.Votes = s.StoreRecoveredAt, n.countLeaseExpiryVotes(s.Vote, s.Now)
@@ -359,6 +365,9 @@ const (
 // ReceiveRecord processes a version of the cluster record from the store.
 func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) RecordUpdate {
 	before := n.Cache.Record.Epoch
+	if n.SupersededBy != 0 && rev != supersededRecordRev {
+		return RecordUnchanged // the old store is no longer relevant
+	}
 	if r.Epoch < n.Cache.NewestEpoch {
 		n.Cache.StoreRollback = fmt.Sprintf("the record has epoch %d, but this node has seen epoch %d: the store was restored from an old backup, or is a different store; see docs/reference/reasons.md under %s", r.Epoch, n.Cache.NewestEpoch, cluster.StoreRolledBack)
 		return RecordStale

@@ -260,7 +260,7 @@ func planVIPBinding(in Input, plan *Plan) {
 // benefit.
 func isJoiningReplicaConnecting(in Input) bool {
 	r := in.Record
-	if r.Joining == "" || len(r.CurrentAckQuorum().Members) > 0 || in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait ||
+	if r.Joining == "" || len(r.CurrentAckQuorum().Members) > 0 || in.Settings.WaitsOnEmptyAckSet() ||
 		in.LocalFact.Server.SemiSyncSource.Enabled {
 		return false
 	}
@@ -332,13 +332,14 @@ func planBlockingReplication(in Input, plan *Plan) {
 	}
 
 	members := r.CurrentAckQuorum().Members
-	cutsLastMembers := in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
+	forbidden := in.Settings.ForbiddenAckMembers(r.CurrentAckQuorum())
+	cutsLastMembers := in.Settings.MustKeepLastAckMembers(r.CurrentAckQuorum()) && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
 		return !slices.Contains(cut, m) && !slices.Contains(in.Host.BlockedReplicas, m)
 	})
 	if cutsLastMembers {
 		// Do not block the last members of the ack set. They stay in the set, and commits wait for
 		// them.
-		cut = slices.DeleteFunc(cut, func(n cluster.NodeName) bool { return slices.Contains(members, n) })
+		cut = slices.DeleteFunc(cut, func(n cluster.NodeName) bool { return slices.Contains(members, n) && !slices.Contains(forbidden, n) })
 	}
 	if len(cut) > 0 {
 		// Publish the replication block before applying it. Otherwise the blocked nodes would
@@ -354,7 +355,7 @@ func planBlockingReplication(in Input, plan *Plan) {
 	var uncut []cluster.NodeName
 	for _, n := range in.Host.BlockedReplicas {
 		if slices.Contains(members, n) {
-			if cutsLastMembers && !areBlockedReplicasLeavingAckSet(in) {
+			if cutsLastMembers && !slices.Contains(forbidden, n) && !areBlockedReplicasLeavingAckSet(in) {
 				uncut = append(uncut, n) // unblock all members: commits wait for whichever returns first
 			}
 			continue

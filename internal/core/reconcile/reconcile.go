@@ -19,6 +19,9 @@ func Next(in Input) Plan {
 		plan.WaitReason = "the cluster record was written by a newer version: this host keeps its current state"
 	case in.Record.Primary == in.Self:
 		planPrimary(in, &plan)
+		if in.AwaitsOtherSite && plan.Lease != 0 {
+			plan.Lease, plan.WaitReason = 0, "it takes the lease only after contact with another site"
+		}
 	default:
 		planNonPrimary(in, &plan)
 	}
@@ -94,7 +97,7 @@ func CommitsNeedAck(r cluster.Record, s cluster.Settings) bool {
 	if s.Durability != cluster.Lossless {
 		return false
 	}
-	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.OnEmptyAckSet == cluster.EmptyAckSetWait
+	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.WaitsOnEmptyAckSet()
 }
 
 // factOf returns the published state of node n, which may be this node.

@@ -23,7 +23,7 @@ func planRejoin(in Input, plan *Plan) bool {
 	up := srv.State == cluster.ServerUp
 	reliedOn := in.Record.ElectionNeedsDataOf(in.Self)
 	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
-	commitsWaitForIt := reliedOn && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
+	commitsWaitForIt := reliedOn && in.Settings.WaitsOnEmptyAckSet()
 	// If commits wait for this node, run the rewind even if nothing is left to undo. An earlier
 	// agent may have died before it reported the rewind's result, and the node would otherwise wait
 	// forever.

@@ -241,6 +241,9 @@ func planReplication(in Input, plan *Plan) {
 	acknowledge := ShouldAcknowledge(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
 	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
+	if planRecoveryFromReplica(in, lost, plan) {
+		return
+	}
 	blocked := slices.Contains(in.Host.Blocked, source)
 	if s, running := runningRelayLogRefetchStep(in, acknowledge); running {
 		plan.addStep(LaneServer, s)

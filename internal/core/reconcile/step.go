@@ -217,6 +217,9 @@ type Input struct {
 	ReconnectTurn bool
 	// RunningSteps are the steps in progress.
 	RunningSteps []Step
+	// AwaitsOtherSite is true if the restart rule forbids taking the lease (see
+	// decide.World.AwaitsOtherSite).
+	AwaitsOtherSite bool
 	// ShuttingDown is true while the agent is stopping. It then gives up the primary role and takes
 	// part in no election.
 	ShuttingDown bool

@@ -1,0 +1,17 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// awaitOtherSite returns the outcome of an election that the restart rule stops (see
+// World.AwaitsOtherSite).
+func awaitOtherSite(w World) Outcome {
+	others := slices.DeleteFunc(w.Settings.NodeNames(), func(n cluster.NodeName) bool { return w.Settings.AreAtSameSite(w.Self, n) })
+	return noChange(cluster.AwaitingOtherSite, fmt.Sprintf(
+		"this site has had an outage and has no contact with %s, where the cluster may have been recovered: restore the link, "+
+			"or run `baton failover --force` if nobody has run `baton recover` there", formatNames(others)))
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// This file implements the restart rule (docs/dev/safety.md, rule 39). A site that is a majority by
+// itself could elect a primary after an outage, although an operator has recovered the cluster at
+// another site in the meantime. So its nodes need evidence that their cluster is still the current
+// one.
+
+// confirmationLifetime is how long such evidence stays valid. It must be shorter than the time for
+// which baton recover requires the lost nodes to be silent.
+const confirmationLifetime = 30 * time.Second
+
+// siteConfirmation tracks the evidence that this node's cluster has not been replaced.
+type siteConfirmation struct {
+	at cluster.Instant // the time of the latest evidence; 0 if this agent has seen none
+
+	// The following values are from the previous tick. Only a change is evidence, because the first
+	// values that an agent reads may predate the outage.
+	leaseRev  cluster.Revision
+	recordRev cluster.Revision
+	request   string
+}
+
+// updateSiteConfirmation records the newest evidence: a valid lease, contact with another site, or
+// a forced failover.
+func (n *Node) updateSiteConfirmation(s TickInput) {
+	c, r, key := n.confirmation, n.Cache.Record, n.Cache.Lease
+	at := max(c.at, s.Vote.GrantedAt)
+	if c.leaseRev != 0 && key.Rev != c.leaseRev && n.isStoreUpdateCurrent(key.SeenAt, s) {
+		at = max(at, key.SeenAt)
+	}
+	for _, m := range n.Settings.NodeNames() {
+		if !n.Settings.AreAtSameSite(n.Self, m) {
+			at = max(at, n.lastReportAt(m, s))
+		}
+	}
+
+	inheritsLease := c.at == 0 && n.Host.Gate == reconcile.GateOpenLeased // the previous agent's lease is still valid
+	newlyForced := r.Force && c.recordRev != 0 && r.Request != c.request
+	// A candidate may apply its backlog for a long time before it takes the lease, and a forced
+	// election may wait for a rewind.
+	changeContinues := !n.isUnconfirmed(s.Now) && !s.StoreUnavailable &&
+		(r.Phase == cluster.PhasePromoting || r.Force && !r.HasPrimary())
+	if s.Lease.IsValid(r.Epoch, s.Now) || inheritsLease || newlyForced || changeContinues {
+		at = s.Now
+	}
+	n.confirmation = siteConfirmation{at: at, leaseRev: key.Rev, recordRev: n.Cache.RecordRev, request: r.Request}
+}
+
+// lastReportAt returns when the agent of m last showed that it takes part in this cluster, or 0. That
+// needs a state in this cluster's store, or a heartbeat that refers to one. A response to a request
+// is not enough, because the agent may belong to the recovered cluster.
+func (n *Node) lastReportAt(m cluster.NodeName, s TickInput) cluster.Instant {
+	if seen := n.Cache.Facts[m]; !seen.AgeUnknown && n.isStoreUpdateCurrent(seen.At, s) {
+		return seen.At
+	}
+	return 0
+}
+
+// isStoreUpdateCurrent reports whether a value that arrived at the given time was also written
+// then. Directly after an outage, the store delivers the values that this node has missed.
+func (n *Node) isStoreUpdateCurrent(arrivedAt cluster.Instant, s TickInput) bool {
+	return !s.StoreUnavailable && (s.StoreRecoveredAt == 0 || arrivedAt > s.StoreRecoveredAt.Add(n.Settings.HeartbeatInterval))
+}
+
+// isUnconfirmed reports whether the restart rule applies to this node, and the node has no recent
+// evidence.
+func (n *Node) isUnconfirmed(now cluster.Instant) bool {
+	return n.Settings.IsAtMajoritySite(n.Self) && (n.confirmation.at == 0 || now.Sub(n.confirmation.at) > confirmationLifetime)
+}
+
+// awaitsOtherSite reports whether this node and all other live nodes are unconfirmed. No primary is
+// then elected, and the primary in the cluster record does not take the lease.
+func (n *Node) awaitsOtherSite(s TickInput) bool {
+	return n.isUnconfirmed(s.Now) && !slices.ContainsFunc(n.Settings.NodeNames(), func(m cluster.NodeName) bool {
+		at := n.lastReportAt(m, s)
+		return m != n.Self && at != 0 && s.Now.Sub(at) <= peerTimeout(n.Settings) && !n.Cache.Facts[m].Value.Unconfirmed
+	})
+}

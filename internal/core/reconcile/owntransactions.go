@@ -1,0 +1,60 @@
+package reconcile
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// planRecoveryFromReplica lets a former primary fetch the transactions that it wrote and then lost
+// from another replica. It returns false if the node should use the primary instead.
+//
+// The server accepts those transactions only as a semi-sync replica, and the primary would count its
+// acknowledgements. With durability.across_sites: strict, a node at the primary's site must send none.
+// A replica's commits wait for no acknowledgement, so it is a safe source.
+func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
+	r, srv := in.Record, in.LocalFact.Server
+	if lost.IsZero() || !in.Settings.IsAckRestrictedBySite(r.Primary, in.Self) || ShouldAcknowledge(r, in.Settings, in.Self) {
+		return false
+	}
+	source, rep := chooseRecoverySource(in, lost), srv.Replica
+	plan.WaitReason = fmt.Sprintf("it is recovering its own lost transactions %s from %s", lost, source)
+	switch {
+	case source == "":
+		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once another replica has applied them", lost)
+		if rep.Started {
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
+		}
+	case preventTLSDowngrade(in, source, plan):
+	case rep.Source == source && rep.Started && rep.SemiSync && !slices.Contains(in.Host.Blocked, source):
+	case srv.Executed.Contains(rep.Received):
+		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: source, On: true})
+	case rep.Started:
+		plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
+	default:
+		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: rep.Received})
+	}
+	return true
+}
+
+// chooseRecoverySource returns a replica that has applied the lost transactions and everything that
+// this server has, or "". It keeps the current source, and otherwise prefers a member of the ack set,
+// because the primary keeps that set free of failed nodes.
+func chooseRecoverySource(in Input, lost gtid.Set) cluster.NodeName {
+	r, srv := in.Record, in.LocalFact.Server
+	members := r.CurrentAckQuorum().Members
+	if slices.Contains(members, srv.Replica.Source) && srv.Replica.Receiver {
+		return srv.Replica.Source
+	}
+	for _, n := range slices.Concat(members, in.Settings.DataNodesExcept(in.Self)) {
+		f := in.Peers[n]
+		if n != r.Primary && f.Epoch == r.Epoch && f.Server.State == cluster.ServerUp && f.Server.Replica.Source == r.Primary &&
+			f.HoldReason == "" && f.Errant.IsZero() && f.Server.BinLog && f.Server.LogUpdates &&
+			f.Server.Executed.Contains(srv.Transactions().Union(lost)) {
+			return n
+		}
+	}
+	return ""
+}
