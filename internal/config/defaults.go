@@ -39,6 +39,9 @@ func (l *loader) applyDefaults() {
 	walkValues(c, "", func(path string, v reflect.Value) {
 		if k, ok := l.table.lookup(path); ok && k.deriveDefault != nil && !l.isKeySet(path) {
 			set(path, v, k.deriveDefault(l.cfg, path))
+			if k.hashedDefault != "" && l.emptyPaths[path] {
+				delete(l.cfg.lines, path) // the settings hash must treat an empty value as not set
+			}
 		}
 	})
 

@@ -105,6 +105,8 @@ func (c *Config) checkTemplates() Findings {
 		} else if _, err := tmpl.Parse(string(text), ""); err != nil {
 			found = append(found, c.newFinding(block+".source", fmt.Sprintf("%s is not a valid template: %s", t.Source, err),
 				"correct it; see docs/endpoints/configuration-centres.md for the available fields"))
+		} else if problem, remedy := e.checkReplicasInTemplate(string(text)); problem != "" {
+			found = append(found, c.newFinding(block+".source", t.Source+" "+problem, remedy))
 		}
 
 		if _, _, err := t.OwnerIDs(); err != nil {

@@ -72,7 +72,7 @@ func webhookRequestKeys(path, urlDoc string) []Key {
 			withDoc("The HTTP method of the request."),
 		newKey(path+"body", Text).withDefault("{{.Value}}").sameOnAllNodes().withExample(
 			"'dataId=shop-primary&group=DB&content={{urlquery .Value}}'").withValidator(validateTemplate).
-			withDoc("The request body, as a Go text/template. It can use .Cluster, .Epoch, .Planned, .Primary and .Replicas (each with .Node, .Address, .Port and .HostPort), .Value, and the functions json, urlquery and secret."),
+			withDoc("The request body, as a Go text/template. It can use .Cluster, .Epoch, .Planned, .Primary and .Replicas (each with .Node, .Address, .Port and .HostPort), .Value, .Healthy and .Sequence (with replicas: true), and the functions json, urlquery and secret."),
 		newKey(path+"expect", Text).sameOnAllNodes().withExample(`'"code":\s*0'`).withValidator(validateRegexp).
 			withDoc("A regular expression that the response must match, for services that report errors with status 200. If empty, any 2xx status is a success."),
 	}

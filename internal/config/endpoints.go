@@ -14,13 +14,14 @@ import (
 // primary keeps the endpoint pointing to itself. Exactly one of the blocks must be set, and it
 // determines the kind of the endpoint.
 type Endpoint struct {
-	Name    string        `key:"name"`
-	Timeout time.Duration `key:"timeout"`
-	Check   time.Duration `key:"check"`
-	Nodes   []string      `key:"nodes"`
-	Port    int           `key:"port"`
-	Site    string        `key:"site"`
-	Etcd    EtcdKey       `key:"etcd"`
+	Name     string        `key:"name"`
+	Timeout  time.Duration `key:"timeout"`
+	Check    time.Duration `key:"check"`
+	Nodes    []string      `key:"nodes"`
+	Port     int           `key:"port"`
+	Replicas bool          `key:"replicas"`
+	Site     string        `key:"site"`
+	Etcd     EtcdKey       `key:"etcd"`
 
 	Consul    ConsulKey     `key:"consul"`
 	ZooKeeper ZooKeeperNode `key:"zookeeper"`
@@ -176,6 +177,29 @@ func (c *Config) ManagesEndpoint(i int) bool {
 	return len(on) == 0 || slices.Contains(on, string(c.Node))
 }
 
+// usesCloudAPI reports whether the i-th endpoint calls a cloud provider's API.
+func (c *Config) usesCloudAPI(i int) bool {
+	kind := c.EndpointKindOf(i)
+	return slices.ContainsFunc(cloudDNSProviders(), func(v cloudDNSProvider) bool { return v.kind == kind }) ||
+		slices.ContainsFunc(cloudAddressKinds(), func(v cloudAddressKind) bool { return v.kind == kind })
+}
+
+// defaultEndpointCheck returns the default check interval of the i-th endpoint. All clusters of an
+// account share the quota of a cloud API. A check costs up to two requests, so an idle cluster stays
+// below 0.01 requests per second.
+func defaultEndpointCheck(c *Config, i int) string {
+	if !c.usesCloudAPI(i) {
+		return "10s"
+	}
+	minutes := 0
+	for j := range c.Endpoints {
+		if c.usesCloudAPI(j) {
+			minutes += 5
+		}
+	}
+	return fmt.Sprintf("%dm", min(minutes, 60))
+}
+
 func endpointListKeys() []Key {
 	keys := []Key{
 		newKey("endpoints", BlockList).sameOnAllNodes().
@@ -184,13 +208,15 @@ func endpointListKeys() []Key {
 			asListEntryName("an", "endpoint").
 			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
 		newKey("endpoints[].timeout", Duration).withDefault("2s").withRange("10ms", "5m").sameOnAllNodes().
-			withDoc("The timeout of one call. A failed call is retried with a backoff from 100 ms up to the check interval."),
-		newKey("endpoints[].check", Duration).withDefault("10s").withRange("100ms", "1h").sameOnAllNodes().
+			withDoc("The timeout of one call. A failed call is retried with a backoff from 100 ms up to the check interval, but at most 30 s."),
+		newKey("endpoints[].check", Duration).withDefaultFromListEntry("10s; for a cloud API, 5m × the number of cloud endpoints", defaultEndpointCheck).
+			withDefaultHashedAs("10s").withRange("100ms", "1h").sameOnAllNodes().
 			withDoc("How often Baton verifies that the endpoint still points to the primary. Changes made outside Baton are reverted."),
 		newKey("endpoints[].nodes", StringList).sameOnAllNodes().withExample("[w1]").
 			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of them, including a witness, points it to the current primary. If empty, all nodes."),
 		newKey("endpoints[].port", Integer).withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().asAddedInLaterRelease().withExample("443").
 			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the first one."),
+		endpointReplicasKey(),
 		siteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, it follows the primary to every site."),
 	}
 
@@ -203,6 +229,7 @@ func endpointListKeys() []Key {
 func (l *loader) validateEndpoints() {
 	for i, e := range l.cfg.Endpoints {
 		l.validateEndpointNodes(i, e)
+		l.validateEndpointReplicas(i, e)
 		l.validateEndpointPort(entryPath("endpoints", i, "port"), e.Port)
 		var kinds []string
 		for _, b := range endpointKindSpecs() {

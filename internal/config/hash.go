@@ -10,11 +10,12 @@ import (
 
 // Hash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
 // protocol settings, the order of sites, the VIPs and the node addresses. The order of nodes and
-// VIPs does not affect it, and neither does whether a value is explicit or a default.
+// VIPs does not affect it, and neither does whether a value is explicit or a default,
+// unless that default has changed since the first release.
 //
 // Nodes are upgraded one at a time, and they suspend automatic decisions while their hashes differ.
 // All versions must therefore compute the same hash for a file that they can all read. See
-// Key.AddedInLaterRelease.
+// Key.AddedInLaterRelease and Key.hashedDefault.
 func (c *Config) Hash() string { return c.hashOf(c.values()) }
 
 // ElectionRulesHash returns a hash of the settings that elections and the primary's lease depend
@@ -30,12 +31,20 @@ func (c *Config) hashOf(values []configValue) string {
 	var lines []string
 	for _, x := range values {
 		if x.key.SameOnAllNodes && !(x.key.AddedInLaterRelease && c.isDefault(x)) {
-			lines = append(lines, x.namedPath+"="+formatValue(x.v)+"\n")
+			lines = append(lines, x.namedPath+"="+c.hashedText(x)+"\n")
 		}
 	}
 	slices.Sort(lines)
 	sum := sha256.Sum256([]byte(strings.Join(lines, "")))
 	return hex.EncodeToString(sum[:8])
+}
+
+// hashedText returns a value as the settings hash includes it.
+func (c *Config) hashedText(x configValue) string {
+	if _, isSet := c.lines[x.path]; !isSet && x.key.hashedDefault != "" {
+		return x.key.hashedDefault
+	}
+	return formatValue(x.v)
 }
 
 // isDefault reports whether a value equals the default of its key.

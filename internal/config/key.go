@@ -59,6 +59,9 @@ type Key struct {
 	Doc        string
 	Example    string
 
+	// hashedDefault is the default of the first release, for a key whose default has changed since.
+	// The settings hash uses it if the key is not set.
+	hashedDefault string
 	// deriveDefault computes the default that DefaultRule describes, for the value at path.
 	deriveDefault   func(c *Config, path string) string
 	validator       valueValidator // validates the value, or each element of a list
@@ -99,6 +102,8 @@ func (k Key) withProfileDefaults(fast, balanced, wan string) Key {
 }
 
 func (k Key) withShortProfileDefault(v string) Key { k.ShortDefault = v; return k }
+
+func (k Key) withDefaultHashedAs(v string) Key { k.hashedDefault = v; return k }
 
 func (k Key) withDerivedDefault(rule string, from func(*Config) string) Key {
 	k.DefaultRule, k.deriveDefault = rule, func(c *Config, _ string) string { return from(c) }

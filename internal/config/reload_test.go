@@ -156,6 +156,7 @@ func TestReload_AppliesOnlyReloadableKeys(t *testing.T) {
 				{Key: "endpoints[1].name", Old: "app", Reason: restart},
 				{Key: "endpoints[1].timeout", Old: "2s", Reason: restart},
 				{Key: "endpoints[1].check", Old: "10s", Reason: restart},
+				{Key: "endpoints[1].replicas", Old: "false", Reason: restart},
 				{Key: "endpoints[1].etcd.endpoints", Old: "[https://10.0.0.1:2379]", Reason: restart},
 				{Key: "endpoints[1].etcd.key", Old: "/shop", Reason: restart},
 			}},

@@ -76,6 +76,9 @@ func Open(o Options) (*Manager, error) {
 
 func (s *Manager) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
 	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port}
+	if e.Replicas {
+		one.replicas = &replicaListTracker{}
+	}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
 		Timing: endpoint.Timing{CallTimeout: e.Timeout, PollInterval: e.Check, RetryDelay: initialRetryDelay}, OnCallDone: one.callLatencies.record,
 		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
@@ -117,7 +120,7 @@ func (s *Manager) HasSessions() bool {
 // its firewall gate admits clients; once its lease has expired, this node no longer changes them.
 // Host-local endpoints point to the primary named in the cluster record. A stopping agent changes
 // no endpoints.
-func (s *Manager) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
 	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
@@ -135,7 +138,7 @@ func (s *Manager) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) 
 		if e.port != 0 && target.Node != "" {
 			target.Port = e.port
 		}
-		e.SetTarget(target)
+		e.SetTarget(s.withReplicas(e, target, n, in))
 	}
 }
 

@@ -13,8 +13,9 @@ import (
 // managedEndpoint is an endpoint that this node manages.
 type managedEndpoint struct {
 	*endpoint.Reconciler
-	hostLocal     bool // the endpoint serves only this host
-	port          int  // the port of a service that the endpoint publishes; 0 for the default
+	hostLocal     bool                // the endpoint serves only this host
+	port          int                 // the port of a service that the endpoint publishes; 0 for the default
+	replicas      *replicaListTracker // nil if the endpoint publishes no replicas
 	state         endpoint.State
 	history       endpointTimeline
 	callLatencies callLatencies
