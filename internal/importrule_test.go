@@ -45,6 +45,9 @@ var importRules = map[string][]string{
 
 	"api": readModel,
 
+	// The fleet client reads an external etcd only to find the clusters. It uses the API for the rest.
+	"fleet": slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile"}),
+
 	"ops":          lowerLayers,
 	"ops/advise":   {"core"},
 	"ops/importer": {"core", "platform/redact", "config"},
@@ -58,7 +61,7 @@ var importRules = map[string][]string{
 	"agent/servicecheck": slices.Concat(lowerLayers, []string{"ops/serviceprobe"}),
 	"agent/settings":     slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
 	"agent/executor":     {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
-	"cli":                slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
+	"cli":                slices.Concat(readModel, []string{"api", "fleet", "ops/advise", "ops/importer", "ops/join"}),
 
 	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "ops"}),
 	"cmd/baton-lab": {"test/lab/labcli"},

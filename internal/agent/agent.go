@@ -170,7 +170,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 func (a *Agent) newLoop(m persistentState) *loop {
 	c := a.Config
 	l := &loop{
-		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, Settings: a.settings,
+		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, AgentURL: c.AgentURL(), Settings: a.settings,
 			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.ElectionRulesHash(), CompatibleRules: c.CompatibleElectionRulesHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,

@@ -74,9 +74,12 @@ func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 
 // configuredAddresses returns the hosts' addresses and the VIPs.
 func configuredAddresses(c *config.Config) api.ConfiguredAddresses {
-	p := api.ConfiguredAddresses{Hosts: map[cluster.NodeName]netip.Addr{}}
+	p := api.ConfiguredAddresses{Hosts: map[cluster.NodeName]netip.Addr{}, Ports: map[cluster.NodeName]int{}}
 	for _, n := range c.Nodes {
 		p.Hosts[n.Name] = n.Address
+		if n.Role == cluster.DataRole && !c.IsService() {
+			p.Ports[n.Name] = c.ServerConfigOf(n.Name).Port
+		}
 	}
 	for _, a := range c.Addresses {
 		p.Writers = append(p.Writers, a.Address)

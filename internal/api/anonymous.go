@@ -15,8 +15,8 @@ const Withheld = "(withheld)"
 // publicFields are the JSON names of the string fields that hold names, addresses,
 // versions and times, and never text from a server, a command or an operator.
 var publicFields = []string{
-	"addresses", "agent", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
-	"readers", "server_version", "since", "site", "writes_stopped_at",
+	"address", "addresses", "agent", "agent_url", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
+	"reader_vips", "readers", "server_started_at", "server_version", "since", "site", "writer_vips", "writes_stopped_at",
 }
 
 // RedactForRole returns a document as a role may see it. For anonymous callers that is a copy in

@@ -57,8 +57,8 @@ func NewClient(socket string) *Client {
 }
 
 // NewRemoteClient returns a client that reaches an agent over the network. trusted has the CA
-// certificates to trust; nil selects the system's certificates.
-func NewRemoteClient(address, token string, trusted *x509.CertPool) (*Client, error) {
+// certificates to trust; nil selects the system's certificates. own are client certificates.
+func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.Certificate) (*Client, error) {
 	at, err := url.Parse(address)
 	switch {
 	case err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http":
@@ -67,7 +67,7 @@ func NewRemoteClient(address, token string, trusted *x509.CertPool) (*Client, er
 		return nil, fmt.Errorf("%s contains more than an address: use the form https://db1:7482, and put the token in a file", at.Redacted())
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted}
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted, Certificates: own}
 	return &Client{target: at.Host, baseURL: strings.TrimSuffix(at.String(), "/"), token: token,
 		insecure: token != "" && at.Scheme == "http" && !auth.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
 			// Do not follow redirects, so that the token is sent only to the given address.

@@ -20,6 +20,11 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status")
 }
 
+// PublicStatus is like Status, but needs no credentials. The agent then withholds all free text.
+func (c *Client) PublicStatus(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "/cluster")
+}
+
 // Facts returns the raw contents of the store: the cluster record, the lease and the state that
 // each node has published.
 func (c *Client) Facts(ctx context.Context) (RawFacts, error) {

@@ -25,18 +25,20 @@ type Item struct {
 	BatonVersion  string `json:"baton_version"`
 }
 
-// Values of Item.Item, and of Item.Role for endpoints.
+// Values of Item.Item, and of Item.Kind and Item.Role for endpoints.
 const (
-	itemHost     = "host"
-	itemEndpoint = "endpoint"
-	roleWriters  = "writers"
-	roleReaders  = "readers"
+	ItemHost     = "host"
+	ItemEndpoint = "endpoint"
+	KindVIP      = "address"
+	RoleWriters  = "writers"
+	RoleReaders  = "readers"
 )
 
 // ConfiguredAddresses are the host addresses and VIPs in a node's configuration.
 type ConfiguredAddresses struct {
 	Hosts            map[cluster.NodeName]netip.Addr
-	Writers, Readers []netip.Addr // the VIPs for writers and the VIPs for readers
+	Ports            map[cluster.NodeName]int // the ports of the database servers
+	Writers, Readers []netip.Addr             // the VIPs for writers and the VIPs for readers
 }
 
 // BuildInventory lists the hosts and then the endpoints. Configured values are always present.
@@ -47,7 +49,7 @@ func BuildInventory(s Snapshot) []Item {
 		if st.Service && r.Role == cluster.DataRole {
 			r.Flavor = "service"
 		}
-		all = append(all, Item{Cluster: st.Cluster, Item: itemHost, Name: string(r.Name), Kind: string(r.Role),
+		all = append(all, Item{Cluster: st.Cluster, Item: ItemHost, Name: string(r.Name), Kind: string(r.Role),
 			Role: string(r.RuntimeRole), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
 			Server: r.Flavor, ServerVersion: r.ServerVersion, BatonVersion: r.Build})
 	}
@@ -62,19 +64,19 @@ func BuildInventory(s Snapshot) []Item {
 	}
 	addVIPs := func(addresses []netip.Addr, role string) {
 		for _, a := range addresses {
-			all = append(all, Item{Cluster: st.Cluster, Item: itemEndpoint, Name: formatAddr(a), Kind: "address", Role: role,
+			all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: formatAddr(a), Kind: KindVIP, Role: role,
 				Address: formatAddr(a), Target: holders[formatAddr(a)]})
 		}
 	}
-	addVIPs(s.Addresses.Writers, roleWriters)
-	addVIPs(s.Addresses.Readers, roleReaders)
+	addVIPs(s.Addresses.Writers, RoleWriters)
+	addVIPs(s.Addresses.Readers, RoleReaders)
 
 	targets := map[string]cluster.NodeName{}
 	for _, l := range st.Endpoints {
 		targets[l.Endpoint] = l.To
 	}
 	for _, e := range s.Endpoints {
-		all = append(all, Item{Cluster: st.Cluster, Item: itemEndpoint, Name: e.Name, Kind: e.Kind, Role: roleWriters,
+		all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: e.Name, Kind: e.Kind, Role: RoleWriters,
 			Target: string(targets[e.Name])})
 	}
 	return all
@@ -85,4 +87,11 @@ func formatAddr(a netip.Addr) string {
 		return ""
 	}
 	return a.String()
+}
+
+func formatAddrs(addresses []netip.Addr) (all []string) {
+	for _, a := range addresses {
+		all = append(all, formatAddr(a))
+	}
+	return all
 }

@@ -60,6 +60,9 @@ type Status struct {
 	Sites []SiteStatus `json:"sites,omitempty"`
 	// IfLost is the effect of losing the nodes that the request named in the parameter lost.
 	IfLost *cluster.LossForecast `json:"if_lost,omitempty"`
+	// WriterVIPs and ReaderVIPs are the configured VIPs, whether or not a node has bound them.
+	WriterVIPs []string `json:"writer_vips,omitempty"`
+	ReaderVIPs []string `json:"reader_vips,omitempty"`
 	// Endpoints has the status of the endpoints other than the primary's VIPs.
 	Endpoints []cluster.EndpointStatus `json:"endpoints,omitempty"`
 
@@ -117,6 +120,15 @@ type NodeStatus struct {
 	Site        string              `json:"site,omitempty"`
 	RuntimeRole RuntimeRole         `json:"part"`
 	Server      cluster.ServerState `json:"server,omitempty"`
+	// Address is the IP address of the node's host, and Port the port of its database server.
+	Address string `json:"address,omitempty"`
+	Port    int    `json:"port,omitempty"`
+	// AgentURL is the address of the agent's API and web UI, if it has a listener.
+	AgentURL string `json:"agent_url,omitempty"`
+	// ServerStartedAt is when the database server's process started, in RFC 3339 format.
+	ServerStartedAt string `json:"server_started_at,omitempty"`
+	// ServerIncarnation changes whenever the database server restarts.
+	ServerIncarnation string `json:"server_incarnation,omitempty"`
 	// ServerVersion and Flavor are the values that the server reports.
 	ServerVersion string `json:"server_version,omitempty"`
 	Flavor        string `json:"flavor,omitempty"`
@@ -137,6 +149,8 @@ type NodeStatus struct {
 	// LagAtLeast is true if Lag is only a lower bound, because the oldest unapplied transaction was
 	// committed before any of the running agents started.
 	LagAtLeast bool `json:"lag_at_least,omitempty"`
+	// DelaySeconds is the configured delay of a delayed replica.
+	DelaySeconds int `json:"delay_s,omitempty"`
 
 	Acks      bool          `json:"acks,omitempty"` // the node is in the ack set
 	Gate      string        `json:"gate,omitempty"`
@@ -175,8 +189,8 @@ func NewStatus(s Snapshot) Status {
 		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, HeldNodes: r.HeldNodes,
 		Lease: leaseStatus(s), Store: s.Store,
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining},
-		Endpoints: endpointStatuses(s),
-		Waiting:   s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
+		Endpoints: endpointStatuses(s), WriterVIPs: formatAddrs(s.Addresses.Writers), ReaderVIPs: formatAddrs(s.Addresses.Readers),
+		Waiting: s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
 		Readiness: assessReadiness(s), Sites: siteStatuses(s), Applying: newApplyProgress(s),
 	}
 
@@ -233,7 +247,8 @@ func leaseStatus(s Snapshot) LeaseStatus {
 }
 
 func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
-	row := NodeStatus{Name: n.Name, Role: n.Role, Site: n.Site, RuntimeRole: RoleUnreachable}
+	row := NodeStatus{Name: n.Name, Role: n.Role, Site: n.Site, RuntimeRole: RoleUnreachable,
+		Address: formatAddr(s.Addresses.Hosts[n.Name]), Port: s.Addresses.Ports[n.Name]}
 	seen, ok := s.Facts[n.Name]
 	if !ok {
 		return row
@@ -243,6 +258,10 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.ConfigDiffers = f.ConfigHash != s.Facts[s.Node].Value.ConfigHash
 	row.Server, row.ServerVersion, row.Flavor, row.ReadOnly = f.Server.State, f.Server.Version,
 		f.Server.Flavor, f.Server.ReadOnly
+	row.AgentURL, row.ServerIncarnation, row.DelaySeconds = f.AgentURL, f.Server.Incarnation, f.Server.Replica.Delay
+	if f.Server.StartedAt != 0 {
+		row.ServerStartedAt = time.UnixMilli(f.Server.StartedAt).UTC().Format(time.RFC3339Nano)
+	}
 	row.Source = cmp.Or(string(f.Server.Replica.Source), f.Server.Replica.Foreign)
 	row.Receiving, row.ReplError = f.Server.Replica.Receiving, f.Server.Replica.Error
 	row.Acks = slices.Contains(s.Record.CurrentAckQuorum().Members, n.Name)

@@ -9,9 +9,13 @@ type CreateTokenRequest struct {
 	// ValidFor is the token's lifetime, such as 2160h. If empty, the token is valid until it is
 	// revoked.
 	ValidFor string `json:"lasts,omitempty"`
+	// Hash is the SHA-256 hash, in hexadecimal, of an existing token that this cluster should also
+	// accept. If it is empty, the agent generates a new token.
+	Hash string `json:"hash,omitempty"`
 }
 
-// IssuedToken is a new token with its secret. The secret cannot be retrieved again later.
+// IssuedToken is a new token with its secret. The secret cannot be retrieved again later. It is
+// empty if the request had a hash.
 type IssuedToken struct {
 	Token string `json:"token"`
 	TokenInfo

@@ -44,6 +44,7 @@ func Run(commands func(*Env) *cobra.Command, args []string, stdin, stdout, stder
 		noColor:     os.Getenv("NO_COLOR") != "",
 		utf8:        isUTF8Locale(os.Getenv),
 		width:       func() int { return terminalWidth(stdout) },
+		height:      func() int { _, lines, _ := term.GetSize(int(stdout.Fd())); return lines },
 		barWidth:    func() int { return progressBarWidth(stderr) },
 	}
 	return executeCommand(ctx, commands(e), args, e)
@@ -67,6 +68,7 @@ type Env struct {
 	noColor     bool       // True if NO_COLOR disables colored output (https://no-color.org).
 	utf8        bool       // the terminal supports UTF-8
 	width       func() int // The width of standard output in columns, or 0 if it is unknown.
+	height      func() int // The height of standard output in lines, or 0 if it is unknown.
 	barWidth    func() int // The width of standard error in columns, or 0 if it cannot show a progress bar.
 	progress    *progress  // The progress display is nil unless the command shows its progress.
 	wiring      Dependencies
@@ -121,6 +123,7 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 	AddCommandGroup(root, "Operate the cluster",
 		e.skipSwitchoverForOtherUnits(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e))
+	AddCommandGroup(root, "Many clusters", newFleetCommand(e))
 	AddCommandGroup(root, "Set up and configure the cluster",
 		newInitCommand(e), newImportCommand(e), newSetupCommand(e), newNodeCommand(e), newJoinCommand(e),
 		newConfigCommand(e), newStoreCommand(e), newTokenCommand(e), newAdviseCommand(e))
@@ -177,10 +180,7 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 			if !slices.Contains(append(strings.Fields(cmd.Annotations[extraFormatAnnotation]), "table", "json"), e.output) {
 				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output, cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"))
 			}
-			if err := e.chooseLocalOrRemoteAgent(cmd); err != nil {
-				return err
-			}
-			if err := e.selectCluster(cmd, args); err != nil {
+			if err := e.selectTarget(cmd, args); err != nil {
 				return err
 			}
 			e.commandStarted = true
@@ -194,6 +194,17 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		e.wrapCommands(sub)
 	}
+}
+
+// selectTarget selects the agent and the cluster that a command acts on, unless it acts on the fleet.
+func (e *Env) selectTarget(cmd *cobra.Command, args []string) error {
+	if isFleetCommand(cmd) {
+		return checkFleetFlags(cmd)
+	}
+	if err := e.chooseLocalOrRemoteAgent(cmd); err != nil {
+		return err
+	}
+	return e.selectCluster(cmd, args)
 }
 
 // newGroupCommand returns a command that only groups subcommands.

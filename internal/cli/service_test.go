@@ -42,6 +42,7 @@ var serviceCases = map[string]serviceCase{
 	"notify test": {}, "planned cancel": {}, "run": {}, "setup": {}, "store member replace": {}, "token": {}, "token add": {},
 	"token revoke": {}, "version": {},
 	"advise": {}, "check": {}, "config": {}, "hook": {}, "notify": {}, "store": {}, "store member": {},
+	"fleet": {}, "fleet status": {},
 }
 
 func TestCommands_EachHasATestCaseForServiceClusters(t *testing.T) {

@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -45,11 +48,14 @@ stores only a hash of each token.
 }
 
 func (e *Env) newTokenAddCommand() *cobra.Command {
-	var role, lasts string
+	var role, lasts, fromFile string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Create a token and show its secret once",
-		Long:    `Creates a token and writes it to standard output. It cannot be shown again.`,
-		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token",
+		Long: `Creates a token and writes it to standard output. It cannot be shown again.
+
+With --from-file, it registers a token that another cluster has created, so that one
+token gives access to a whole fleet. Only its hash is sent.`,
+		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token\n  baton token add fleet --from-file fleet.token",
 		Args:    argCountValidator(1, 1, "%s takes the name of its owner, got %d arguments"),
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if _, err := auth.ParseRole(role); err != nil {
@@ -63,16 +69,38 @@ func (e *Env) newTokenAddCommand() *cobra.Command {
 			if d > 0 {
 				req.ValidFor = d.String()
 			}
-			t, err := c.AddToken(ctx, req)
-			if err != nil {
+			if req.Hash, err = hashTokenFile(fromFile); err != nil {
 				return err
 			}
-			return e.printResult(t, func(b *strings.Builder) { fmt.Fprintln(b, t.Token) })
+			t, err := c.AddToken(ctx, req)
+			if err != nil && strings.Contains(err.Error(), `unknown field "hash"`) {
+				return exitErrorf(exitRefused, "the agent is too old for --from-file: upgrade it, or create a separate token for this cluster")
+			} else if err != nil {
+				return err
+			}
+			return e.printResult(t, func(b *strings.Builder) { fmt.Fprintln(b, cmp.Or(t.Token, t.Name+" is registered")) })
 		}),
 	}
 	cmd.Flags().StringVar(&role, "role", string(auth.Viewer), "the token's role: viewer, operator or administrator")
 	cmd.Flags().StringVar(&lasts, "lasts", "", "`duration` for which the token is valid, such as 90d or 12h (default: until it is revoked)")
+	cmd.Flags().StringVar(&fromFile, "from-file", "", "register the token in this `file` instead of creating one")
 	return cmd
+}
+
+// hashTokenFile returns the hash of the token in a file, or "" if there is no file name.
+func hashTokenFile(file string) (string, error) {
+	if file == "" {
+		return "", nil
+	}
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return "", UsageErrorf("--from-file: %w", err)
+	}
+	secret := strings.TrimSpace(string(config.DecodeToUTF8(content)))
+	if !auth.IsGeneratedSecret(secret) {
+		return "", UsageErrorf("--from-file: %s must contain only a token that `baton token add` has created", file)
+	}
+	return auth.HashSecret(secret), nil
 }
 
 // parseDurationWithDays parses a positive duration and also accepts the unit d for days.

@@ -16,6 +16,9 @@ import (
 // GTID positions change without events.
 const watchRedrawInterval = time.Second
 
+// clearScreen has the ECMA-48 sequences that move the cursor home and erase the screen.
+const clearScreen = "\x1b[H\x1b[2J"
+
 // watchStatus shows the cluster's changes until the user interrupts the command.
 func (e *Env) watchStatus(ctx context.Context, c *api.Client) error {
 	var err error
@@ -154,7 +157,7 @@ func (e *Env) forwardEvents(ctx context.Context, c *api.Client, changed chan<- s
 
 func (e *Env) drawStatus(ctx context.Context, c *api.Client) error {
 	var b strings.Builder
-	b.WriteString("\x1b[H\x1b[2J") // These ECMA-48 sequences move the cursor home and erase the screen.
+	b.WriteString(clearScreen)
 	st, err := c.Status(ctx)
 	switch {
 	case ctx.Err() != nil:

@@ -22,6 +22,7 @@ type Identity struct {
 	Version     string
 	ID          uint32 // the server's server_id
 	Incarnation string // changes on every restart of the server
+	StartedAt   int64  // start of the server process, in Unix milliseconds; 0 if unknown
 	PID         int    // ID of the server process; 0 if unknown
 
 	BinLog        bool

@@ -49,8 +49,17 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	secret, t, err := s.Tokens.Add(r.Context(), req.Name, req.Role, auth.PrincipalFromContext(r.Context()).Name, validFor)
+	var secret string
+	var t auth.Token
+	var err error
+	if by := auth.PrincipalFromContext(r.Context()).Name; req.Hash == "" {
+		secret, t, err = s.Tokens.Add(r.Context(), req.Name, req.Role, by, validFor)
+	} else {
+		t, err = s.Tokens.AddWithSecretHash(r.Context(), req.Name, req.Role, by, validFor, req.Hash)
+	}
 	switch {
+	case errors.Is(err, auth.ErrSecretInUse):
+		return &api.Error{Status: http.StatusConflict, Message: err.Error(), Hint: "revoke it first"}
 	case errors.Is(err, auth.ErrTokenExists):
 		return &api.Error{Status: http.StatusConflict, Message: err.Error(), Hint: "revoke it first, or choose another name"}
 	case t.Name == "" && err != nil:

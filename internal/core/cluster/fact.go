@@ -27,6 +27,9 @@ type Fact struct {
 	// it uses only its configuration file.
 	SettingsVersion int    `json:"settings,omitempty"`
 	Build           string `json:"build,omitempty"`
+	// AgentURL is the address of the agent's API and web UI. It is empty without http.listen, and
+	// for agents of earlier versions.
+	AgentURL string `json:"url,omitempty"`
 
 	// Epoch and RecordRev identify the newest cluster record that the agent had seen and acted on
 	// when it published this state.

@@ -29,6 +29,9 @@ type ServerFact struct {
 	Flavor      string `json:"flavor,omitempty"`
 	Version     string `json:"version,omitempty"`
 	ID          uint32 `json:"id,omitempty"` // the server's server_id
+	// StartedAt is when the server process started, in Unix milliseconds on its host's clock. It is
+	// only displayed. Agents of earlier versions do not set it.
+	StartedAt int64 `json:"started_ms,omitempty"`
 	// LoginError is set if the server responds but refuses the agent's account. The agent cannot
 	// query it then, so the other fields keep their last values.
 	LoginError string `json:"refuses,omitempty"`

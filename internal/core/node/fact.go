@@ -18,7 +18,7 @@ import (
 func (n *Node) LocalFact() cluster.Fact {
 	return cluster.Fact{
 		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
-		SettingsVersion: n.SettingsVersion, Build: n.Build,
+		SettingsVersion: n.SettingsVersion, Build: n.Build, AgentURL: n.AgentURL,
 		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.serverFact(), Service: n.service,
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,

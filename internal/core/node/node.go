@@ -31,6 +31,7 @@ type Node struct {
 	Agent      string // identifies this agent process
 	Mode       cluster.Mode
 	Build      string
+	AgentURL   string
 	Settings   cluster.Settings
 	Sites      []string
 	ConfigHash string // hash of the settings

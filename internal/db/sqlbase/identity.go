@@ -10,6 +10,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 // Identify implements db.Observer.
@@ -41,6 +42,9 @@ func (s *Server) readIdentity(ctx context.Context, l *Connection) (db.Identity, 
 		id.PID = l.PID
 	}
 	id.Incarnation = processIncarnationID(id.PID)
+	if started, err := proc.StartTime(id.PID); err == nil { // The start time is only displayed.
+		id.StartedAt = started.UnixMilli()
+	}
 	return id, nil
 }
 

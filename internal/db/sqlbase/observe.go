@@ -50,7 +50,7 @@ func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.O
 	o := sample.Observation
 	f := &o.Server
 	f.State = cluster.ServerUp
-	f.Incarnation, f.Flavor, f.Version = id.Incarnation, id.Flavor, id.Version
+	f.Incarnation, f.StartedAt, f.Flavor, f.Version = id.Incarnation, id.StartedAt, id.Flavor, id.Version
 	f.BinLog, f.LogUpdates = id.BinLog, id.LogUpdates
 
 	var conflicting []string

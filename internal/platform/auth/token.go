@@ -49,14 +49,24 @@ func NewToken(name string, role Role, by string, now time.Time, lifetime time.Du
 	}
 
 	secret = tokenPrefix + strings.ToLower(rand.Text())
-	t = Token{Schema: schemaVersion, Name: name, Role: role, Hash: hashSecret(secret), By: by, Created: now.UTC().Format(time.RFC3339)}
+	t = Token{Schema: schemaVersion, Name: name, Role: role, Hash: HashSecret(secret), By: by, Created: now.UTC().Format(time.RFC3339)}
 	if lifetime > 0 {
 		t.Expires = now.Add(lifetime).UTC().Format(time.RFC3339)
 	}
 	return secret, t, nil
 }
 
-func hashSecret(secret string) string {
+var (
+	secretPattern     = regexp.MustCompile(`^` + tokenPrefix + `[a-z2-7]{26,}$`)
+	secretHashPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+)
+
+// IsGeneratedSecret reports whether a text has the form of the secrets that NewToken generates. A
+// password that a person chose is too easy to guess for an unsalted hash.
+func IsGeneratedSecret(text string) bool { return secretPattern.MatchString(text) }
+
+// HashSecret returns the hash under which a secret is stored.
+func HashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret)) // 130 random bits make a brute-force search infeasible
 	return hex.EncodeToString(sum[:])
 }

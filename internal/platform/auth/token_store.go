@@ -53,6 +53,7 @@ var (
 	ErrTokenExpired  = errors.New("this token has expired")
 	ErrTokenNotFound = errors.New("there is no such token")
 	ErrTokenExists   = errors.New("a token with that name already exists")
+	ErrSecretInUse   = errors.New("the same token is already registered under another name")
 	ErrTooManyTokens = fmt.Errorf("the limit of %d tokens is reached: revoke some", maxTokens)
 )
 
@@ -76,7 +77,7 @@ func NewTokenStore(n DocumentStore, now func() time.Time) *TokenStore {
 func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	hash, now := hashSecret(secret), b.now()
+	hash, now := HashSecret(secret), b.now()
 	t, known := b.tokens[hash]
 	age := now.Sub(b.refreshedAt)
 	// Refresh the token cache rarely, because a read from an unresponsive store blocks all other
@@ -156,6 +157,20 @@ func (b *TokenStore) Add(ctx context.Context, name string, role Role, by string,
 	return secret, t, b.putToken(ctx, t)
 }
 
+// AddWithSecretHash registers a token whose secret was generated elsewhere, so that one token gives
+// access to several clusters.
+func (b *TokenStore) AddWithSecretHash(ctx context.Context, name string, role Role, by string, lifetime time.Duration, hash string) (Token, error) {
+	if !secretHashPattern.MatchString(hash) {
+		return Token{}, errors.New("invalid hash: use the SHA-256 hash of the token, as 64 lowercase hexadecimal digits")
+	}
+	_, t, err := NewToken(name, role, by, b.now(), lifetime)
+	if err != nil {
+		return Token{}, err
+	}
+	t.Hash = hash
+	return t, b.putToken(ctx, t)
+}
+
 // putToken writes a new token and deletes the expired ones.
 func (b *TokenStore) putToken(ctx context.Context, t Token) error {
 	all, err := b.listTokens(ctx)
@@ -171,6 +186,8 @@ func (b *TokenStore) putToken(ctx context.Context, t Token) error {
 			}
 		case old.Name == t.Name:
 			return fmt.Errorf("%w: %s", ErrTokenExists, t.Name)
+		case old.Hash == t.Hash:
+			return fmt.Errorf("%w: %s", ErrSecretInUse, old.Name)
 		default:
 			active++
 		}

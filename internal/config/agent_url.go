@@ -1,0 +1,33 @@
+package config
+
+import "net/netip"
+
+// AgentURL returns the URL at which other hosts reach this node's API, or "" if the node has no
+// listener. It prefers a listener on the node's own address, and uses a loopback address only if
+// there is no other.
+func (c *Config) AgentURL() string {
+	var own, best netip.Addr
+	for _, n := range c.Nodes {
+		if n.Name == c.Node {
+			own = n.Address
+		}
+	}
+	var port uint16
+	for _, text := range c.HTTP.Listen {
+		listen, _ := netip.ParseAddrPort(text) // The address was validated when the file was loaded.
+		address := listen.Addr()
+		if address.IsUnspecified() {
+			address = own
+		}
+		if best != own && (!best.IsValid() || address == own || best.IsLoopback()) {
+			best, port = address, listen.Port()
+		}
+	}
+	switch {
+	case !best.IsValid():
+		return ""
+	case c.HTTP.TLS.Cert == "" && c.TLS.Cert == "":
+		return "http://" + netip.AddrPortFrom(best, port).String()
+	}
+	return "https://" + netip.AddrPortFrom(best, port).String()
+}

@@ -1,0 +1,164 @@
+package fleet
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+)
+
+// Credentials names the files with which the agents of a cluster are verified and accessed. In a
+// path, {cluster} stands for the cluster's name.
+type Credentials struct {
+	CA        string `yaml:"ca,omitempty"`
+	TokenFile string `yaml:"token_file,omitempty"`
+	// Cert and Key are a client certificate, for agents that have http.tls.ca.
+	Cert string `yaml:"cert,omitempty"`
+	Key  string `yaml:"key,omitempty"`
+	// Token is used if there is no token file.
+	Token config.Secret `yaml:"-"`
+}
+
+// withDefaults returns the credentials with the missing values taken from defaults.
+func (c Credentials) withDefaults(defaults Credentials) Credentials {
+	return Credentials{CA: cmp.Or(c.CA, defaults.CA), TokenFile: cmp.Or(c.TokenFile, defaults.TokenFile),
+		Cert: cmp.Or(c.Cert, defaults.Cert), Key: cmp.Or(c.Key, defaults.Key), Token: cmp.Or(c.Token, defaults.Token)}
+}
+
+// mapPaths returns the credentials with change applied to every path that is set.
+func (c Credentials) mapPaths(change func(string) string) Credentials {
+	for _, path := range []*string{&c.CA, &c.TokenFile, &c.Cert, &c.Key} {
+		if *path != "" {
+			*path = change(*path)
+		}
+	}
+	return c
+}
+
+// credentialData is the content of a cluster's credential files.
+type credentialData struct{ ca, token, cert, key string }
+
+// fileCache reads each file once, because many clusters share their credentials.
+type fileCache map[string]string
+
+func (f fileCache) read(what, path string) (string, error) {
+	if text, ok := f[path]; ok || path == "" {
+		return text, nil
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", what, err)
+	}
+	if f[path] = strings.TrimSpace(string(config.DecodeToUTF8(content))); f[path] == "" {
+		delete(f, path)
+		return "", fmt.Errorf("read %s: %s is empty", what, path)
+	}
+	return f[path], nil
+}
+
+// read returns the content of the credential files.
+func (c Credentials) read(files fileCache) (d credentialData, err error) {
+	var errs [4]error
+	d.ca, errs[0] = files.read("the CA certificate", c.CA)
+	d.token, errs[1] = files.read("the token", c.TokenFile)
+	d.cert, errs[2] = files.read("the client certificate", c.Cert)
+	d.key, errs[3] = files.read("the client key", c.Key)
+	if d.token = cmp.Or(d.token, strings.TrimSpace(c.Token.Reveal())); strings.ContainsAny(d.token, " \t\r\n") {
+		errs[1] = fmt.Errorf("%s must contain only the token", cmp.Or(c.TokenFile, "BATON_TOKEN"))
+	}
+	return d, errors.Join(errs[:]...)
+}
+
+// isSocket reports whether an agent's address is the path of a unix socket.
+func isSocket(address string) bool { return filepath.IsAbs(address) }
+
+// normalizeAgent returns an agent's address as a URL or as the path of a socket. host:port means https.
+func normalizeAgent(address string) (string, error) {
+	if isSocket(address) {
+		return address, nil
+	}
+	full := address
+	if !strings.Contains(full, "://") {
+		full = "https://" + full
+	}
+	at, err := url.Parse(full)
+	switch {
+	case err == nil && (at.User != nil || at.RawQuery != ""):
+		return "", fmt.Errorf("the address of the agent on %s contains a user or a query; put the token in token_file", at.Host)
+	case err != nil || at.Hostname() == "" || at.Scheme != "https" && at.Scheme != "http" || at.Fragment != "" || full != address && at.Port() == "":
+		return "", fmt.Errorf("%q is not the address of an agent; use the form 10.0.0.11:7482, a URL, or the absolute path of a socket", address)
+	}
+	return strings.TrimSuffix(at.String(), "/"), nil
+}
+
+// connectionKey identifies a cluster's entry together with the content of its credential files.
+type connectionKey [sha256.Size]byte
+
+// connect returns the cluster of an entry. It reuses a cluster in previous, with its open connections,
+// if neither the entry nor its credentials have changed.
+func connect(e Entry, files fileCache, timeout time.Duration, previous map[connectionKey]*Cluster) (*Cluster, connectionKey) {
+	c := &Cluster{Name: e.Name, Labels: e.Labels, Agents: e.Agents, timeout: timeout, err: e.err}
+	paths := e.mapPaths(func(path string) string { return strings.ReplaceAll(path, "{cluster}", e.Name) })
+	var data credentialData
+	for _, address := range e.Agents {
+		if c.err == nil && !isSocket(address) {
+			data, c.err = paths.read(files)
+		}
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %v", e.Name, e.Labels, e.Agents, data, c.err))
+	if known, ok := previous[key]; ok {
+		return known, key
+	}
+	if c.err == nil {
+		c.agents, c.err = newAgents(e.Agents, paths, data)
+	}
+	return c, key
+}
+
+func newAgents(addresses []string, paths Credentials, d credentialData) (agents []*agent, err error) {
+	var trusted *x509.CertPool
+	if d.ca != "" {
+		if trusted = x509.NewCertPool(); !trusted.AppendCertsFromPEM([]byte(d.ca)) {
+			return nil, fmt.Errorf("%s contains no certificate: use the cluster's CA file, such as /etc/baton/tls/ca.crt", paths.CA)
+		}
+	}
+	var certificates []tls.Certificate
+	if d.cert != "" || d.key != "" {
+		pair, err := tls.X509KeyPair([]byte(d.cert), []byte(d.key))
+		if err != nil {
+			return nil, fmt.Errorf("load the client certificate %s: %w", paths.Cert, err)
+		}
+		certificates = append(certificates, pair)
+	}
+	for _, address := range addresses {
+		a := &agent{address: address}
+		if isSocket(address) {
+			a.client = api.NewClient(address)
+		} else if a.client, err = api.NewRemoteClient(address, d.token, trusted, certificates...); err != nil {
+			return nil, err
+		} else {
+			a.isAnonymous = d.token == "" && len(certificates) == 0
+		}
+		agents = append(agents, a)
+	}
+	return agents, nil
+}
+
+// isSilence reports whether an error only says that an agent did not respond.
+func isSilence(err error) bool {
+	_, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err)
+	_, isWrongName := errors.AsType[x509.HostnameError](err)
+	_, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+	return errors.Is(err, api.ErrUnreachable) && !isUnknownCA && !isWrongName && !isInvalid && !errors.Is(err, fs.ErrPermission)
+}

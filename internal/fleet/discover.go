@@ -1,0 +1,96 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/coord/store"
+)
+
+// EtcdSourceName is the name under which an unreachable etcd appears among the clusters. It stands for
+// the clusters that could not be listed, and is not a valid cluster name.
+const EtcdSourceName = "(etcd)"
+
+// Etcd is an external etcd that the clusters share as their store.
+type Etcd struct {
+	Endpoints    []string `yaml:"endpoints"`
+	CA           string   `yaml:"ca"`
+	Cert         string   `yaml:"cert"`
+	Key          string   `yaml:"key"`
+	User         string   `yaml:"user"`
+	PasswordFile string   `yaml:"password_file"`
+}
+
+// ListSockets returns an entry for every agent socket in a directory. A socket has the name of its
+// cluster.
+func ListSockets(dir string) (entries []Entry, err error) {
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, fmt.Errorf("list the agents' sockets: %w", err)
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("list the agents' sockets: %w", err)
+	}
+	for _, f := range files {
+		if name, ok := strings.CutSuffix(f.Name(), ".sock"); ok && config.IsClusterName(name) {
+			entries = append(entries, Entry{Name: name, Agents: []string{filepath.Join(dir, f.Name())}})
+		}
+	}
+	return entries, nil
+}
+
+// discoverInEtcd returns an entry for every cluster in an external etcd, with the URLs that its agents
+// have published. It only reads.
+func discoverInEtcd(ctx context.Context, e Etcd, timeout time.Duration) (entries []Entry, err error) {
+	backend, err := e.dial()
+	if err != nil {
+		return nil, err
+	}
+	defer backend.Close()
+	ctx, cancel := context.WithTimeout(ctx, timeout*time.Duration(1+len(e.Endpoints)))
+	defer cancel()
+	clusters, err := store.ListClusters(ctx, backend)
+	if err != nil {
+		return nil, fmt.Errorf("etcd at %s: %w", strings.Join(e.Endpoints, ", "), err)
+	}
+	for name, facts := range clusters {
+		entry := Entry{Name: name}
+		for _, f := range facts {
+			if address, err := normalizeAgent(f.AgentURL); err == nil && !isSocket(address) {
+				entry.Agents = append(entry.Agents, address)
+			}
+		}
+		if len(entry.Agents) == 0 {
+			entry.err = errors.New("no agent has published its address in etcd: set http.listen and upgrade the agents, or list them in the fleet file")
+		}
+		if config.IsClusterName(name) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries, nil
+}
+
+func (e Etcd) dial() (*store.Etcd, error) {
+	o := store.DialOptions{Endpoints: e.Endpoints, User: e.User}
+	if e.PasswordFile != "" {
+		password, err := config.ReadPasswordFile(e.PasswordFile)
+		if err != nil {
+			return nil, fmt.Errorf("etcd.password_file: %w", err)
+		}
+		o.Password = password.Reveal()
+	}
+	if files := (pki.Files{CA: e.CA, Cert: e.Cert, Key: e.Key}); files != (pki.Files{}) {
+		var err error
+		if o.TLS, err = files.ClientTLS(); err != nil {
+			return nil, fmt.Errorf("etcd: %w", err)
+		}
+	}
+	return store.Dial(o)
+}

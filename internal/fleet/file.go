@@ -1,0 +1,145 @@
+package fleet
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/baton-db/baton/internal/config"
+)
+
+// File is the content of a fleet file. Its credentials are the defaults of all clusters.
+type File struct {
+	Credentials `yaml:",inline"`
+	Etcd        Etcd    `yaml:"etcd"`
+	Clusters    []Entry `yaml:"clusters"`
+}
+
+// Entry describes how to reach one cluster.
+type Entry struct {
+	Name        string   `yaml:"name"`
+	Agents      []string `yaml:"agents,flow,omitempty"`
+	Credentials `yaml:",inline"`
+	Labels      map[string]string `yaml:"labels,flow,omitempty"`
+
+	place string // file and line of the entry, for messages
+	err   error  // why the cluster cannot be queried
+}
+
+// Label names follow the rule of Prometheus, because service discovery passes them on.
+var labelNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
+
+const labelNameRule = "a name of letters, digits and underscores that begins with a letter"
+
+// LoadFile reads a fleet file. The error lists all problems. Relative paths in the file are resolved
+// against its directory.
+func LoadFile(path string) (File, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return File{}, fmt.Errorf("read the fleet file: %w; create it with `baton fleet add`", err)
+	}
+	return parseFile(path, config.DecodeToUTF8(content))
+}
+
+func parseFile(path string, content []byte) (File, error) {
+	var f File
+	decoder := yaml.NewDecoder(bytes.NewReader(content))
+	decoder.KnownFields(true)
+	var problems []string
+	err := decoder.Decode(&f)
+	if typeErr, ok := errors.AsType[*yaml.TypeError](err); ok {
+		for _, text := range typeErr.Errors {
+			problems = append(problems, describeYAMLError(path, text))
+		}
+	} else if err != nil && !errors.Is(err, io.EOF) {
+		return File{}, errors.New(describeYAMLError(path, strings.TrimPrefix(err.Error(), "yaml: ")))
+	}
+	if !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF) {
+		problems = append(problems, path+": the file has several YAML documents; remove the line ---")
+	}
+
+	var positions struct{ Clusters []yaml.Node }
+	_ = yaml.Unmarshal(content, &positions) // The errors were reported above.
+	positions.Clusters = slices.DeleteFunc(positions.Clusters, func(n yaml.Node) bool { return n.Kind == yaml.ScalarNode || n.Kind == yaml.SequenceNode })
+	resolve := func(file string) string {
+		if file == "" || filepath.IsAbs(file) {
+			return file
+		}
+		return filepath.Join(filepath.Dir(path), file)
+	}
+	f.Credentials = f.mapPaths(resolve)
+	for _, file := range []*string{&f.Etcd.CA, &f.Etcd.Cert, &f.Etcd.Key, &f.Etcd.PasswordFile} {
+		*file = resolve(*file)
+	}
+	for i := range f.Clusters {
+		e := &f.Clusters[i]
+		e.Credentials, e.place = e.mapPaths(resolve), path
+		if i < len(positions.Clusters) {
+			e.place = fmt.Sprintf("%s:%d", path, positions.Clusters[i].Line)
+		}
+		for _, problem := range e.normalize() {
+			problems = append(problems, e.place+": "+problem)
+		}
+	}
+	if len(problems) > 0 {
+		return File{}, errors.New(strings.Join(problems, "\n"))
+	}
+	return f, nil
+}
+
+// normalize converts the agents' addresses to URLs, and returns the problems of the entry.
+func (e *Entry) normalize() (problems []string) {
+	if !config.IsClusterName(e.Name) {
+		problems = append(problems, fmt.Sprintf("%q is not a cluster name; set name to the name that `baton status` shows", e.Name))
+	}
+	for i, address := range e.Agents {
+		var err error
+		if e.Agents[i], err = normalizeAgent(address); err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Labels)) {
+		if !labelNamePattern.MatchString(name) {
+			problems = append(problems, fmt.Sprintf("%q is not a label name; use %s", name, labelNameRule))
+		}
+	}
+	return problems
+}
+
+var (
+	unknownKeyPattern = regexp.MustCompile(`field (.*) not found in type fleet\.(\w+)`)
+	wrongTypePattern  = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
+	validKeys         = map[string]string{
+		"File":  "ca, token_file, cert, key, etcd and clusters",
+		"Entry": "name, agents, ca, token_file, cert, key and labels",
+		"Etcd":  "endpoints, ca, cert, key, user and password_file",
+	}
+)
+
+// describeYAMLError rewrites an error of the YAML decoder without the names of Go types.
+func describeYAMLError(path, text string) string {
+	if m := unknownKeyPattern.FindStringSubmatch(text); m != nil {
+		text = strings.Replace(text, m[0], fmt.Sprintf("unknown key %q; the valid keys here are %s", m[1], validKeys[m[2]]), 1)
+	} else if m := wrongTypePattern.FindStringSubmatch(text); m != nil {
+		expected := "keys with values, such as {name: value}"
+		if m[1] == "string" {
+			expected = "a single value"
+		} else if strings.HasPrefix(m[1], "[]") {
+			expected = "a list, such as [a, b]"
+		}
+		text = strings.Replace(text, m[0], "expected "+expected, 1)
+	}
+	if rest, ok := strings.CutPrefix(text, "line "); ok {
+		return path + ":" + rest
+	}
+	return path + ": " + text
+}

@@ -1,0 +1,286 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// Health says how urgently a cluster needs an operator.
+type Health string
+
+// The values of Health.
+const (
+	HealthCritical Health = "critical" // clients cannot write, or the next failure will cause harm
+	HealthUnknown  Health = "unknown"  // the current state is not known
+	HealthWarning  Health = "warning"
+	HealthOK       Health = "ok"
+)
+
+// worstFirst is the order in which clusters and problems are shown.
+var worstFirst = []Health{HealthCritical, HealthUnknown, HealthWarning, HealthOK}
+
+func compareHealth(a, b Health) int {
+	return cmp.Compare(slices.Index(worstFirst, a), slices.Index(worstFirst, b))
+}
+
+// The states of a cluster in addition to the phases of its record.
+const (
+	StateUnknown   = "unknown"
+	StateObserving = "observing" // the agents are in observe mode, and there is no record
+	StateStarting  = "starting"  // the agents have not created the first record yet
+)
+
+// Summary is the state of one cluster in the fleet's list. Values that are not known are omitted.
+type Summary struct {
+	Name   string            `json:"name"`
+	Labels map[string]string `json:"labels,omitempty"`
+	Kind   string            `json:"kind,omitempty"` // "database" or "service"
+	Health Health            `json:"health"`
+	State  string            `json:"state"`
+	// Readiness says whether a failover would work if the primary's host were lost now.
+	Readiness cluster.ReadinessState `json:"readiness,omitempty"`
+	Epoch     cluster.Epoch          `json:"epoch,omitempty"`
+	Primary   cluster.NodeName       `json:"primary,omitempty"`
+	Site      string                 `json:"site,omitempty"` // the primary's site
+	Online    int                    `json:"online,omitempty"`
+	Nodes     int                    `json:"nodes,omitempty"`
+	// Lag is the highest replication lag. LagAtLeast is true if it is only a lower bound.
+	Lag            *timeline.Millis `json:"lag_ms,omitempty"`
+	LagAtLeast     bool             `json:"lag_at_least,omitempty"`
+	ServerVersions []string         `json:"server_versions,omitempty"`
+	BatonVersions  []string         `json:"baton_versions,omitempty"`
+	// LastSwitch is the most recent failover or switchover.
+	LastSwitch *api.SwitchSummary `json:"last_switch,omitempty"`
+	Attention  []Problem          `json:"attention,omitempty"` // worst first
+	URL        string             `json:"url,omitempty"`       // the cluster's web UI
+	ObservedAt time.Time          `json:"observed_at"`
+}
+
+// Problem is one reason why a cluster needs attention.
+type Problem struct {
+	Health Health           `json:"health"`
+	Node   cluster.NodeName `json:"node,omitempty"`
+	Reason cluster.Reason   `json:"reason,omitempty"` // empty if the problem has no reason code
+	Detail string           `json:"detail,omitempty"`
+}
+
+// String returns the problem as one line without control characters.
+func (p Problem) String() string {
+	text := p.Detail
+	if p.Reason != "" && (text == "" || text == api.Withheld) {
+		text = string(p.Reason)
+	} else if p.Reason != "" {
+		text = string(p.Reason) + ": " + text
+	}
+	if p.Node != "" {
+		text = string(p.Node) + ": " + text
+	}
+	return timeline.Sanitize(text)
+}
+
+// NeedsAttention reports whether the cluster has a problem or its state is unknown.
+func (s Summary) NeedsAttention() bool { return s.Health != HealthOK }
+
+// LagText returns the highest replication lag as text, or "" if it is unknown.
+func (s Summary) LagText() string {
+	return api.NodeStatus{Lag: s.Lag, LagAtLeast: s.LagAtLeast}.LagText()
+}
+
+// IsCurrent reports whether the observation shows the cluster's current state. An agent that is cut
+// off from the store has only the last state that it saw, and the other nodes may have failed over.
+func (o Observation) IsCurrent() bool { return o.Err == nil && !o.Status.Store.Unreachable }
+
+// Summary returns the cluster's row in the fleet's list.
+func (o Observation) Summary() Summary {
+	s := Summary{Name: o.Cluster.Name, Labels: o.Cluster.Labels, Health: HealthOK, State: StateUnknown, URL: o.webURL(),
+		Attention: o.problems(), ObservedAt: o.At.UTC().Truncate(time.Millisecond)}
+	if len(s.Attention) > 0 {
+		s.Health = s.Attention[0].Health
+	}
+	if !o.IsCurrent() {
+		return s
+	}
+
+	st := o.Status
+	s.Kind, s.State = "database", stateOf(st)
+	if st.Service {
+		s.Kind = "service"
+	}
+	s.Epoch, s.Primary, s.Online, s.Nodes, s.LastSwitch = st.Epoch, st.Primary, st.Online, len(st.Nodes), st.LastSwitch
+	if st.Readiness != nil {
+		s.Readiness = st.Readiness.State
+	}
+	for _, n := range st.Nodes {
+		if n.Name == st.Primary {
+			s.Site = n.Site
+		}
+		s.ServerVersions, s.BatonVersions = addVersion(s.ServerVersions, n.ServerVersion), addVersion(s.BatonVersions, n.Build)
+		if n.Lag != nil && n.CanLag() && n.RuntimeRole != api.RoleUnreachable && (s.Lag == nil || *n.Lag > *s.Lag) {
+			s.Lag, s.LagAtLeast = n.Lag, n.LagAtLeast
+		}
+	}
+	return s
+}
+
+func stateOf(st api.Status) string {
+	switch {
+	case st.HasRecord:
+		return string(st.Phase)
+	case st.Mode == cluster.ModeObserve:
+		return StateObserving
+	}
+	return StateStarting
+}
+
+// addVersion adds a version to a sorted set.
+func addVersion(all []string, version string) []string {
+	if i, found := slices.BinarySearch(all, version); !found && version != "" {
+		return slices.Insert(all, i, version)
+	}
+	return all
+}
+
+// webURL returns the address of the cluster's web UI, preferably on the agent that has responded.
+func (o Observation) webURL() string {
+	candidates := []string{o.Agent}
+	for _, n := range o.Status.Nodes {
+		if n.RuntimeRole != api.RoleUnreachable {
+			candidates = append(candidates, n.AgentURL)
+		}
+	}
+	for _, address := range append(candidates, o.Cluster.Agents...) {
+		if url, err := normalizeAgent(address); err == nil && !isSocket(url) {
+			return url + "/"
+		}
+	}
+	return ""
+}
+
+// problems returns the reasons why the cluster needs attention, worst first.
+func (o Observation) problems() (all []Problem) {
+	st := o.Status
+	switch {
+	case o.Err != nil:
+		return []Problem{{Health: HealthUnknown, Detail: o.Err.Error()}}
+	case st.Store.Unreachable:
+		return []Problem{{Health: HealthUnknown, Node: st.Node, Reason: cluster.StoreUnavailable,
+			Detail: fmt.Sprintf("no agent that responds can reach the store; the last known state is %s, epoch %d", st.Headline(), st.Epoch)}}
+	}
+	for _, conflict := range o.Conflicts {
+		all = append(all, Problem{Health: HealthCritical, Detail: conflict})
+	}
+	all = append(all, clusterProblems(st)...)
+	for _, n := range st.Nodes {
+		all = append(all, nodeProblems(st, n)...)
+	}
+	if r := st.Readiness; r != nil && r.State != cluster.FailoverReady && st.HasRecord {
+		for _, why := range r.Reasons {
+			// Asynchronous replication is a choice of the operator, and would flag the cluster forever.
+			isListed := slices.ContainsFunc(all, func(p Problem) bool { return p.Reason == why.Reason })
+			if why.Reason != cluster.Asynchronous && !isListed {
+				all = append(all, Problem{Health: HealthWarning, Node: why.Node, Reason: why.Reason, Detail: why.Detail})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Problem) int { return compareHealth(a.Health, b.Health) })
+	return all
+}
+
+func clusterProblems(st api.Status) (all []Problem) {
+	unsteady := Problem{Health: HealthCritical, Detail: st.Headline()}
+	if st.Verdict != nil {
+		unsteady.Reason, unsteady.Detail = st.Verdict.Reason, st.Verdict.Detail
+	}
+	switch state := stateOf(st); {
+	case state == StateObserving:
+		all = append(all, Problem{Health: HealthWarning, Reason: cluster.ObserveOnly, Detail: "Baton does not fail over in observe mode"})
+	case st.Phase == cluster.PhaseHandoff:
+		all = append(all, Problem{Health: HealthWarning, Reason: cluster.PrimaryChangeInProgress, Detail: st.Headline()})
+	case st.Phase != cluster.PhaseSteady || state == StateStarting:
+		all = append(all, unsteady)
+	case slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == st.Primary && !isServing(st, n) }):
+		all = append(all, Problem{Health: HealthCritical, Node: st.Primary, Detail: st.Terminology().Text("the primary does not serve clients")})
+	}
+	if p := st.Paused; p != nil {
+		all = append(all, Problem{Health: HealthWarning, Reason: cluster.ClusterPaused, Detail: describeOperatorAction(p.By, p.Why)})
+	}
+	return all
+}
+
+// isServing reports whether a node is the primary and accepts clients in the current epoch.
+func isServing(st api.Status, n api.NodeStatus) bool {
+	return n.RuntimeRole == api.RolePrimary && n.Serving == st.Epoch && n.Server == cluster.ServerUp
+}
+
+func describeOperatorAction(by, why string) string {
+	if why == "" || why == api.Withheld {
+		return "by " + by
+	}
+	return "by " + by + ": " + why
+}
+
+func nodeProblems(st api.Status, n api.NodeStatus) (all []Problem) {
+	warn := func(reason cluster.Reason, detail string) []Problem {
+		return append(all, Problem{Health: HealthWarning, Node: n.Name, Reason: reason, Detail: detail})
+	}
+	if i := slices.IndexFunc(st.Maintenance, func(m cluster.Maintenance) bool { return m.Node == n.Name }); i >= 0 {
+		return warn(cluster.RejectedMaintenance, describeOperatorAction(st.Maintenance[i].By, st.Maintenance[i].Why)) // other problems are expected
+	}
+	if n.RuntimeRole == api.RoleUnreachable {
+		return warn("", "its agent does not respond") // its last report is outdated
+	}
+	for _, c := range n.Conditions {
+		switch entry, _ := reasons.Explain(c.Reason); entry.Severity {
+		case reasons.Normal, reasons.Notice:
+		case reasons.Critical:
+			all = append(all, Problem{Health: HealthCritical, Node: n.Name, Reason: c.Reason, Detail: c.Detail})
+		default:
+			all = warn(c.Reason, c.Detail)
+		}
+	}
+	switch {
+	case len(all) > 0: // the conditions explain the rest
+	case n.Held != "":
+		all = warn(cluster.RejectedOnHold, n.Held)
+	case st.HasRecord && st.Phase == cluster.PhaseSteady && !st.Service && n.CanLag() && !n.Receiving:
+		all = warn("", "it does not replicate")
+	case n.ConfigDiffers:
+		all = warn(cluster.ConfigDiffers, "its settings differ from those of "+string(st.Node))
+	}
+	return all
+}
+
+// Report is the list of the clusters, worst first. It is the JSON output of `baton fleet status`.
+type Report struct {
+	Clusters []Summary `json:"clusters"`
+	Total    int       `json:"total"`
+	OK       int       `json:"ok"`
+	Warning  int       `json:"warning"`
+	Unknown  int       `json:"unknown"`
+	Critical int       `json:"critical"`
+}
+
+// NewReport summarizes the observations that a filter has selected.
+func NewReport(all []Observation, filter Filter) Report {
+	r := Report{Clusters: []Summary{}, Total: len(all)}
+	counts := map[Health]*int{HealthOK: &r.OK, HealthWarning: &r.Warning, HealthUnknown: &r.Unknown, HealthCritical: &r.Critical}
+	for _, o := range all {
+		s := o.Summary()
+		if o.Err == nil && !filter.CanEvaluate(o) {
+			s.Attention = append(s.Attention, Problem{Health: HealthWarning,
+				Detail: "it is unknown whether the cluster has a node on " + filter.Host + ": use a token, or upgrade its agents"})
+			s.Health = s.Attention[0].Health
+		}
+		r.Clusters = append(r.Clusters, s)
+		*counts[s.Health]++
+	}
+	slices.SortStableFunc(r.Clusters, func(a, b Summary) int { return cmp.Or(compareHealth(a.Health, b.Health), cmp.Compare(a.Name, b.Name)) })
+	return r
+}
