@@ -93,7 +93,7 @@ func configuredAddresses(c *config.Config) api.ConfiguredAddresses {
 // isWaitReason reports whether a reason means that the cluster is waiting for something.
 func isWaitReason(why cluster.Reason) bool {
 	switch why {
-	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingCatchUp,
+	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingOtherSite, cluster.AwaitingCatchUp,
 		cluster.AwaitingDrain, cluster.AwaitingEpochMarker,
 		cluster.AwaitingEndpoints, cluster.AwaitingDetach, cluster.AwaitingNodes, cluster.NoEligibleCandidate:
 		return true

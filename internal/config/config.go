@@ -176,12 +176,22 @@ type Durability struct {
 	Acks  int                       `key:"acks"`
 	Alone cluster.EmptyAckSetPolicy `key:"alone"`
 	// AcrossSites requires a replica in another site to acknowledge each commit.
-	AcrossSites bool `key:"across_sites"`
+	AcrossSites AcrossSitesMode `key:"across_sites"`
 	// DisconnectForeignReplicas lets the primary disconnect semi-synchronous replicas outside the cluster.
 	DisconnectForeignReplicas bool `key:"disconnect_foreign_replicas"`
 
 	BackFill time.Duration `key:"back_fill"`
 }
+
+// AcrossSitesMode is the value of durability.across_sites.
+type AcrossSitesMode string
+
+// The values of durability.across_sites.
+const (
+	AcrossSitesOff    AcrossSitesMode = "false"  // any replica may acknowledge
+	AcrossSitesOn     AcrossSitesMode = "true"   // another site acknowledges while one is available
+	AcrossSitesStrict AcrossSitesMode = "strict" // commits wait until another site acknowledges
+)
 
 // Timing holds the durations and limits of the failover protocol.
 type Timing struct {
@@ -350,7 +360,8 @@ func (c *Config) Settings() cluster.Settings {
 		MaxBlock: c.Timing.MaxBlock, CatchUp: c.Timing.CatchUp,
 		PromoteStallTimeout: c.Timing.PromoteStall, AckLeaveTimeout: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,
 		Durability: c.Durability.Mode, Acks: c.Durability.Acks, OnEmptyAckSet: c.Durability.Alone,
-		AcrossSites: c.Durability.AcrossSites, BackFill: c.Durability.BackFill,
+		AcrossSites:       c.Durability.AcrossSites == AcrossSitesOn || c.Durability.AcrossSites == AcrossSitesStrict,
+		StrictAcrossSites: c.Durability.AcrossSites == AcrossSitesStrict, BackFill: c.Durability.BackFill,
 		FailOverOn: c.Health.failoverCheckNames(),
 		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour, ManualSites: c.Automation.ManualSites,
 		Rejoin: cluster.RejoinPolicy{Acknowledged: c.Rejoin.Acknowledged, Unacknowledged: c.Rejoin.Unacknowledged},

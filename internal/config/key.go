@@ -12,20 +12,21 @@ type ValueKind string
 
 // The types of configuration values.
 const (
-	Text       ValueKind = "text"
-	File       ValueKind = "path"
-	Choice     ValueKind = "choice"
-	Integer    ValueKind = "number"
-	Ratio      ValueKind = "ratio"
-	Duration   ValueKind = "duration"
-	Size       ValueKind = "size"
-	Rate       ValueKind = "size per second"
-	Boolean    ValueKind = "true or false"
-	IP         ValueKind = "IP address"
-	StringList ValueKind = "list"
-	PortList   ValueKind = "list of ports"
-	BlockList  ValueKind = "list of blocks"
-	Override   ValueKind = "block"
+	Text            ValueKind = "text"
+	File            ValueKind = "path"
+	Choice          ValueKind = "choice"
+	Integer         ValueKind = "number"
+	Ratio           ValueKind = "ratio"
+	Duration        ValueKind = "duration"
+	Size            ValueKind = "size"
+	Rate            ValueKind = "size per second"
+	Boolean         ValueKind = "true or false"
+	BooleanOrStrict ValueKind = "true, false or strict"
+	IP              ValueKind = "IP address"
+	StringList      ValueKind = "list"
+	PortList        ValueKind = "list of ports"
+	BlockList       ValueKind = "list of blocks"
+	Override        ValueKind = "block"
 )
 
 // Key defines one key of baton.yaml: its type, range, default and documentation.

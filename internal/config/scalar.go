@@ -20,6 +20,8 @@ func (k Key) parseInto(v reflect.Value, text string) (problem, remedy string) {
 		return k.assignNumber(v, text)
 	case Boolean:
 		return k.assignBoolean(v, text)
+	case BooleanOrStrict:
+		return k.assignBooleanOrStrict(v, text)
 	case IP:
 		return k.assignIP(v, text)
 	case Choice:
@@ -154,6 +156,21 @@ func (k Key) assignBoolean(v reflect.Value, text string) (problem, remedy string
 		remedy = "use false"
 	}
 	return fmt.Sprintf("%q is neither true nor false", text), remedy
+}
+
+// assignBooleanOrStrict stores "true", "false" or "strict". It accepts the same spellings of a boolean
+// as assignBoolean.
+func (k Key) assignBooleanOrStrict(v reflect.Value, text string) (problem, remedy string) {
+	if strings.EqualFold(text, string(AcrossSitesStrict)) {
+		v.SetString(string(AcrossSitesStrict))
+		return "", ""
+	}
+	var enabled bool
+	if problem, _ := k.assignBoolean(reflect.ValueOf(&enabled).Elem(), text); problem != "" {
+		return fmt.Sprintf("%q is not a valid value", text), "use " + string(BooleanOrStrict)
+	}
+	v.SetString(strconv.FormatBool(enabled))
+	return "", ""
 }
 
 func (k Key) assignIP(v reflect.Value, text string) (problem, remedy string) {

@@ -200,7 +200,7 @@ func (x configValue) yamlNode() *yaml.Node {
 			all.Content = append(all.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.Itoa(port)})
 		}
 		return all
-	case x.v.Kind() == reflect.String || x.key.Kind == IP:
+	case x.v.Kind() == reflect.String && x.key.Kind != BooleanOrStrict || x.key.Kind == IP:
 		return stringNode(text)
 	}
 	return &yaml.Node{Kind: yaml.ScalarNode, Value: text}

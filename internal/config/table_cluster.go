@@ -109,9 +109,10 @@ func durabilityKeys() []Key {
 		newChoiceKey("durability.alone", "policy", "continue", "wait").withDefault("continue").sameOnAllNodes().
 			withDoc("In lossless mode: what the primary does when no replica is left to acknowledge. continue: confirm commits, raise an alert, and allow only a node with this primary's data to be elected.",
 				"wait: block commits until a replica is available again."),
-		newKey("durability.across_sites", Boolean).withDefault("true").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
+		newKey("durability.across_sites", BooleanOrStrict).withDefault("true").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. Waiting for another site adds one round trip between sites to each commit.",
-				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. Commits are then faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost."),
+				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. Commits are then faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost.",
+				"If strict, replicas in the primary's site never acknowledge instead, whatever durability.alone says. A site that is cut off then confirms no commit, so baton recover loses no acknowledged write. But writes stop while no other site acknowledges (no-remote-ack)."),
 		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode: disconnect a semi-synchronous replica that is not a cluster node whenever its acknowledgement alone could confirm a commit (semi-sync-stranger). The replica stops receiving; other connections from its host are not affected.",
 				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),

@@ -187,6 +187,10 @@ func (l *loader) validateInterfaceName(path, name string) {
 func (l *loader) validateDurability() {
 	c, d := l.cfg, l.cfg.Durability
 	replicas := len(c.Settings().NonCascadingDataNodes()) - 1
+	if d.AcrossSites == AcrossSitesStrict && !c.Settings().IsStrictAcrossSites() {
+		l.reportError("durability.across_sites", "strict needs durability.mode: lossless, and data nodes in at least two sites (nodes with follows do not count)",
+			"use across_sites: true until the cluster has both")
+	}
 	if d.Mode == cluster.Async {
 		for _, key := range []string{"acks", "alone", "across_sites"} {
 			if path := "durability." + key; l.isKeySet(path) {

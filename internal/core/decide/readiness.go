@@ -78,7 +78,7 @@ func (w World) dataLossRisks(winner cluster.NodeName) []cluster.ReadinessReason 
 	case slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 }):
 		all = append(all, cluster.ReadinessReason{Reason: cluster.Asynchronous,
 			Detail: "commits do not wait for any replica, so the newest transactions may exist only on the primary"})
-	case len(q.Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait:
+	case len(q.Members) == 0 && !w.Settings.WaitsOnEmptyAckSet():
 		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
 			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
 	}
@@ -168,7 +168,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 
 // wouldBlockCommits reports whether commits would wait indefinitely with the ack set of q.
 func (w World) wouldBlockCommits(q cluster.AckQuorum) bool {
-	return len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait)
+	return len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.WaitsOnEmptyAckSet())
 }
 
 func blockedCommitsReason(q cluster.AckQuorum) cluster.ReadinessReason {
