@@ -182,7 +182,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
-	l.Host.AddressCount = len(c.Addresses)
+	l.Host.AddressCount, l.Host.AddressCountBySite = len(c.AddressesOf(c.Node)), countWriterVIPsBySite(c)
 	l.renewer = &leaseRenewer{
 		holder: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.incarnation, ExternalStore: l.ExternalStore}, renew: a.renewLease,
 		extendInKernel: a.host.extendKernelLease, log: a.Log,

@@ -22,6 +22,7 @@ func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Connectio
 		return nil
 	}
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Terms: a.settings.Terminology(), Log: a.Log,
+		HasNoVIPs:    func(n cluster.NodeName) bool { return len(c.AddressesOf(n)) == 0 },
 		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
 		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
 	if c.HasPeerTLS() {
@@ -32,11 +33,11 @@ func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Connectio
 	return clientconn.NewConnectionTracker(o)
 }
 
-// serviceAddresses returns the addresses and ports that move with the primary role. Clients of a
-// node's own address cannot be reset after a failover, because that address is lost with its host.
+// serviceAddresses returns the addresses and ports that move to this node with the primary role. Clients
+// of a node's own address cannot be reset after a failover, because that address is lost with its host.
 func serviceAddresses(c *config.Config) []netip.AddrPort {
 	var all []netip.AddrPort
-	for _, a := range c.Addresses {
+	for _, a := range c.AddressesOf(c.Node) {
 		for _, port := range fencedTrafficScope(c).Ports {
 			all = append(all, netip.AddrPortFrom(a.Address, port))
 		}
@@ -49,7 +50,7 @@ func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	l := api.ConnectionTable{Connections: []api.Connection{}}
 	k := a.host.clientLedger
 	if k == nil {
-		l.StaleReason = "this node tracks no connections: it is a witness, the cluster has no VIP (addresses), " +
+		l.StaleReason = "this node tracks no connections: it is a witness, it has no VIP (addresses), " +
 			"or connections.limit is 0"
 		return l, nil
 	}

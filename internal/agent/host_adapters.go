@@ -129,9 +129,9 @@ func otherServerAddrs(c *config.Config) map[cluster.NodeName]netip.AddrPort {
 	return all
 }
 
-// writerVIPConfig returns the configuration of the VIPs that point to the primary.
+// writerVIPConfig returns the configuration of the VIPs that this node binds as the primary.
 func writerVIPConfig(c *config.Config) (vip.Config, error) {
-	return vipGroupConfig(c, "", c.Addresses)
+	return vipGroupConfig(c, "", c.AddressesOf(c.Node))
 }
 
 // vipGroupConfig returns the configuration of one group of VIPs.

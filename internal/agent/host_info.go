@@ -25,6 +25,9 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasPeerTLS()}
+	if len(c.SiteVIPs()) > 0 {
+		s.SiteVIPs, s.NameTTL = true, c.LongestNameTTL()
+	}
 	for _, check := range c.Service.Checks {
 		timing := api.HealthCheckTiming{Name: check.Name, Every: check.Every, Timeout: check.Timeout, Fall: check.Fall}
 		if timing.DetectionTime() > s.SlowestCheck.DetectionTime() {
@@ -82,7 +85,7 @@ func registerQueryHandler[T any](link *peer.Link, path string, local func(contex
 func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	c := a.Config
 	var addresses []hostnet.VIPBinding
-	for _, addr := range c.Addresses {
+	for _, addr := range c.AddressesOf(c.Node) {
 		b := hostnet.VIPBinding{Address: addr.Address}
 		if !c.IsWitness() {
 			b.Interface = addr.Interface

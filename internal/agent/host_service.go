@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/servicecheck"
@@ -83,7 +84,8 @@ func (h *serviceHost) vipsOfFencedNode() []netip.Addr {
 	r, facts := h.executor.ClusterState()
 	previous := facts[r.Previous]
 	isFailover := r.Phase == cluster.PhaseElecting || r.Phase == cluster.PhasePromoting
-	if isFailover && previous.FencedEpoch+1 == r.Epoch && len(previous.Addresses) == len(h.scope.Only) {
+	hasAll := !slices.ContainsFunc(h.scope.Only, func(ip netip.Addr) bool { return !slices.Contains(previous.Addresses, ip.String()) })
+	if isFailover && previous.FencedEpoch+1 == r.Epoch && hasAll {
 		return h.scope.Only
 	}
 	return nil

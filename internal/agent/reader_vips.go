@@ -25,20 +25,24 @@ const readerVIPGroup = "readers"
 // initReaderVIPs sets up the management of reader VIPs on this host.
 func (h *hostComponents) initReaderVIPs(a *Agent) error {
 	c := a.Config
-	cfg, err := vipGroupConfig(c, readerVIPGroup, c.Readers.Addresses)
+	cfg, err := vipGroupConfig(c, readerVIPGroup, c.ReaderAddressesOf(c.Node))
 	if err != nil {
 		return err
 	}
 	removeStaleVIPs(cfg, a.Log)
-	if len(cfg.Addresses) == 0 {
+	if len(c.Readers.Addresses) == 0 {
 		return nil
 	}
-	if h.readerVIPs, err = vip.New(cfg, a.Log); err != nil {
-		return err
+	var local readervip.VIPSet = readervip.NoVIPs{}
+	if len(cfg.Addresses) > 0 {
+		if h.readerVIPs, err = vip.New(cfg, a.Log); err != nil {
+			return err
+		}
+		local = h.readerVIPs
 	}
 	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fencedTrafficScope(c).Ports, MaxLag: c.Readers.MaxLag,
 		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, AssignmentTTL: c.ReaderVIPHoldTime(), Settings: a.settings,
-		VIPs: h.readerVIPs, Log: a.Log,
+		VIPs: local, Sites: map[netip.Addr]string{}, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
 		Members: func() vip.NodesByMAC {
 			_, facts := h.executor.ClusterState()
@@ -60,7 +64,9 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 		}}
 
 	for _, address := range c.Readers.Addresses {
-		o.Addresses = append(o.Addresses, address.Address)
+		if slices.ContainsFunc(a.settings.DataNodes(), func(n cluster.NodeName) bool { return address.IsUsableIn(c.SiteOf(n)) }) {
+			o.Addresses, o.Sites[address.Address] = append(o.Addresses, address.Address), address.Site
+		}
 	}
 	slices.SortFunc(o.Addresses, netip.Addr.Compare)
 	h.readerVIPHolder = readervip.New(o)
@@ -80,7 +86,7 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 
 // attachReaderVIPsToLoop passes the MAC addresses of the reader VIPs to the main loop.
 func (h *hostComponents) attachReaderVIPsToLoop(l *loop) {
-	if h.readerVIPHolder == nil {
+	if h.readerVIPs == nil {
 		return
 	}
 	l.addLocalMACs(h.readerVIPs.MACs())
@@ -92,6 +98,9 @@ func (h *hostComponents) startReaderVIPWorkers(ctx context.Context, a *Agent) {
 		return
 	}
 	a.startGoroutine(func() { h.readerVIPHolder.Run(ctx) })
+	if h.readerVIPs == nil {
+		return
+	}
 	a.startGoroutine(func() { h.readerVIPHolder.HandleVIPConflicts(ctx, h.readerVIPs.Events()) })
 	a.startGoroutine(func() {
 		if err := h.readerVIPs.Run(ctx); err != nil && ctx.Err() == nil {

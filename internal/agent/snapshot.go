@@ -67,25 +67,26 @@ func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 		return nil
 	}
 	for i, e := range c.Endpoints {
-		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.EndpointKindOf(i), CacheTTL: c.EndpointTTL(i)})
+		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.EndpointKindOf(i), CacheTTL: c.EndpointTTL(i),
+			IsName: e.Hostname() != "", Site: e.Site})
 	}
 	return all
 }
 
 // configuredAddresses returns the hosts' addresses and the VIPs.
 func configuredAddresses(c *config.Config) api.ConfiguredAddresses {
-	p := api.ConfiguredAddresses{Hosts: map[cluster.NodeName]netip.Addr{}, Ports: map[cluster.NodeName]int{}}
+	p := api.ConfiguredAddresses{Hosts: map[cluster.NodeName]netip.Addr{}, Ports: map[cluster.NodeName]int{}, Sites: map[netip.Addr]string{}}
 	for _, n := range c.Nodes {
 		p.Hosts[n.Name] = n.Address
 		if n.Role == cluster.DataRole && !c.IsService() {
 			p.Ports[n.Name] = c.ServerConfigOf(n.Name).Port
 		}
 	}
-	for _, a := range c.Addresses {
-		p.Writers = append(p.Writers, a.Address)
-	}
-	for _, a := range c.Readers.Addresses {
-		p.Readers = append(p.Readers, a.Address)
+	p.Writers, p.Readers = config.IPsOf(c.Addresses), config.IPsOf(c.Readers.Addresses)
+	for _, a := range slices.Concat(c.Addresses, c.Readers.Addresses) {
+		if a.Site != "" {
+			p.Sites[a.Address] = a.Site
+		}
 	}
 	return p
 }

@@ -24,13 +24,16 @@ const (
 	strayVIPPath = "stray" // another node reports that it removed a stray VIP
 )
 
-// listWriterVIPs returns the VIPs that point to the primary.
-func listWriterVIPs(c *config.Config) []netip.Addr {
-	var ips []netip.Addr
-	for _, v := range c.Addresses {
-		ips = append(ips, v.Address)
+// listWriterVIPs returns the VIPs that this node binds while it is the primary.
+func listWriterVIPs(c *config.Config) []netip.Addr { return config.IPsOf(c.AddressesOf(c.Node)) }
+
+// countWriterVIPsBySite returns how many VIPs a primary binds in each site.
+func countWriterVIPsBySite(c *config.Config) map[string]int {
+	counts := map[string]int{}
+	for _, n := range c.Nodes {
+		counts[n.Site] = len(c.AddressesOf(n.Name))
 	}
-	return ips
+	return counts
 }
 
 // initLinkProber opens the network prober with which this host checks VIPs on other hosts.
@@ -55,7 +58,7 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			return netcheck.CheckResponse{}, err
 		}
 		prober, _ := a.Config.NodeByName(from)
-		return netcheck.CheckVIPs(ctx, h.linkProber, q, listWriterVIPs(a.Config), prober.Address, a.vipProbeTarget(from)), nil
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, config.IPsOf(a.Config.AddressesOf(from)), prober.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSONHandler(check))
@@ -105,7 +108,7 @@ func (l *loop) addLocalMACs(macs []string, err error) {
 // attachVIPChecks connects the main loop to the component that asks other nodes to check the VIPs.
 func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	if h.linkProber != nil && len(l.MACs) == 0 {
-		l.addLocalMACs(h.linkProber.MACs(listWriterVIPs(a.Config)))
+		l.addLocalMACs(h.linkProber.MACs(config.IPsOf(a.Config.Addresses)))
 	}
 	if h.writerVIPs == nil || a.peerLink == nil || h.observeOnly {
 		return
@@ -140,7 +143,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: listWriterVIPs(a.Config),
+	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: config.IPsOf(a.Config.Addresses),
 		HasFence: h.writerVIPs != nil, Terms: a.settings.Terminology(), Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,10 @@ type ClientPath struct {
 	// Tickle is true if Baton sends TCP tickle ACKs, so that the clients of a lost host notice that
 	// their connections are dead.
 	Tickle bool
+	// SiteVIPs is true if a failover to another site changes the VIP. NameTTL is then the longest
+	// TTL of the DNS names that follow the primary there, or nil if there is no such name.
+	SiteVIPs bool
+	NameTTL  *time.Duration
 	// SlowestCheck is the health check of a service that takes longest to detect a failure. It is
 	// zero if there is no check.
 	SlowestCheck HealthCheckTiming
@@ -73,7 +78,27 @@ func clientDelays(s Snapshot, clientPath ClientPath, b OutageEstimate, past []ti
 	if len(neighbours.hosts) > 0 {
 		all = append(all, neighbours.outagePhases(past)...)
 	}
-	return append(all, idleClientDelays(clientPath, b, past)...)
+	return slices.Concat(all, idleClientDelays(clientPath, b, past), otherSiteDelays(clientPath, b))
+}
+
+// otherSiteDelays returns the additional delays when the primary moves to another site, where the
+// old site's VIP cannot follow it.
+func otherSiteDelays(clientPath ClientPath, b OutageEstimate) []OutagePhase {
+	if !clientPath.SiteVIPs {
+		return nil
+	}
+	cached := OutagePhase{Name: "move to another site: cached DNS answers",
+		Source: "no DNS name leads to the other site's VIP: clients must know every VIP"}
+	if ttl := clientPath.NameTTL; ttl != nil {
+		cached.Duration = new(timeline.Millis(*ttl))
+		cached.Source = "at most: the TTL; until then, clients try the old site's VIP and wait for their connect timeout"
+	}
+	open := OutagePhase{Name: "move to another site: connections to a lost host",
+		Source: "they cannot be reset from another site: each client waits for its own keepalive or timeout"}
+	if h, known := clientPath.hostInspectionResult(b.Primary); known && h.ClientConnections != nil {
+		open.Source += fmt.Sprintf(" (%d connected now)", h.ClientConnections.Connections)
+	}
+	return []OutagePhase{cached, open}
 }
 
 // arpNeighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or

@@ -39,6 +39,17 @@ type ConfiguredAddresses struct {
 	Hosts            map[cluster.NodeName]netip.Addr
 	Ports            map[cluster.NodeName]int // the ports of the database servers
 	Writers, Readers []netip.Addr             // the VIPs for writers and the VIPs for readers
+	Sites            map[netip.Addr]string    // the site of each VIP that has one
+}
+
+// inSite returns those of the given VIPs that are limited to a site.
+func (c ConfiguredAddresses) inSite(vips []netip.Addr, site string) (all []string) {
+	for _, a := range vips {
+		if site != "" && c.Sites[a] == site {
+			all = append(all, a.String())
+		}
+	}
+	return all
 }
 
 // BuildInventory lists the hosts and then the endpoints. Configured values are always present.
@@ -65,7 +76,7 @@ func BuildInventory(s Snapshot) []Item {
 	addVIPs := func(addresses []netip.Addr, role string) {
 		for _, a := range addresses {
 			all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: formatAddr(a), Kind: KindVIP, Role: role,
-				Address: formatAddr(a), Target: holders[formatAddr(a)]})
+				Address: formatAddr(a), Target: holders[formatAddr(a)], Site: s.Addresses.Sites[a]})
 		}
 	}
 	addVIPs(s.Addresses.Writers, RoleWriters)
@@ -77,7 +88,7 @@ func BuildInventory(s Snapshot) []Item {
 	}
 	for _, e := range s.Endpoints {
 		all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: e.Name, Kind: e.Kind, Role: RoleWriters,
-			Target: string(targets[e.Name])})
+			Target: string(targets[e.Name]), Site: e.Site})
 	}
 	return all
 }

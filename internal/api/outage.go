@@ -109,6 +109,11 @@ type EndpointDelay struct {
 	Kind       string                 `json:"kind"`
 	UpdateTime timeline.DurationStats `json:"led"` // time it took to point the endpoint to a new primary
 	CacheTTL   *timeline.Millis       `json:"cached_ms,omitempty"`
+	// AcrossSitesOnly is true for a DNS name that points to the VIP of the primary's site. It adds a
+	// delay only when the primary moves to another site.
+	AcrossSitesOnly bool `json:"across_sites_only,omitempty"`
+	// Site is set if the endpoint follows the primary only within that site.
+	Site string `json:"site,omitempty"`
 	// Calls has the endpoint's call latencies since the managing agent started. It is nil if no
 	// agent has called the endpoint.
 	Calls *convergence.EndpointLatency `json:"calls,omitempty"`
@@ -127,6 +132,8 @@ type EndpointSetting struct {
 	Kind string
 	// CacheTTL is how long clients may cache the endpoint's previous target. Zero means no caching.
 	CacheTTL time.Duration
+	IsName   bool   // the endpoint is a DNS name
+	Site     string // the only site in which the endpoint follows the primary, if any
 }
 
 // maxRecentSwitches is the number of recent failovers and switchovers that are shown with the
@@ -144,9 +151,11 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	if t := x.SwitchoverEstimate; t != nil {
 		b.Scenarios = append(b.Scenarios, switchoverScenario(s.Settings, *t, past))
 	}
+	primary, _ := s.Settings.Node(b.Primary)
 	for _, r := range s.Endpoints {
 		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeStats(past,
 			timeline.StepDuration(timeline.Step("endpoint "+r.Name)))}
+		delay.Site, delay.AcrossSitesOnly = r.Site, r.IsName && len(s.Addresses.inSite(s.Addresses.Writers, primary.Site)) > 0
 		if r.CacheTTL > 0 {
 			delay.CacheTTL = new(timeline.Millis(r.CacheTTL))
 		}

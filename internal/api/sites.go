@@ -35,6 +35,7 @@ func siteStatuses(s Snapshot) []SiteStatus {
 	var all []SiteStatus
 	for _, name := range names {
 		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name)}
+		site.Addresses, site.Readers = s.Addresses.inSite(s.Addresses.Writers, name), s.Addresses.inSite(s.Addresses.Readers, name)
 		site.IfLost = ForecastLoss(s, site.Nodes)
 		all = append(all, site)
 	}

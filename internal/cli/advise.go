@@ -94,10 +94,10 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", StripControlChars(d.Cluster), d.Title)), StripControlChars(d.From))
 	w := NewTable(b)
 	for _, way := range d.PrimaryAddresses {
-		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", StripControlChars(way.HostPort()), way.What)
+		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", StripControlChars(way.HostPort()), StripControlChars(way.Describe()))
 	}
 	for _, way := range d.Readers {
-		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", StripControlChars(way.HostPort()), way.What)
+		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", StripControlChars(way.HostPort()), StripControlChars(way.Describe()))
 	}
 	for _, name := range d.Proxies {
 		fmt.Fprintf(w, "  points to the primary\t%s\tat the address where it listens for clients\n", StripControlChars(name))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -55,6 +54,7 @@ func (e *Env) gatherAdviceInput(ctx context.Context) (clientAdviceInput, error) 
 	k.facts.Lease = time.Duration(st.Lease.LengthMS) * time.Millisecond
 	if len(k.facts.PrimaryAddresses) == 0 {
 		k.facts.PrimaryAddresses = primaryVIPs(st)
+		k.facts.HasSiteVIPs = slices.ContainsFunc(st.Sites, func(s api.SiteStatus) bool { return len(s.Addresses) > 0 })
 	}
 	b, err := client.OutageEstimate(ctx)
 	if err != nil {
@@ -84,7 +84,11 @@ func primaryVIPs(st api.Status) (all []advise.ConnectAddress) {
 			continue
 		}
 		for _, a := range n.Addresses {
-			all = append(all, advise.ConnectAddress{Host: a, Port: 3306, What: "a VIP; the default port is assumed"})
+			vip := advise.ConnectAddress{Host: a, Port: 3306, What: "a VIP; the default port is assumed"}
+			if slices.ContainsFunc(st.Sites, func(s api.SiteStatus) bool { return slices.Contains(s.Addresses, a) }) {
+				vip.Site = n.Site
+			}
+			all = append(all, vip)
 		}
 	}
 	return all
@@ -94,12 +98,12 @@ func primaryVIPs(st api.Status) (all []advise.ConnectAddress) {
 // configuration alone.
 func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 	port := c.Server.Port
-	f := advise.ClusterInfo{Lease: c.Timing.Lease}
+	f := advise.ClusterInfo{Lease: c.Timing.Lease, HasSiteVIPs: len(c.SiteVIPs()) > 0}
 	for _, a := range c.Addresses {
-		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP"})
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP", Site: a.Site})
 	}
 	for _, a := range c.Readers.Addresses {
-		f.Readers = append(f.Readers, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP"})
+		f.Readers = append(f.Readers, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP", Site: a.Site})
 	}
 	for i := range c.Endpoints {
 		addEndpoint(&f, c, i)
@@ -128,18 +132,18 @@ func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 // addresses, the configuration has only the management address and not the client address.
 func addEndpoint(f *advise.ClusterInfo, c *config.Config, i int) {
 	endpoint, port := c.Endpoints[i], c.Server.Port
-	name := cmp.Or(endpoint.DNS.Name, endpoint.Route53.Name, endpoint.Cloudflare.Name, endpoint.AliDNS.Name,
-		endpoint.DNSPod.Name)
+	name := endpoint.Hostname()
 	switch kind := c.EndpointKindOf(i); {
 	case name != "":
-		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: name, Port: port, Name: true, TTL: c.EndpointTTL(i), What: "a DNS name"})
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: name, Port: port, Name: true, TTL: c.EndpointTTL(i), What: "a DNS name",
+			Site: endpoint.Site})
 	case endpoint.AWSSecondaryIP.Address.IsValid():
 		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
-			What: "a cloud IP address"})
+			What: "a cloud IP address", Site: endpoint.Site})
 	case endpoint.MySQLRouter.Listen != "":
 		at, _ := netip.ParseAddrPort(endpoint.MySQLRouter.Listen)
 		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: at.Addr().String(), Port: int(at.Port()),
-			What: "MySQL Router, for clients on its host"})
+			What: "MySQL Router, for clients on its host", Site: endpoint.Site})
 	case slices.Contains([]string{"haproxy", "proxysql", "nginx"}, kind):
 		f.Proxies = append(f.Proxies, fmt.Sprintf("%s (%s)", endpoint.Name, kind))
 	}

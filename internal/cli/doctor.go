@@ -161,6 +161,12 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 		if r.CacheTTL != nil {
 			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.Duration().Round(time.Millisecond)))
 		}
+		if r.AcrossSitesOnly {
+			delay = "none within a site; to another site: " + delay
+		}
+		if r.Site != "" {
+			delay += "; only in site " + StripControlChars(r.Site)
+		}
 		if r.Calls != nil {
 			delay += "; " + endpointCallsText(*r.Calls)
 		}

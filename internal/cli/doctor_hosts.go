@@ -64,7 +64,7 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 			name = ""
 		}
 		if len(h.Paths) == 0 {
-			fmt.Fprintf(t, "  %s\tinspected; the cluster has no VIP\n", name)
+			fmt.Fprintf(t, "  %s\tinspected; it has no VIP\n", name)
 		}
 		for _, m := range h.Missing {
 			fmt.Fprintf(t, "  \tnot read: %s\n", StripControlChars(m))

@@ -56,7 +56,8 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 		Example: `  baton init --cluster shop --data db1=10.77.0.11 --data db2=10.77.0.12 \
     --witness w1=10.77.0.20 --address 10.77.0.50@eth0
   baton init --cluster shop --profile fast --data db1=10.0.0.1@paris \
-    --data db2=10.0.0.2@paris --data db3=10.0.1.1@lyon
+    --data db2=10.0.0.2@paris --data db3=10.0.1.1@lyon \
+    --address 10.0.0.50@eth0@paris --address 10.0.1.50@eth0@lyon
   baton init --cluster edge --service 80,443 --check http://127.0.0.1/health \
     --data lb1=10.0.0.21 --data lb2=10.0.0.22 --witness db1=10.0.0.11 --address 10.0.0.60@eth0
   baton init --from shop.yaml`,
@@ -84,7 +85,7 @@ func (n *initFlags) registerFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&n.cluster, "cluster", "", "`name` of the cluster")
 	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server or the service, as `NAME=ADDRESS[@SITE]`; can be repeated")
 	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node that only votes, as `NAME=ADDRESS[@SITE]`")
-	cmd.Flags().StringArrayVar(&n.addresses, "address", nil, "a virtual IP (VIP) for the clients, as `ADDRESS@INTERFACE`")
+	cmd.Flags().StringArrayVar(&n.addresses, "address", nil, "a virtual IP (VIP) for the clients, as `ADDRESS@INTERFACE[@SITE]`")
 	cmd.Flags().StringVar(&n.socket, "server-socket", "",
 		"unix `socket` of the servers (default: the distribution's path)")
 	cmd.Flags().StringVar(&n.unit, "server-unit", "",
@@ -140,8 +141,13 @@ func (n initFlags) options() (generate.Options, error) {
 	add(cluster.WitnessRole, "witness", n.witnesses)
 	for _, text := range n.addresses {
 		address, device, ok := strings.Cut(text, "@")
+		device, site, hasSite := strings.Cut(device, "@")
 		if !ok || address == "" || device == "" {
 			refuse("--address %s: write ADDRESS@INTERFACE, such as 10.77.0.50@eth0", text)
+			continue
+		}
+		if hasSite && site == "" {
+			refuse("--address %s: write the site after the second @, such as %sparis", text, text)
 			continue
 		}
 		ip, err := netip.ParseAddr(address)
@@ -149,7 +155,7 @@ func (n initFlags) options() (generate.Options, error) {
 			refuse("--address %s: %q is not an IP address; use a value such as 10.77.0.50@%s", text, address, device)
 			continue
 		}
-		o.Addresses = append(o.Addresses, config.Address{Address: ip, Interface: device})
+		o.Addresses = append(o.Addresses, config.Address{Address: ip, Interface: device, Site: site})
 	}
 
 	errs = append(errs, n.service.applyTo(&o))

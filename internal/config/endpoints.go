@@ -131,6 +131,29 @@ func (c *Config) EndpointTTL(i int) time.Duration {
 	return 0
 }
 
+// Hostname returns the DNS name that the endpoint manages, or "" if it is of another kind.
+func (e Endpoint) Hostname() string {
+	return cmp.Or(e.DNS.Name, e.Route53.Name, e.Cloudflare.Name, e.AliDNS.Name, e.DNSPod.Name)
+}
+
+// LongestNameTTL returns the longest TTL of the DNS names that follow the primary to every site, or
+// nil if there is no such name.
+func (c *Config) LongestNameTTL() *time.Duration {
+	var all []time.Duration
+	for i, e := range c.Endpoints {
+		if e.Hostname() != "" && e.Site == "" {
+			all = append(all, c.EndpointTTL(i))
+		}
+	}
+	if c.DNS.Zone != "" {
+		all = append(all, c.DNS.TTL)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return new(slices.Max(all))
+}
+
 // EndpointKinds returns the names of all supported kinds of endpoints.
 func EndpointKinds() []string {
 	var kinds []string

@@ -40,6 +40,8 @@ type Target struct {
 	// Planned is true in a switchover. The old primary is alive and cooperates, so the endpoint may
 	// be set up on the new primary before it is removed from the old one.
 	Planned bool
+	// Previous is the primary before Node, if there was one. Observe leaves it empty.
+	Previous cluster.NodeName
 	// Replicas lists the healthy replicas, if the endpoint publishes them.
 	Replicas ReplicaList
 	// ReplicasUnobservable is set by Observe if the endpoint can read back only the primary.

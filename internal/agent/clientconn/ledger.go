@@ -54,6 +54,9 @@ type Options struct {
 	Services     []netip.AddrPort // the addresses that clients connect to
 	Limit        int
 	ScanInterval func() time.Duration // how often this host's connections are scanned
+	// HasNoVIPs reports whether a node is in a site without VIPs, and so tracks no connections. If it
+	// is nil, all nodes have VIPs.
+	HasNoVIPs func(cluster.NodeName) bool
 	// Stream requests another node's list of client connections. It is nil if there is no direct
 	// link between the agents.
 	Stream       func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
@@ -116,7 +119,7 @@ func (k *ConnectionTracker) Run(ctx context.Context) {
 		switch {
 		case primary == k.Self:
 			work.Go(func() { k.runScans(epochCtx) })
-		case primary != "" && k.Stream != nil:
+		case primary != "" && k.Stream != nil && k.tracksConnections(primary):
 			work.Go(func() { k.syncFromPrimary(epochCtx, primary) })
 		}
 
@@ -127,6 +130,11 @@ func (k *ConnectionTracker) Run(ctx context.Context) {
 		end()
 		work.Wait()
 	}
+}
+
+// tracksConnections reports whether a node lists its client connections while it is the primary.
+func (k *ConnectionTracker) tracksConnections(n cluster.NodeName) bool {
+	return k.HasNoVIPs == nil || !k.HasNoVIPs(n)
 }
 
 // runScans scans this host's connections periodically until ctx is cancelled.

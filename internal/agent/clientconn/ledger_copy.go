@@ -151,6 +151,8 @@ func (k *ConnectionTracker) Snapshot() Snapshot {
 	case known.Why != "":
 	case primary == "":
 		known.Why = k.Terms.Text("no primary is serving clients")
+	case !k.tracksConnections(primary):
+		known.Why = "the site of " + string(primary) + " has no VIP, so its connections are not tracked"
 	case primary != k.Self && k.Stream == nil:
 		known.Why = "there is no direct link to the other agents (tls)"
 	case known.At == 0:

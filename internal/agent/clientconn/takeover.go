@@ -3,6 +3,8 @@ package clientconn
 import (
 	"context"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -144,23 +146,31 @@ func (t *StaleConnResetter) resetClientConnections(ctx context.Context, o connRe
 
 // sendTickleACKs sends one TCP ACK packet per connection, so that the client detects the dead
 // connection. It skips connections that exist on this host: those clients have reconnected, some of
-// them from the same port.
+// them from the same port. It also skips connections to a VIP of another site, because the clients'
+// responses would not reach this host.
 func (t *StaleConnResetter) sendTickleACKs(ctx context.Context, o connResetRequest) (summary string, err error) {
 	local, err := t.localConnections(ctx)
 	if err != nil {
 		return "none notified", err
 	}
 	var gone []tickle.Connection
+	inOtherSite := 0
 	for _, e := range o.Entries {
-		if !local[e.Connection] {
+		switch {
+		case !slices.ContainsFunc(t.ledger.Services, func(s netip.AddrPort) bool { return s.Addr() == e.Local.Addr().Unmap() }):
+			inOtherSite++
+		case !local[e.Connection]:
 			gone = append(gone, tickle.Connection(e.Connection))
 		}
 	}
 
 	sent, err := tickle.Send(ctx, gone, tickle.Options{IsAllowed: func() bool { return t.ownsVIPs(o.epoch) }})
 	summary = fmt.Sprintf("%d notified", sent.Connections)
-	if n := len(o.Entries) - len(gone); n > 0 {
+	if n := len(o.Entries) - len(gone) - inOtherSite; n > 0 {
 		summary += fmt.Sprintf(", %d already reconnected", n)
+	}
+	if inOtherSite > 0 {
+		summary += fmt.Sprintf(", %d cannot be reset from this site", inOtherSite)
 	}
 	if sent.Failed > 0 {
 		summary += fmt.Sprintf(", %d failed (%v)", sent.Failed, sent.FirstErr)

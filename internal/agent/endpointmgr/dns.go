@@ -6,15 +6,21 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/cloud"
+	"github.com/baton-db/baton/internal/endpoint/dns/record"
 	"github.com/baton-db/baton/internal/endpoint/dns/rfc2136"
 )
 
 func newDNSEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	d := o.DNS
 	return rfc2136.Open(o.Name, rfc2136.Options{Name: d.Name, Zone: d.Zone, TTL: d.TTL, SwitchTTL: d.SwitchTTL,
-		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, WallClock: o.wall,
+		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, SiteVIPs: o.siteVIPs(), WallClock: o.wall,
 		Key:     rfc2136.Key{Name: d.Key, Algorithm: d.Algorithm, Secret: o.secret.Reveal()},
 		Servers: config.ParseDNSServers(d.Servers), Resolvers: config.ParseDNSServers(d.Resolvers)})
+}
+
+// siteVIPs returns the VIPs that DNS names publish in place of the nodes' own addresses.
+func (o endpointParams) siteVIPs() record.SiteVIPs {
+	return record.SiteVIPs{ByNode: o.config.SiteVIPs(), Self: o.config.Node}
 }
 
 func newRoute53Endpoint(o endpointParams) (endpoint.Endpoint, error) {
@@ -59,5 +65,6 @@ func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.Zo
 		return nil, err
 	}
 	return cloud.OpenDNSEndpoint(o.Name, cloud.DNSOptions{Name: n.Name, Zone: zone, TTL: n.TTL, SwitchTTL: n.SwitchTTL,
-		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
+		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeByAddress, SiteVIPs: o.siteVIPs(),
+		Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
 }

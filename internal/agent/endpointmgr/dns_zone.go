@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
@@ -17,6 +18,7 @@ type Zone struct {
 	*server.Server
 	maxLag            time.Duration
 	fallbackToPrimary bool // route readers to the primary if no replica is healthy
+	readerVIPs        []config.Address
 }
 
 // OpenZone creates the zone, or returns nil if none is configured. It does not start serving.
@@ -27,7 +29,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	}
 
 	z := server.Zone{Name: d.Zone, Cluster: c.Cluster, NameServers: d.NameServers, Primary: d.Primary,
-		Replicas: d.Replicas, TTL: d.TTL, MaxStaleness: d.Stale}
+		Replicas: d.Replicas, TTL: d.TTL, MaxStaleness: d.Stale, SiteVIPs: c.SiteVIPs()}
 	if c.IsService() {
 		z.SRVService = c.Cluster
 	}
@@ -49,7 +51,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 			}
 		}
 	}
-	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary}
+	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary, readerVIPs: c.Readers.Addresses}
 }
 
 // OnTick passes the current primary and the healthy replicas to the DNS server.
@@ -70,5 +72,29 @@ func (z *Zone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	if len(now.Replicas) == 0 && z.fallbackToPrimary && now.Primary != "" {
 		now.Replicas = []cluster.NodeName{now.Primary}
 	}
+	now.ReaderVIPs = z.boundSiteReaderVIPs(n, in.Settings, now.Replicas)
 	z.SetSnapshot(now.WithSerial(z.CurrentSnapshot(), newest))
+}
+
+// boundSiteReaderVIPs returns the reader VIPs with a site that each of the given nodes has bound. It
+// omits the nodes of a site in which none is bound, so that their own addresses are published.
+func (z *Zone) boundSiteReaderVIPs(n *node.Node, settings cluster.Settings, readable []cluster.NodeName) (bound map[cluster.NodeName][]netip.Addr) {
+	for _, vip := range z.readerVIPs {
+		holder := slices.IndexFunc(readable, func(name cluster.NodeName) bool {
+			return slices.Contains(n.Cache.Facts[name].Value.Readers, vip.Address.String())
+		})
+		if vip.Site == "" || holder < 0 {
+			continue
+		}
+		if bound == nil {
+			bound = map[cluster.NodeName][]netip.Addr{}
+		}
+		for _, name := range settings.NodesInSite(vip.Site) {
+			if _, listed := bound[name]; !listed {
+				bound[name] = nil
+			}
+		}
+		bound[readable[holder]] = append(bound[readable[holder]], vip.Address)
+	}
+	return bound
 }

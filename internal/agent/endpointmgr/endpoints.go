@@ -75,7 +75,7 @@ func Open(o Options) (*Manager, error) {
 }
 
 func (s *Manager) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
-	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port}
+	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port, isActiveIn: e.IsActiveIn}
 	if e.Replicas {
 		one.replicas = &replicaListTracker{}
 	}
@@ -119,7 +119,7 @@ func (s *Manager) HasSessions() bool {
 // OnTick sets the desired target of every endpoint. Shared endpoints point to this node as soon as
 // its firewall gate admits clients; once its lease has expired, this node no longer changes them.
 // Host-local endpoints point to the primary named in the cluster record. A stopping agent changes
-// no endpoints.
+// no endpoints, and an endpoint of one site is left unchanged while the primary is in another.
 func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
@@ -135,6 +135,9 @@ func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) 
 		if e.hostLocal {
 			target = localTarget
 		}
+		if target.Node != "" && !e.isActiveIn(s.opts.Config.SiteOf(target.Node)) {
+			target = endpoint.Target{}
+		}
 		if e.port != 0 && target.Node != "" {
 			target.Port = e.port
 		}
@@ -149,7 +152,7 @@ func (s *Manager) targetForNode(n cluster.NodeName, r cluster.Record) endpoint.T
 		return endpoint.Target{}
 	}
 	return endpoint.Target{Epoch: r.Epoch, Node: n, Addresses: []netip.Addr{at.Addr()},
-		Port: int(at.Port()), Planned: r.Planned}
+		Port: int(at.Port()), Planned: r.Planned, Previous: r.Previous}
 }
 
 // onStateChange records an endpoint's new state and reports the status of all endpoints.

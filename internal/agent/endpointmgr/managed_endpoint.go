@@ -16,6 +16,7 @@ type managedEndpoint struct {
 	hostLocal     bool                // the endpoint serves only this host
 	port          int                 // the port of a service that the endpoint publishes; 0 for the default
 	replicas      *replicaListTracker // nil if the endpoint publishes no replicas
+	isActiveIn    func(site string) bool
 	state         endpoint.State
 	history       endpointTimeline
 	callLatencies callLatencies

@@ -50,7 +50,8 @@ type Options struct {
 	Self              cluster.NodeName
 	Agent             string // ID of this agent's current run
 	Addresses         []netip.Addr
-	Ports             []uint16 // database ports whose connections are reset when a VIP is removed
+	Sites             map[netip.Addr]string // the site of each VIP that only the nodes of one site may bind
+	Ports             []uint16              // database ports whose connections are reset when a VIP is removed
 	MaxLag            time.Duration
 	FallbackToPrimary bool          // use the primary if no replica is healthy
 	AssignmentTTL     time.Duration // how long an assignment of reader VIPs is valid
@@ -273,9 +274,18 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	if r.FallbackToPrimary {
 		fallback = r.Self
 	}
-	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.assignments.HasRecentBindFailure(n, ip, now) }
+	barred := func(n cluster.NodeName, ip netip.Addr) bool {
+		return !r.isInSiteOfVIP(n, ip) || r.assignments.HasRecentBindFailure(n, ip, now)
+	}
 	r.desired = readers.AssignVIPs(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
+	maps.DeleteFunc(r.desired, func(ip netip.Addr, n cluster.NodeName) bool { return !r.isInSiteOfVIP(n, ip) }) // the fallback may be in another site
 	return r.assignments.Grant(from, r.desired, now), nil
+}
+
+// isInSiteOfVIP reports whether a node is in a site in which the VIP may be bound.
+func (r *Holder) isInSiteOfVIP(name cluster.NodeName, ip netip.Addr) bool {
+	n, _ := r.Settings.Node(name)
+	return r.Sites[ip] == "" || r.Sites[ip] == n.Site
 }
 
 // listBoundVIPs returns the reader VIPs that the kernel reports on this host.
@@ -391,6 +401,8 @@ func (r *Holder) describeUnboundVIPs(view clusterState, now cluster.Instant) str
 		}
 		switch to := r.desired[ip]; {
 		case !is || now.Sub(since) <= r.assignments.GrantDuration:
+		case to == "" && r.Sites[ip] != "":
+			all = append(all, fmt.Sprintf("%s is on no host: no replica in site %s is healthy and at most %s behind", ip, r.Sites[ip], r.MaxLag))
 		case to == "":
 			all = append(all, fmt.Sprintf("%s is on no host: no replica is healthy and at most %s behind", ip, r.MaxLag))
 		default:

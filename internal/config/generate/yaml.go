@@ -141,7 +141,11 @@ func formatVIPs(opts Options) string {
 	}
 	b.WriteString("addresses:\n")
 	for _, a := range opts.Addresses {
-		fmt.Fprintf(&b, "  - {address: %s, interface: %s}\n", formatIP(a.Address), Quote(a.Interface))
+		fmt.Fprintf(&b, "  - {address: %s, interface: %s", formatIP(a.Address), Quote(a.Interface))
+		if a.Site != "" {
+			fmt.Fprintf(&b, ", site: %s", Quote(a.Site))
+		}
+		b.WriteString("}\n")
 	}
 	return b.String()
 }

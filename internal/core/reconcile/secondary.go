@@ -150,12 +150,21 @@ func planVIPRelease(in Input, plan *Plan) {
 	}
 
 	p := in.Peers[in.Record.Primary]
-	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= in.Host.AddressCount
+	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= addressCountOf(in, in.Record.Primary)
 	if taken || in.Now >= giveUp {
 		plan.addStep(LaneAddress, Step{StepKind: StepReleaseAddresses})
 		return
 	}
 	plan.wakeNoLaterThan(giveUp)
+}
+
+// addressCountOf returns the number of VIPs that a node binds as the primary.
+func addressCountOf(in Input, name cluster.NodeName) int {
+	n, _ := in.Settings.Node(name)
+	if count, ok := in.Host.AddressCountBySite[n.Site]; ok {
+		return count
+	}
+	return in.Host.AddressCount
 }
 
 // planElectionPromise makes the node stop receiving and report its GTID position for an election.

@@ -152,11 +152,13 @@ type Host struct {
 	InheritedGate   bool
 	BlockedReplicas []cluster.NodeName // the nodes whose replication from this host is blocked
 	Blocked         []cluster.NodeName // the nodes whose database servers the firewall stops this host from reaching
-	AddressCount    int                // the number of VIPs of the cluster
-	BoundCount      int                // the number of VIPs bound on this host
-	ARPSilenced     bool
-	CanStartServer  bool // the configuration has a command to start the server
-	NoFirewall      bool // this host has no firewall, so it cannot block replication to any node
+	AddressCount    int                // the number of VIPs that this host binds as the primary
+	// AddressCountBySite has AddressCount for the hosts of each site, if the sites have different VIPs.
+	AddressCountBySite map[string]int
+	BoundCount         int // the number of VIPs bound on this host
+	ARPSilenced        bool
+	CanStartServer     bool // the configuration has a command to start the server
+	NoFirewall         bool // this host has no firewall, so it cannot block replication to any node
 	// UnfinishedReclone is set, with a description, if a replacement of the server's data has not
 	// finished.
 	UnfinishedReclone string

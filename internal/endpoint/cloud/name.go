@@ -27,7 +27,8 @@ type DNSOptions struct {
 	TTL, SwitchTTL, SwitchFor time.Duration
 	Cluster                   string // cluster name, stored in the epoch TXT record
 	// NodeOf returns the node whose server has the given address.
-	NodeOf func(netip.Addr) (cluster.NodeName, bool)
+	NodeOf   func(netip.Addr) (cluster.NodeName, bool)
+	SiteVIPs record.SiteVIPs
 	// Resolvers are DNS resolvers that clients use. They are expected to return the new address
 	// after a change.
 	Resolvers []netip.AddrPort
@@ -123,7 +124,7 @@ func OpenDNSEndpoint(name string, o DNSOptions) *DNSEndpoint {
 	}
 	o.Name = canonicalName(o.Name)
 	e := &DNSEndpoint{endpointName: name, options: o}
-	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.writeRecords,
+	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf, SiteVIPs: o.SiteVIPs}, Now: o.Now, Write: e.writeRecords,
 		TTLs:            record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
 		ResolverChecker: resolver.Checker{Name: o.Name, Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
 	return e

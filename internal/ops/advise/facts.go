@@ -23,6 +23,8 @@ type ClusterInfo struct {
 	// PrimaryAddresses point to the primary, the preferred one first. Readers point to the
 	// replicas.
 	PrimaryAddresses, Readers []ConnectAddress
+	// HasSiteVIPs is true if a failover to another site changes the VIP.
+	HasSiteVIPs bool
 	// Proxies lists the cluster's proxy endpoints by name and kind. Baton does not know at which
 	// address clients reach them.
 	Proxies []string
@@ -39,6 +41,16 @@ type ConnectAddress struct {
 	Name bool          `json:"name,omitempty"`
 	TTL  time.Duration `json:"-"`
 	What string        `json:"what,omitempty"` // description, such as "virtual IP"
+	// Site is set if the address leads only to the nodes of that site.
+	Site string `json:"site,omitempty"`
+}
+
+// Describe returns the kind of the address and, if it has one, its site.
+func (w ConnectAddress) Describe() string {
+	if w.Site == "" {
+		return w.What
+	}
+	return w.What + ", only within site " + w.Site
 }
 
 // HostPort returns the host and port, with an IPv6 address in brackets.
@@ -54,11 +66,12 @@ func (w ConnectAddress) BracketedHost() string {
 }
 
 // preferredAddress returns the address that a client should use, or a placeholder if none is known.
+// It prefers an address that follows the primary to every site.
 func (f ClusterInfo) preferredAddress() ConnectAddress {
 	if len(f.PrimaryAddresses) == 0 {
 		return ConnectAddress{Host: "PRIMARY", Port: 3306, What: "not known: replace it with the address that points to the primary"}
 	}
-	return f.PrimaryAddresses[0]
+	return f.PrimaryAddresses[max(0, slices.IndexFunc(f.PrimaryAddresses, func(w ConnectAddress) bool { return w.Site == "" }))]
 }
 
 // shortestTTLName returns the DNS name with the shortest TTL among the primary's addresses.
@@ -81,5 +94,6 @@ func (f ClusterInfo) assumptions() (all []string) {
 	assume(f.WaitTimeout != 0, "the servers' wait_timeout is not known: assuming the default, %s", formatDuration(defaultWaitTimeout))
 	assume(f.LongestStatement != 0, "the duration of your longest statement is not known: assuming %s (--longest)", formatDuration(defaultLongestStatement))
 	assume(len(f.PrimaryAddresses) != 0, "the address that points to the primary is not known: replace PRIMARY with it")
+	assume(f.preferredAddress().Site == "", "no known address follows the primary to another site: use a DNS endpoint, or give the client the address of every site")
 	return all
 }

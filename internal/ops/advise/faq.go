@@ -20,6 +20,13 @@ func buildFAQ(r timeouts) []Answer {
 			formatDuration(r.waitTimeout), formatDuration(r.lifetime.value), formatDuration(r.idle.value), formatDuration(r.pingInterval.value))},
 	}
 
+	if r.clusterInfo.HasSiteVIPs {
+		answer := "The old site's VIP is then on no host. Connections to a lost host cannot be reset from another site, so only TCP keepalive and the read timeout end them."
+		if r.otherSiteOutage > 0 {
+			answer += fmt.Sprintf(" New connections fail for up to %s, until the cached DNS answer expires: resolve the name again for every attempt.", formatDuration(r.otherSiteOutage))
+		}
+		all = append(all, Answer{"What happens after a failover to another site?", answer})
+	}
 	if len(r.clusterInfo.Proxies) > 0 {
 		all = append(all, Answer{"What about the timeouts of the proxies?", fmt.Sprintf(
 			"With %s, the proxy's timeout also closes idle connections (HAProxy: timeout client and timeout server; nginx: proxy_timeout; ProxySQL: mysql-wait_timeout). Set it longer than the ping interval.",

@@ -28,7 +28,10 @@ type timeouts struct {
 	retry           RetryPolicy
 
 	waitTimeout time.Duration // the servers' wait_timeout
-	clusterInfo ClusterInfo
+	// otherSiteOutage is how long a failover to another site lasts for a client that finds the site
+	// VIP through a DNS name. It is zero for other clients.
+	otherSiteOutage time.Duration
+	clusterInfo     ClusterInfo
 }
 
 // timeLimit is a duration with the reason for its value.
@@ -58,6 +61,12 @@ func deriveTimeouts(f ClusterInfo) (r timeouts) {
 	// reaches the new primary sooner.
 	r.connect = newTimeLimit(min(outage, 5*time.Second), "timeout of one connection attempt: about as long as a failover (%s); after that a new attempt is faster", outage)
 	r.acquireConnection = newTimeLimit(max(10*time.Second, 3*outage), "time to wait for a connection: longer than a failover (%s), so that the program waits instead of failing", outage)
+	if name := f.preferredAddress(); f.HasSiteVIPs && name.Name {
+		// A connection attempt that starts just before the TTL ends still goes to the old site's VIP.
+		r.otherSiteOutage = outage + name.TTL + r.connect.value
+		r.acquireConnection = newTimeLimit(max(r.acquireConnection.value, r.otherSiteOutage+outage),
+			"time to wait for a connection: longer than a failover to another site, including the TTL (%s), so that the program waits instead of failing", r.otherSiteOutage)
+	}
 	r.read = newTimeLimit(longest+outage, "read timeout: the longest statement (%s) plus a failover; a shorter value aborts slow statements", longest)
 	r.write = newTimeLimit(r.acquireConnection.value, "write timeout, until the server accepts the data")
 	r.pingTimeout = newTimeLimit(min(max(ceilSeconds(lease/2), time.Second), 3*time.Second), "ping timeout: after it the connection is closed")

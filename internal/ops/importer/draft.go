@@ -52,6 +52,7 @@ type address struct {
 	ip     netip.Addr
 	device string
 	mac    string
+	site   string
 	// replacedDevice is the network interface that an earlier imported file gave for this VIP, if
 	// it differs from the current one.
 	replacedDevice string

@@ -24,7 +24,7 @@ func (d *configDraft) buildResult(files []string) Result {
 	d.addHostAliasesToHooks()
 	d.applyHostPatterns()
 	for _, a := range d.flagValues.Addresses {
-		d.addAddress(address{ip: a.Address, device: a.Interface})
+		d.addAddress(address{ip: a.Address, device: a.Interface, site: a.Site})
 	}
 	d.disableVIPScripts()
 	d.adoptReplicationAccount()
@@ -132,7 +132,7 @@ func (d *configDraft) addAddress(a address) {
 		if d.addresses[i].device != a.device {
 			d.addresses[i].replacedDevice = d.addresses[i].device
 		}
-		d.addresses[i].device = a.device
+		d.addresses[i].device, d.addresses[i].site = a.device, a.site
 	}
 }
 

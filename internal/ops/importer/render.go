@@ -190,6 +190,9 @@ func (d *configDraft) addressesText() string {
 		if a.mac != "" {
 			fmt.Fprintf(&b, ", mac: %s", generate.Quote(a.mac))
 		}
+		if a.site != "" {
+			fmt.Fprintf(&b, ", site: %s", generate.Quote(a.site))
+		}
 		b.WriteString("}\n")
 	}
 	return b.String()

@@ -192,17 +192,19 @@ func ManualSteps(c *config.Config, n config.Node) []string {
 	}
 
 	var devices []string
-	for _, a := range c.Addresses {
-		devices = append(devices, a.Interface)
-	}
-	for _, a := range c.Readers.Addresses {
-		devices = append(devices, a.Interface)
+	for _, a := range slices.Concat(c.Addresses, c.Readers.Addresses) {
+		if a.IsUsableIn(n.Site) {
+			devices = append(devices, a.Interface)
+		}
 	}
 	slices.Sort(devices)
 	if devices = slices.Compact(devices); len(devices) > 0 {
 		add("%s must have the network interface %s for the virtual IPs", n.Name, strings.Join(devices, ", "))
 	}
 	for i, e := range c.Endpoints {
+		if !c.IsPerNodeEndpoint(i) && !e.IsActiveIn(n.Site) {
+			continue
+		}
 		switch kind := c.EndpointKindOf(i); kind {
 		case "bgp", "frr":
 			add("endpoint %s: the routers must accept %s as a neighbor", e.Name, n.Address)

@@ -176,16 +176,21 @@ func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 		block, group string
 		addresses    []config.Address
 	}{{"", "", c.Addresses}, {"readers.", "readers", c.Readers.Addresses}} {
-		if len(of.addresses) == 0 {
-			continue
-		}
 		set := vip.Config{Cluster: c.Cluster, Group: of.group}
-		for _, a := range of.addresses {
+		var keys []string // pairs of an entry's key in set and its key in the file
+		for i, a := range of.addresses {
+			if !a.IsUsableIn(c.Self().Site) {
+				continue
+			}
+			keys = append(keys, fmt.Sprintf("addresses[%d]", len(set.Addresses)), fmt.Sprintf("addresses[%d]", i))
 			mac, err := vip.ParseMAC(a.MAC, c.Cluster, a.Address)
 			if err != nil {
 				return nil, fmt.Errorf("check the VIP %s: %w", a.Address, err)
 			}
 			set.Addresses = append(set.Addresses, vip.Address{IP: a.Address, Interface: a.Interface, MAC: mac})
+		}
+		if len(set.Addresses) == 0 {
+			continue
 		}
 
 		for _, err := range flattenErrors(vip.CheckHost(set)) {
@@ -193,7 +198,8 @@ func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 			if !ok {
 				return nil, fmt.Errorf("check the VIPs: %w", err)
 			}
-			all = append(all, config.HostMismatch{Key: of.block + configErr.Key, Problem: configErr.Problem, Remedy: configErr.Hint})
+			key := of.block + strings.NewReplacer(keys...).Replace(configErr.Key)
+			all = append(all, config.HostMismatch{Key: key, Problem: configErr.Problem, Remedy: configErr.Hint})
 		}
 	}
 	return all, nil

@@ -2,6 +2,7 @@ package record
 
 import (
 	"context"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
@@ -28,21 +29,26 @@ func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
 // Maintain implements endpoint.PeriodicMaintainer. It updates the record's TTL to the value that applies
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
-	err := l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool { return have.Matches(want) && have.TTL == want.TTL })
+	err := l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool {
+		// A failover within a site does not shorten the TTL, because the address stays the same.
+		keepsNormalTTL := len(want.interchangeableNodes) > 0 && time.Duration(have.TTL)*time.Second == l.TTLs.Normal
+		return have.Matches(want) && (have.TTL == want.TTL || keepsNormalTTL)
+	})
 	if err != nil {
 		return err
 	}
-	return l.ResolverChecker.Check(ctx, target, l.Now())
+	return l.ResolverChecker.Check(ctx, l.SiteVIPs.publishedTarget(target), l.Now())
 }
 
 func (l *ManagedName) writeRecords(ctx context.Context, target endpoint.Target, isSatisfied func(Records, DesiredRecords) bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	want, err := NewDesiredRecords(l.Name.Name, l.Cluster, target, l.TTLs.TTLFor(target.Epoch, l.Now()))
+	want, err := NewDesiredRecords(l.Name.Name, l.Cluster, l.SiteVIPs.publishedTarget(target), l.TTLs.TTLFor(target.Epoch, l.Now()))
 	if err != nil {
 		return err
 	}
+	want.interchangeableNodes = l.SiteVIPs.interchangeableNodes(target)
 	return l.Write(ctx, want, func(have Records) bool { return isSatisfied(have, want) })
 }
 

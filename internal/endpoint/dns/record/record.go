@@ -64,7 +64,7 @@ func (h Records) EpochTXT() (EpochTXT, error) {
 // Matches reports whether the records equal the desired ones, ignoring the TTL.
 func (h Records) Matches(w DesiredRecords) bool {
 	stored, err := h.EpochTXT()
-	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.UnmanagedReason == "" &&
+	return err == nil && w.AcceptsEpochTXT(stored) && h.Alias == "" && h.UnmanagedReason == "" &&
 		slices.Equal(h.Addresses, []netip.Addr{w.Address})
 }
 
@@ -73,6 +73,18 @@ type DesiredRecords struct {
 	EpochTXT EpochTXT
 	Address  netip.Addr
 	TTL      uint32 // time to live in seconds
+
+	interchangeableNodes []cluster.NodeName // the nodes whose records also lead to this primary
+}
+
+// AcceptsEpochTXT reports whether an existing TXT record may stay. After a failover within a site,
+// the record of an earlier primary of that site stays, so that the zone does not change. Its epoch
+// still rejects every earlier primary of another site. A new generation always writes its epoch,
+// because a primary of the lost site that finds it there must stop.
+func (w DesiredRecords) AcceptsEpochTXT(stored EpochTXT) bool {
+	want := w.EpochTXT
+	return stored == want || stored.Cluster == want.Cluster && slices.Contains(w.interchangeableNodes, stored.Node) &&
+		stored.Epoch < want.Epoch && stored.Epoch.Generation() == want.Epoch.Generation()
 }
 
 // NewDesiredRecords returns the records that point a cluster's name to target.
@@ -80,7 +92,7 @@ func NewDesiredRecords(name, cluster string, target endpoint.Target, ttl uint32)
 	if target.Node == "" || len(target.Addresses) == 0 {
 		return DesiredRecords{}, fmt.Errorf("point %s to %s: the target has no address", name, target)
 	}
-	return DesiredRecords{EpochTXT{cluster, target.Epoch, target.Node}, target.Addresses[0].Unmap(), ttl}, nil
+	return DesiredRecords{EpochTXT: EpochTXT{cluster, target.Epoch, target.Node}, Address: target.Addresses[0].Unmap(), TTL: ttl}, nil
 }
 
 // Name is a DNS name that belongs to a cluster.
@@ -88,7 +100,8 @@ type Name struct {
 	Name    string // DNS name without the trailing dot
 	Cluster string
 	// NodeOf returns the node whose server has the given address.
-	NodeOf func(netip.Addr) (cluster.NodeName, bool)
+	NodeOf   func(netip.Addr) (cluster.NodeName, bool)
+	SiteVIPs SiteVIPs
 }
 
 // Target returns the target that the given DNS records point to. A name that does not exist has an
@@ -112,18 +125,22 @@ func (n Name) Target(have Records) (endpoint.Target, error) {
 	}
 
 	t := endpoint.Target{Addresses: have.Addresses}
-	node, known := n.NodeOf(have.Addresses[0])
+	stored, err := have.EpochTXT()
+	node, isSiteVIP := n.SiteVIPs.nodeBehind(have.Addresses[0], stored.Node)
+	known := isSiteVIP
+	if !isSiteVIP {
+		node, known = n.NodeOf(have.Addresses[0])
+	}
 	if !known {
 		return foreign(t, "points to %s, which is not the address of any node", have.Addresses[0])
 	}
 	t.Node = node
-	stored, err := have.EpochTXT()
 	switch {
 	case err != nil:
 		return foreign(t, "points to %s, but %s %v", have.Addresses[0], epochName, err)
 	case stored.Cluster != n.Cluster:
 		return foreign(t, "belongs to cluster %s, not %s, according to %s", stored.Cluster, n.Cluster, epochName)
-	case stored.Node == node:
+	case stored.Node == node || isSiteVIP:
 		t.Epoch = stored.Epoch
 	}
 

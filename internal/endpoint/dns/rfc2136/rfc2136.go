@@ -44,7 +44,8 @@ type Options struct {
 	Resolvers []netip.AddrPort
 	Cluster   string // cluster name, stored in the epoch TXT record
 	// NodeOf returns the node whose server has the given address.
-	NodeOf func(netip.Addr) (cluster.NodeName, bool)
+	NodeOf   func(netip.Addr) (cluster.NodeName, bool)
+	SiteVIPs record.SiteVIPs
 	// Now reads this host's clock; the default is clock.Now. WallClock returns the time that is
 	// used in signatures; the default is time.Now.
 	Now       func() cluster.Instant
@@ -80,7 +81,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 		o.WallClock = time.Now
 	}
 	e := &Endpoint{name: name, options: o}
-	e.ManagedName = record.ManagedName{Name: record.Name{Name: displayName(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
+	e.ManagedName = record.ManagedName{Name: record.Name{Name: displayName(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf, SiteVIPs: o.SiteVIPs}, Now: o.Now,
 		TTLs: record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
 		ResolverChecker: resolver.Checker{Name: displayName(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + inFlightMargin,
 			NodeOf: o.NodeOf},
@@ -130,7 +131,7 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 		case err != nil || stored.Cluster != want.EpochTXT.Cluster: // overwrite the DNS records: the configuration assigns the name to this cluster
 		case stored.Epoch > want.EpochTXT.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.EpochTXT.Epoch, Known: stored.Epoch}
-		case stored == want.EpochTXT:
+		case want.AcceptsEpochTXT(stored):
 			if err := s.readAddresses(e.options.Name, &have); err != nil {
 				return err
 			}

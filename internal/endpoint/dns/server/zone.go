@@ -10,6 +10,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ type Zone struct {
 	Name    string // zone name, for example shop.example.org
 	Cluster string
 	Nodes   []Node
+	// SiteVIPs has the VIP that is published in place of a node's address while it is the primary.
+	SiteVIPs map[cluster.NodeName]netip.Addr
 	// NameServers are the names in the NS records. The first one is also used in the SOA record. If
 	// the list is empty, the nodes' names in the zone are used.
 	NameServers []string
@@ -57,6 +60,9 @@ type Snapshot struct {
 	Primary cluster.NodeName
 	// Replicas is the sorted list of nodes that read-only clients connect to.
 	Replicas []cluster.NodeName
+	// ReaderVIPs has the addresses that are published for a node of Replicas in place of its own. A
+	// node with an empty list is left out, because another node of its site has the reader VIPs.
+	ReaderVIPs map[cluster.NodeName][]netip.Addr
 }
 
 // WithSerial returns s with a serial number derived from the previous snapshot. If the zone's
@@ -68,7 +74,8 @@ func (s Snapshot) WithSerial(before *Snapshot, newest cluster.Revision) Snapshot
 	s.Serial = uint32(newest)
 	switch {
 	case before == nil:
-	case before.Epoch == s.Epoch && before.Primary == s.Primary && slices.Equal(before.Replicas, s.Replicas):
+	case before.Epoch == s.Epoch && before.Primary == s.Primary && slices.Equal(before.Replicas, s.Replicas) &&
+		maps.EqualFunc(before.ReaderVIPs, s.ReaderVIPs, slices.Equal):
 		s.Serial = before.Serial
 	case int32(s.Serial-before.Serial) <= 0:
 		s.Serial = before.Serial + 1
@@ -109,21 +116,29 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 		add(&dns.NS{Hdr: head(c.origin, dns.TypeNS), Ns: name})
 	}
 	srvPrefix := "_" + cmp.Or(z.SRVService, "mysql") + "._tcp."
-	addTargets := func(label string, to []cluster.NodeName) {
+	addTargets := func(label string, to []cluster.NodeName, vips map[cluster.NodeName][]netip.Addr) {
 		for _, n := range z.Nodes {
 			if !slices.Contains(to, n.Name) {
 				continue
 			}
-			add(addressRecord(head, in(label), n.Address))
+			addresses, host := []netip.Addr{n.Address}, in(string(n.Name))
+			if own, ok := vips[n.Name]; ok {
+				addresses = own
+			} else if vip, ok := z.SiteVIPs[n.Name]; ok && n.Name == s.Primary {
+				addresses, host = []netip.Addr{vip}, in(z.Primary)
+			}
+			for _, a := range addresses {
+				add(addressRecord(head, in(label), a))
+			}
 			// Add an SRV record (RFC 2782) for clients that look up the port by service name.
-			add(&dns.SRV{Hdr: head(in(srvPrefix+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: in(string(n.Name))})
+			add(&dns.SRV{Hdr: head(in(srvPrefix+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: host})
 		}
 	}
 	for _, n := range z.Nodes {
 		add(addressRecord(head, in(string(n.Name)), n.Address))
 	}
-	addTargets(z.Primary, []cluster.NodeName{s.Primary})
-	addTargets(z.Replicas, s.Replicas)
+	addTargets(z.Primary, []cluster.NodeName{s.Primary}, nil)
+	addTargets(z.Replicas, s.Replicas, s.ReaderVIPs)
 	add(&dns.TXT{Hdr: head(in(z.Primary), dns.TypeTXT),
 		Txt: []string{fmt.Sprintf("cluster=%s epoch=%d node=%s", z.Cluster, s.Epoch, s.Primary)}})
 
