@@ -28,6 +28,7 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	if len(c.SiteVIPs()) > 0 {
 		s.SiteVIPs, s.NameTTL = true, c.LongestNameTTL()
 	}
+	s.Timing = c.NetworkTiming()
 	for _, check := range c.Service.Checks {
 		timing := api.HealthCheckTiming{Name: check.Name, Every: check.Every, Timeout: check.Timeout, Fall: check.Fall}
 		if timing.DetectionTime() > s.SlowestCheck.DetectionTime() {

@@ -193,10 +193,14 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 			heartbeat = new(heartbeat.SentAt(clock.Now()))
 		}
 		for n := range a.peerConns.conns {
+			sent := clock.Now()
 			a.peerConns.send(n, peerMessage{Heartbeat: heartbeat}, func(peerReply) {
 				now := clock.Now()
 				answered.Store(n, true)
-				a.tryPostEvent(func(l *loop) { l.RecordPeerResponse(n, now) })
+				a.tryPostEvent(func(l *loop) {
+					l.RecordPeerResponse(n, now)
+					l.RecordRoundTrip(n, now.Sub(sent))
+				})
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/detect"
@@ -29,6 +30,8 @@ type ClientPath struct {
 	// SlowestCheck is the health check of a service that takes longest to detect a failure. It is
 	// zero if there is no check.
 	SlowestCheck HealthCheckTiming
+	// Timing has the settings that depend on the round trip between the nodes.
+	Timing config.NetworkTiming
 }
 
 // HealthCheckTiming has the settings of a health check that determine how fast it detects a failure.

@@ -33,6 +33,8 @@ type OutageEstimate struct {
 	// ClientDelays are additional delays that some clients see after the new primary has started to
 	// serve.
 	ClientDelays []OutagePhase `json:"afterwards,omitempty"`
+	// SiteTiming has the round trips between the sites. It is absent if all nodes are in one site.
+	SiteTiming *SiteTiming `json:"site_timing,omitempty"`
 	// RecentSwitches are the latest completed failovers and switchovers, newest first.
 	RecentSwitches []SwitchSummary `json:"last,omitempty"`
 	// Hosts has the settings that were read from each node's host, and Notes their effect on a
@@ -175,6 +177,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 		}
 	}
 	b.ClientDelays = clientDelays(s, clientPath, b, past)
+	b.SiteTiming = siteTiming(s, clientPath.Timing)
 	b.Advice = buildAdvice(s, clientPath, b, past)
 	return b
 }

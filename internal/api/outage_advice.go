@@ -37,7 +37,12 @@ func (a *advisor) addAdvice(saves time.Duration, of, format string, args ...any)
 // buildAdvice returns suggestions to shorten an outage, largest saving first.
 func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []Advice {
 	a := advisor{terms: s.Settings.Terminology()}
-	a.checkSettings(s.Settings, clientPath)
+	if t := b.SiteTiming; t != nil && t.Recommended != "" {
+		a.checkSiteTiming(*t)
+	} else {
+		a.recommendFastProfile(s.Settings, clientPath)
+	}
+	a.checkBackFill(s.Settings)
 	a.checkReplication(s.Settings, b, clientPath, past)
 	a.checkEndpoints(b)
 	a.checkClients(b, clientPath)
@@ -57,7 +62,8 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 	return a.suggestions
 }
 
-func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
+// recommendFastProfile says what the profile fast would save in a LAN.
+func (a *advisor) recommendFastProfile(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
 		a.addAdvice(saves, "host failure", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
 	}
@@ -69,6 +75,9 @@ func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 		a.addAdvice(takes-fastProfileProbeTime, a.terms.Text("the server is unreachable"),
 			"probes need up to %s to confirm a failure (detection.normal %s, suspect %s, critical %s, %d failures, timeout.port %s); with profile fast they need %s", takes, l.Normal, l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout, fastProfileProbeTime)
 	}
+}
+
+func (a *advisor) checkBackFill(set cluster.Settings) {
 	if set.Durability == cluster.Async && set.BackFill > 0 {
 		a.addAdvice(set.BackFill, "server crash", "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
 	}

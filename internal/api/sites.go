@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // SiteStatus describes one site of a cluster that has several.
@@ -19,27 +20,36 @@ type SiteStatus struct {
 	// site. Readers are the site VIPs for readers.
 	Addresses []string `json:"addresses,omitempty"`
 	Readers   []string `json:"readers,omitempty"`
+	// RoundTrip is the round trip from the primary to this site. It is absent for the primary's site.
+	RoundTrip *timeline.Millis `json:"round_trip_ms,omitempty"`
 	// IfLost predicts what would happen if the whole site were lost now.
 	IfLost cluster.LossForecast `json:"if_lost"`
 }
 
 // siteStatuses returns the sites in order of preference, or nil if all nodes are in one site.
 func siteStatuses(s Snapshot) []SiteStatus {
-	if s.World == nil {
-		return nil
-	}
-	names := s.Settings.SiteNames(s.World.Sites)
+	names := s.siteNames()
 	if len(names) < 2 {
 		return nil
 	}
 	var all []SiteStatus
 	for _, name := range names {
-		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name)}
+		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name),
+			Addresses: s.Addresses.inSite(s.Addresses.Writers, name), Readers: s.Addresses.inSite(s.Addresses.Readers, name)}
+		site.RoundTrip = s.longestRoundTrip([]cluster.NodeName{s.Record.Primary}, site.Nodes)
 		site.Addresses, site.Readers = s.Addresses.inSite(s.Addresses.Writers, name), s.Addresses.inSite(s.Addresses.Readers, name)
 		site.IfLost = ForecastLoss(s, site.Nodes)
 		all = append(all, site)
 	}
 	return all
+}
+
+// siteNames returns the sites that have nodes, in order of preference.
+func (s Snapshot) siteNames() []string {
+	if s.World == nil {
+		return s.Settings.SiteNames(nil)
+	}
+	return s.Settings.SiteNames(s.World.Sites)
 }
 
 // ForecastLoss predicts what would happen if the hosts of the given nodes were lost now.

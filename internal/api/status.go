@@ -96,6 +96,8 @@ type AckStatus struct {
 	K          int                `json:"k"`
 	Members    []cluster.NodeName `json:"members,omitempty"`
 	Joining    cluster.NodeName   `json:"joining,omitempty"`
+	// Remote is the cost of waiting for another site. It is absent if commits do not wait for one.
+	Remote *RemoteAck `json:"remote,omitempty"`
 }
 
 // RuntimeRole is a node's current role in the cluster.
@@ -188,7 +190,7 @@ func NewStatus(s Snapshot) Status {
 		Since: r.Since, Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
 		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, HeldNodes: r.HeldNodes,
 		Lease: leaseStatus(s), Store: s.Store,
-		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining},
+		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining, Remote: remoteAck(s)},
 		Endpoints: endpointStatuses(s), WriterVIPs: formatAddrs(s.Addresses.Writers), ReaderVIPs: formatAddrs(s.Addresses.Readers),
 		Waiting: s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
 		Readiness: assessReadiness(s), Sites: siteStatuses(s), Applying: newApplyProgress(s),

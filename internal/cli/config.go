@@ -27,6 +27,7 @@ func newConfigCheckCommand(e *Env) *cobra.Command {
 		Long: `Validates the configuration against this host and the database servers. It reports
 all findings at once, each with its line or the statement that shows it, and a fix.
 For a service, it verifies that each port has a listener and runs each health check once.
+With several sites, it measures the round trips and compares them with the timing.
 Nothing is changed. Warnings do not prevent the agent from starting. If there are
 errors, the exit code is 2.`,
 		Example: "  baton config check\n  baton config check --file-only --config ./baton.yaml -o json",

@@ -26,7 +26,8 @@ It then lists the clients that wait longer: those that use an endpoint, hosts th
 ignore the VIP announcement, and connections that are idle when the primary's host is
 lost. For this, the agents of all nodes inspect their hosts: ARP and neighbour settings,
 TCP keepalive settings and timers, and the server's timeouts. It ends with suggestions,
-largest saving first.
+largest saving first. With several sites, it also shows the round trips between them, the
+latency that they add to each commit, and the fastest profile that suits them.
 
 A phase without data is shown as unknown; one switchover measures most phases. A server
 can see only whether clients are connected and send keepalive probes. The typical
@@ -53,6 +54,7 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 	for _, w := range x.Scenarios {
 		e.printScenario(b, x.DescribeScenario(w.Name), w)
 	}
+	e.printSiteTiming(b, x)
 	e.printEndpointDelays(b, x.Endpoints)
 	e.printClientDelays(b, x.ClientDelays)
 	e.printHostNetworkSettings(b, x, all)

@@ -43,6 +43,7 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 		e.printTitle(b, "Failover readiness")
 		printLabeledItem(b, "failover", readinessLines(x.Readiness, x.Service)...)
 	}
+	e.printSiteForecasts(b, x)
 	if x.Switchover != nil {
 		e.printSwitchoverForecast(b, x)
 	}

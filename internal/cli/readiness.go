@@ -30,8 +30,11 @@ func readinessLines(r *cluster.Readiness, service bool) []string {
 		verdict += "; no acknowledged write would be lost"
 	}
 
-	lines := []string{StripControlChars(verdict)}
-	for _, why := range r.Reasons {
+	return append([]string{StripControlChars(verdict)}, readinessReasonLines(r.Reasons)...)
+}
+
+func readinessReasonLines(reasons []cluster.ReadinessReason) (lines []string) {
+	for _, why := range reasons {
 		text := timeline.FormatReason(why.Reason, why.Detail)
 		if why.Node != "" {
 			text = fmt.Sprintf("%s, %s", why.Node, text)

@@ -60,7 +60,7 @@ func printServiceTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(b)
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVICE\tCHECKS\tVIPS\tLAST SEEN")
-	for _, r := range st.Nodes {
+	for _, r := range nodesBySite(st) {
 		columns := []string{DashIfEmpty(r.ListeningText()), DashIfEmpty(healthChecksText(r)), DashIfEmpty(addressesText(r))}
 		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
 			columns = []string{"?", "?", "?"}

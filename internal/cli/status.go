@@ -31,6 +31,9 @@ In the table of nodes, SOURCE is the node that a server replicates from, and TX 
 the number of transactions that it lacks. ACKS shows whether it acknowledges commits, GATE
 which clients its firewall admits, and LAST SEEN when its agent last reported.
 
+With several sites, a second table shows the VIPs of each site, its round trip from the
+primary, and what would happen if it were lost now. "baton explain" gives the reasons.
+
 In a service cluster, SERVICE shows whether the service listens on all its ports. CHECKS
 shows how many health checks pass, or a check that does not, with its number of consecutive
 failures. Such a cluster is stable once all nodes listen and pass their checks.`,
@@ -84,6 +87,7 @@ func (e *Env) printStatus(b *strings.Builder, st api.Status) {
 	} else {
 		printNodeTable(b, st)
 	}
+	e.printSiteTable(b, st)
 	printEndpointTable(b, st)
 	e.printPlannedSteps(b, st)
 	e.printProblems(b, st)
@@ -111,6 +115,9 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	line("reason", timeline.FormatReason(st.Reason, st.Detail))
 	line("lease", leaseText(st))
 	line("writes", durabilityText(st))
+	if remote := st.Acks.Remote; remote != nil {
+		line("latency", StripControlChars(remote.String()))
+	}
 	line("store", storeText(st.Store))
 	label := "failover"
 	for _, text := range readinessLines(st.Readiness, st.Service) {
@@ -245,7 +252,7 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(b)
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
-	for _, r := range st.Nodes {
+	for _, r := range nodesBySite(st) {
 		columns := []string{serverStateText(r), replicationSourceText(r), lagColumns(r), ackSetMembershipText(st, r),
 			DashIfEmpty(r.Gate), DashIfEmpty(addressesText(r))}
 		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.

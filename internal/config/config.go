@@ -72,8 +72,8 @@ type Profile string
 const (
 	ShortProfile    Profile = "short"    // for a quiet LAN and spare CPU; the outage is under 0.5 s
 	FastProfile     Profile = "fast"     // for a quiet LAN; the outage is about 1 s
-	BalancedProfile Profile = "balanced" // for nodes in one LAN
-	WANProfile      Profile = "wan"      // for nodes in several sites
+	BalancedProfile Profile = "balanced" // for any LAN, and for sites that are close
+	WANProfile      Profile = "wan"      // for distant sites; see NetworkTiming.Advise
 )
 
 // Node is the configuration of one cluster member.

@@ -14,7 +14,8 @@ func identityKeys() []Key {
 			withFormat(namePattern.MatchString, "is not a valid cluster name", nameRemedy).
 			withDoc("The name of the cluster: at most 32 lower-case letters, digits and dashes. Baton includes it in the name of everything that it creates on a host."),
 		newChoiceKey("profile", "profile", string(ShortProfile), string(FastProfile), string(BalancedProfile), string(WANProfile)).withDefault(string(BalancedProfile)).sameOnAllNodes().
-			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN, wan for nodes in several sites.",
+			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN and for sites with round trips of up to 50 ms, wan for more distant sites.",
+				"For a cluster with sites, `baton config check` and `baton doctor` measure the round trips and recommend a profile.",
 				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of them."),
 		newChoiceKey("mode", "mode", "active", "observe").withDefault("active").
 			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use observe mode before taking over a running cluster. The mode may differ between nodes: an observing node among active ones is never promoted, and its acknowledgements do not count."),

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -169,42 +168,6 @@ func (l *loader) validateSites() {
 		case !used[s]:
 			l.warn(entryPath("sites", i, ""), fmt.Sprintf("no node is in site %q", s), "remove it, or assign a node to it with site: "+s)
 		}
-	}
-}
-
-// validateSiteLossTolerance warns if the cluster could not continue after losing one site.
-func (l *loader) validateSiteLossTolerance() {
-	all := len(l.cfg.Nodes)
-	nodes := map[string]int{}
-	var promotable []string // the sites of the nodes that can become primary
-	for _, n := range l.cfg.Nodes {
-		nodes[n.Site]++
-		if n.Role == cluster.DataRole && !n.Never {
-			promotable = append(promotable, n.Site)
-		}
-	}
-
-	if len(nodes) < 2 || all < 3 {
-		return
-	}
-	if len(promotable) > 1 && len(slices.Compact(promotable)) == 1 {
-		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
-			describeSite(promotable[0]), l.cfg.terminology().PrimaryRoleName()), "add a data node in another site")
-	}
-	if l.cfg.Store.IsExternal() {
-		return // the members of an external etcd do not run on the nodes
-	}
-	for _, s := range slices.Sorted(maps.Keys(nodes)) {
-		left := all - nodes[s]
-		if left > all/2 {
-			continue
-		}
-		remedy := fmt.Sprintf("place at most %d of %d nodes in one site", (all-1)/2, all)
-		if 2*nodes[s] <= all {
-			remedy = "add a witness in another site: - {name: w1, role: witness, site: …, address: …}"
-		}
-		l.warn("nodes", fmt.Sprintf("if %s is lost, only %d of %d nodes remain, which is not a quorum, and all writes stop",
-			describeSite(s), left, all), remedy)
 	}
 }
 

@@ -56,6 +56,11 @@ func metricCatalogue() []metricSpec {
 		{"baton_failover_readiness_reason", gauge, "1 for each reason why a failover is at risk or not possible (docs/reference/reasons.md).", []string{"reason"}},
 		{"baton_failover_may_lose_writes", gauge, "1 if acknowledged writes could be lost with the primary's host.", nil},
 		{"baton_failover_winner", gauge, "Always 1; the label names the node that would take over. Absent if no failover is possible.", []string{"winner"}},
+		{"baton_site_node", gauge, "Always 1; the labels name a node and its site. Absent if all nodes are in one site.", []string{"site", "node"}},
+		{"baton_site_loss_outcome", gauge, "1 for what would happen if the site were lost now, 0 for the other outcomes: no-change, commits-stall, failover, needs-operator or unknown.", []string{"site", "outcome"}},
+		{"baton_site_loss_may_lose_writes", gauge, "1 if acknowledged writes could be lost with the site.", []string{"site"}},
+		{"baton_site_round_trip_seconds", gauge, "Round trip from the primary to another site.", []string{"site"}},
+		{"baton_cluster_remote_ack_seconds", gauge, "Round trip that each commit waits for an acknowledgement from another site. Absent if commits do not wait for one.", nil},
 		{"baton_store_silent", gauge, "1 while this node cannot reach a quorum of the store.", nil},
 		{"baton_store_members", gauge, "Number of members of the embedded store, as known to this node.", nil},
 		{"baton_store_members_healthy", gauge, "Number of store members that respond.", nil},
@@ -164,6 +169,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		if st.Readiness != nil {
 			collectReadiness(emit, *st.Readiness)
 		}
+		collectSites(emit, st)
 		for _, row := range st.Nodes {
 			collectNode(emit, st, row)
 		}
@@ -262,6 +268,24 @@ func collectReadiness(emit emitFunc, r cluster.Readiness) {
 		if !seen[why.Reason] {
 			seen[why.Reason] = true
 			emit("baton_failover_readiness_reason", 1, string(why.Reason))
+		}
+	}
+}
+
+func collectSites(emit emitFunc, st api.Status) {
+	if remote := st.Acks.Remote; remote != nil {
+		emit("baton_cluster_remote_ack_seconds", remote.RoundTrip.Duration().Seconds())
+	}
+	for _, site := range st.Sites {
+		for _, n := range site.Nodes {
+			emit("baton_site_node", 1, site.Name, string(n))
+		}
+		for _, outcome := range cluster.LossOutcomes() {
+			emit("baton_site_loss_outcome", boolToFloat(outcome == site.IfLost.Outcome), site.Name, string(outcome))
+		}
+		emit("baton_site_loss_may_lose_writes", boolToFloat(site.IfLost.MayLoseWrites), site.Name)
+		if site.RoundTrip != nil {
+			emit("baton_site_round_trip_seconds", site.RoundTrip.Duration().Seconds(), site.Name)
 		}
 	}
 }

@@ -10,6 +10,19 @@ var chineseTexts = map[string]string{
 	"Lost transactions": "丢失的事务", "Audit log": "审计日志", "Log in": "登录", "Log out": "退出", "Log in with your account": "使用您的账号登录", "as seen by %s": "由 %s 观察",
 	"The operation failed": "操作失败", "Back to the cluster": "返回集群",
 
+	// Translations for the sites.
+	"Site %s": "机房 %s", "Nodes without a site": "未指定机房的节点", "site VIP": "机房 VIP",
+	"round trip from the primary: %s":                        "与主库之间的往返时间：%s",
+	"Each commit waits %s longer: the round trip to %s.":     "每次提交多等待 %s，即到 %s 的往返时间。",
+	"If this site were lost:":                                "如果该机房失效：",
+	"No change: %s keeps serving.":                           "没有影响，%s 继续提供服务。",
+	"Commits stall briefly, then %s keeps serving.":          "提交短暂停顿，之后 %s 继续提供服务。",
+	"The result cannot be predicted now.":                    "目前无法预测结果。",
+	"Automatic failover to %s.":                              "自动故障切换到 %s。",
+	"Writes stop until an operator runs this command:":       "写入停止，直到运维人员执行以下命令：",
+	"Writes stop until the lost hosts return.":               "写入停止，直到失效的主机恢复。",
+	"This assumes that the external store keeps its quorum.": "前提是外部存储仍保有多数派。",
+
 	// Translations for the status banner.
 	"The connection to the agent was lost. This page shows the last known state and is reconnecting.": "页面与 agent 失去联系：下面是之前的状态，正在重试。",
 	"This cluster is not bootstrapped yet":               "集群尚未初始化",

@@ -34,6 +34,11 @@ func (s clusterView) IsMaintained(n cluster.NodeName) bool {
 	return slices.ContainsFunc(s.Maintenance, func(m cluster.Maintenance) bool { return m.Node == n })
 }
 
+// NodesOfSite returns the nodes of a site: the primary first, and the witnesses last.
+func (s clusterView) NodesOfSite(site string) []api.NodeStatus {
+	return slices.DeleteFunc(slices.Concat(s.Primary, s.Others, s.Witnesses), func(n api.NodeStatus) bool { return n.Site != site })
+}
+
 // alertGroup is one condition with all the nodes that report it.
 type alertGroup struct {
 	reasons.Entry

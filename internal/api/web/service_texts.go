@@ -14,6 +14,8 @@ var serviceTexts = map[string]struct{ en, zh string }{
 	"Drag onto the server that should become primary": {"Drag onto the node that should become active", "拖到要成为主用节点的节点上"},
 	"Make primary": {"Make active", "设为主用"},
 	"Clients wait during the switchover, and no writes are lost.": {"New connections wait during the switchover, and open connections are reset.", "新连接在此期间等待，已建立的连接会被重置。"},
+	"Writes stop until an operator runs this command:":            {"The service stops until an operator runs this command:", "服务中断，直到运维人员执行以下命令："},
+	"Writes stop until the lost hosts return.":                    {"The service stops until the lost hosts return.", "服务中断，直到失效的主机恢复。"},
 	"Active conditions":               {"Current conditions", "异常情况"},
 	"write outage":                    {"outage", "中断时间"},
 	"Writes were unavailable for %s.": {"The service was unavailable for %s.", "服务中断了 %s。"},

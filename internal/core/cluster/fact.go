@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
 )
@@ -123,6 +124,9 @@ type Fact struct {
 	// Links lists, in sorted order, the nodes whose agents this agent can reach over a direct
 	// connection.
 	Links []NodeName `json:"links,omitempty"`
+	// RoundTrips are the measured round trips to the nodes in other sites, in nanoseconds. They are
+	// only displayed.
+	RoundTrips map[NodeName]time.Duration `json:"round_trips,omitempty"`
 	// Unconfirmed is true if this node's site is a majority by itself, and the node has no recent
 	// evidence that the cluster was not recovered at another site.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`

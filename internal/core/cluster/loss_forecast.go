@@ -38,6 +38,9 @@ type LossForecast struct {
 	// Command is the command with which an operator would restore writes. It is set only for the
 	// outcome needs-operator, and is empty if no command would help.
 	Command OperatorCommand `json:"command,omitempty"`
+	// AssumesStoreSurvives is true if members of an external store run on hosts whose location is
+	// unknown. The forecast assumes that they are not lost.
+	AssumesStoreSurvives bool `json:"assumes_store_survives,omitempty"`
 	// Reasons explain the outcome and its risks.
 	Reasons []ReadinessReason `json:"reasons,omitempty"`
 }

@@ -21,6 +21,9 @@ func ForecastLoss(w World, lost []cluster.NodeName, now cluster.Instant) cluster
 		f = w.forecastLossWithoutPrimary(lost, now)
 	}
 	f.Nodes = lost
+	members := w.storeMembers(now)
+	f.AssumesStoreSurvives = w.ExternalStore && (len(members) == 0 ||
+		slices.ContainsFunc(members, func(m cluster.NodeName) bool { _, isNode := w.Settings.Node(m); return !isNode }))
 	return f
 }
 
@@ -38,7 +41,7 @@ func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Inst
 			f.Primary, f.Command = o.survivors.findFailoverCommand(o.DeferReason == cluster.NoReason, now)
 		}
 	case w.wouldBlockCommits(next):
-		f.Command = o.survivors.unblockCommitsCommand(o.survivors.ackCandidates(r.Winner, now), lost)
+		f.Command = o.survivors.unblockCommitsCommand(r.Winner, o.survivors.ackCandidates(r.Winner, now))
 	default:
 		f.Outcome = cluster.LossFailover
 	}
@@ -66,7 +69,7 @@ func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.I
 	f.Outcome = cluster.LossCommitsStall
 	switch isLocal := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(p, n) }; {
 	case w.wouldBlockCommits(q):
-		f.Outcome, f.Command = cluster.LossNeedsOperator, s.unblockCommitsCommand(able, lost)
+		f.Outcome, f.Command = cluster.LossNeedsOperator, s.unblockCommitsCommand(p, able)
 		reason = blockedCommitsReason(q)
 	case len(q.Members) == 0:
 		reason = cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Detail: fmt.Sprintf(
@@ -94,6 +97,11 @@ func (s survivingCluster) runningServers() []cluster.NodeName {
 	})
 }
 
+// offlineNodes returns the lost nodes and those that are down already.
+func (s survivingCluster) offlineNodes() []cluster.NodeName {
+	return slices.DeleteFunc(s.Settings.NodeNames(), func(n cluster.NodeName) bool { return slices.Contains(s.online, n) })
+}
+
 // recoverCommand returns the command that continues the cluster without a majority of its nodes. It
 // returns "" if a majority remains, so that the store itself needs repair, or if no remaining node
 // could become primary.
@@ -105,7 +113,7 @@ func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
 	if !promotable || len(s.online) >= s.Settings.Majority() {
 		return ""
 	}
-	gone := slices.DeleteFunc(s.Settings.NodeNames(), func(n cluster.NodeName) bool { return slices.Contains(s.online, n) })
+	gone := s.offlineNodes()
 	if first, _ := s.Settings.Node(gone[0]); first.Site != "" && slices.Equal(gone, s.Settings.NodesInSite(first.Site)) {
 		return cluster.OperatorCommand("baton recover --lost-site " + first.Site)
 	}
@@ -144,8 +152,12 @@ func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant)
 
 // unblockCommitsCommand returns the change of settings after which the primary could commit with
 // acknowledgements from the able replicas only.
-func (s survivingCluster) unblockCommitsCommand(able, lost []cluster.NodeName) cluster.OperatorCommand {
+func (s survivingCluster) unblockCommitsCommand(primary cluster.NodeName, able []cluster.NodeName) cluster.OperatorCommand {
 	var changes []string
+	isRemote := func(n cluster.NodeName) bool { return !s.Settings.AreAtSameSite(primary, n) }
+	if s.Settings.IsStrictAcrossSites() && !slices.ContainsFunc(able, isRemote) {
+		changes = append(changes, "durability.across_sites=true")
+	}
 	switch {
 	case len(able) == 0 && s.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
 		changes = append(changes, "durability.alone=continue")
@@ -155,7 +167,7 @@ func (s survivingCluster) unblockCommitsCommand(able, lost []cluster.NodeName) c
 	if len(changes) == 0 {
 		return ""
 	}
-	return cluster.OperatorCommand(fmt.Sprintf("baton config set %s --without %s", strings.Join(changes, " "), joinForFlag(lost)))
+	return cluster.OperatorCommand(fmt.Sprintf("baton config set %s --without %s", strings.Join(changes, " "), joinForFlag(s.offlineNodes())))
 }
 
 // joinForFlag formats node names as the value of a command line flag.

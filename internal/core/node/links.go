@@ -16,6 +16,8 @@ type peerLinks struct {
 	heartbeatCount uint64                               // number of heartbeats that this node has built
 	heartbeats     map[cluster.NodeName]Heartbeat       // the newest heartbeat of each node
 
+	roundTrips roundTrips
+
 	ownHeartbeatAt cluster.Instant // when this node last processed its own heartbeat
 
 	connectedSince, isolatedSince, votersMissingSince cluster.Instant    // when each connectivity state began; see decide.World

@@ -195,7 +195,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
 	in.UnmanagedReplicas = n.UnmanagedReplicas
 	in.LocalFact = n.buildFullFact(in, s.WallTime)
-	in.LocalFact.Links = n.reachablePeers(now)
+	in.LocalFact.Links, in.LocalFact.RoundTrips = n.reachablePeers(now), n.links.roundTrips.published
 	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1
 	result.Fact = n.factToPublish(in.LocalFact, now)
 	n.ignoreProbesOfBlockedPeers(now)

@@ -26,7 +26,7 @@ const (
 )
 
 // Check reports all problems with the configuration, this host, all servers of the cluster or the
-// local service, and an external store.
+// local service, an external store, and the timing for the round trips between sites.
 func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	if file := findUnreadableFile(cfg); file != "" {
 		return config.Findings{{File: cfg.File, Problem: "you do not have permission to read " + file +
@@ -47,15 +47,16 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 		}
 	}
 
-	var store, service config.Findings
+	var store, service, timing config.Findings
 	wg.Go(func() { service = CheckService(ctx, cfg) })
 	wg.Go(func() { store = checkStore(ctx, cfg) })
+	wg.Go(func() { timing = checkRoundTrips(ctx, cfg) })
 	wg.Wait()
 	return append(config.Check(ctx, cfg, Host{Config: cfg, MeasureStalls: true}.Inspect,
 		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
 			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
 			return seen[i], failed[i]
-		}), append(service, store...)...)
+		}), slices.Concat(service, store, timing)...)
 }
 
 // findUnreadableFile returns a file that the agent needs and that the current user is not permitted
