@@ -8,7 +8,7 @@
 #   make install             1 min   install from source (PREFIX=/usr DESTDIR=)
 #   make uninstall           1 s     remove the installed files, but keep configuration and data
 #   make clean               1 s     remove bin/ and dist/
-#   make demo                1 min   show a failover and a switchover in a lab (FLAVOR=mysql SERVICE=haproxy VERBOSE=1)
+#   make demo                1 min   show a failover and a switchover in a lab (FLAVOR=mysql SERVICE=haproxy SITES=3 VERBOSE=1)
 #
 # Test
 #   make check PKG=./DIR     seconds lint and race tests of one package
@@ -44,6 +44,7 @@
 #   make bench               20 min  the outage that clients see for each fault
 #   make bench-keepalived    15 min  the same with keepalived instead of Baton
 #   make bench-service       6 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
+#   make bench-sites         5 min   failovers, recovery and commit latency with 20 ms between sites (RUNS=3)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
@@ -93,7 +94,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
-	sim sim-mutants bench bench-keepalived bench-service bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-systemd bench-load bench-clients
 
 all: build
 
@@ -174,9 +175,9 @@ clean:
 FLAVOR ?= mariadb
 
 demo:
-	@scripts/setup.sh demo $(FLAVOR) '$(SERVICE)'
+	@scripts/setup.sh demo $(FLAVOR) '$(SERVICE)' '$(SITES)'
 	@$(MAKE) --silent --no-print-directory build
-	@$(BIN) lab demo --name demo --flavor $(FLAVOR) $(if $(SERVICE),--service $(SERVICE)) $(if $(VERBOSE),--verbose)
+	@$(BIN) lab demo --name demo --flavor $(FLAVOR) $(if $(SERVICE),--service $(SERVICE)) $(if $(SITES),--sites $(SITES)) $(if $(VERBOSE),--verbose)
 
 # --- Test ----------------------------------------------------------------------------------------
 
@@ -349,6 +350,11 @@ bench-service:
 	scripts/setup.sh bench-service
 	$(MAKE) --no-print-directory build
 	$(BIN) lab bench --name benchs --service haproxy --with keepalived --database --runs $(or $(call user_value,RUNS),5)
+
+bench-sites:
+	scripts/setup.sh bench-sites $(FLAVOR)
+	$(MAKE) --no-print-directory build
+	$(BIN) lab bench-sites --name bench --flavor $(FLAVOR) --runs $(or $(call user_value,RUNS),3)
 
 bench-systemd:
 	scripts/setup.sh test-system

@@ -8,8 +8,9 @@
 # and 8.4 are unpacked only if micromamba is available.
 #
 #   scripts/setup.sh build | test | test-system | test-browser
-#   scripts/setup.sh demo | bench | bench-clients | bench-service [mariadb | mysql]
+#   scripts/setup.sh demo | bench | bench-clients | bench-service | bench-sites [mariadb | mysql]
 #   scripts/setup.sh demo mariadb haproxy     also install the program of a service demo
+#   scripts/setup.sh demo mariadb '' 3        also install the name servers of the demo with three sites
 #   scripts/setup.sh mysql     only unpack MySQL
 #
 # "test" also succeeds without root. It then lists what is missing, and those tests are skipped.
@@ -19,6 +20,7 @@ cd "$(dirname "$0")/.."
 target=${1:-demo}
 flavor=${2:-mariadb}
 demo_service=${3:-}
+demo_sites=${4:-}
 problems=()
 
 add_problem() { problems+=("$1"); }
@@ -93,7 +95,11 @@ requirements() {
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client
 		;;
-	demo) [[ -z $demo_service ]] || echo haproxy:haproxy ;;
+	demo)
+		[[ -z $demo_service ]] || echo haproxy:haproxy
+		[[ -z $demo_sites ]] || echo named:bind9 unbound:unbound
+		;;
+	bench-sites) echo named:bind9 unbound:unbound ;;
 	test-browser) echo chromium:chromium node:nodejs npm:npm ;;
 	bench) echo keepalived:keepalived sysbench:sysbench ;;
 	bench-service) echo haproxy:haproxy keepalived:keepalived ;;
@@ -326,6 +332,9 @@ check_kernel() {
 	NFT
 		add_problem "the kernel does not support nftables with set timeouts, reject and bridge tables (CONFIG_NF_TABLES, NFT_REJECT, NF_TABLES_BRIDGE)"
 	fi
+	if [[ -n $demo_sites || $target == bench-sites ]] && ! ip -n "$probe" tuntap add dev t0 mode tun 2>/dev/null; then
+		add_problem "the kernel or the container does not provide TUN devices (/dev/net/tun), which delay the packets between sites"
+	fi
 	check_socket_destruction
 }
 
@@ -350,7 +359,7 @@ clean_up() {
 trap clean_up EXIT
 
 case $target in
-build | demo | test | test-system | test-browser | bench | bench-clients | bench-service) ;;
+build | demo | test | test-system | test-browser | bench | bench-clients | bench-service | bench-sites) ;;
 mysql)
 	flavor=mysql
 	unpack_mysql
@@ -358,7 +367,7 @@ mysql)
 	exit
 	;;
 *)
-	echo "setup: unknown target $target; use build, demo, test, test-system, test-browser, bench, bench-clients, bench-service or mysql" >&2
+	echo "setup: unknown target $target; use build, demo, test, test-system, test-browser, bench, bench-clients, bench-service, bench-sites or mysql" >&2
 	exit 2
 	;;
 esac
@@ -376,6 +385,10 @@ case $demo_service in
 	exit 2
 	;;
 esac
+if [[ -n $demo_sites && ($demo_sites != 3 || -n $demo_service) ]]; then
+	echo "setup: the demo of a site loss needs SITES=3 and no SERVICE" >&2
+	exit 2
+fi
 [[ $(uname -s) == Linux ]] || add_problem "Baton requires Linux, but this system is $(uname -s)"
 check_go
 install_missing

@@ -67,8 +67,7 @@ func (a *Agents) buildConfig(node string) (configSection, error) {
 		return nil, err
 	}
 	if !a.Defaults {
-		// Disable the failover rate limits, because a benchmark injects faults repeatedly.
-		config["automation"] = configSection{"cool_down": "0s", "max_per_hour": 0}
+		config["automation"] = UnlimitedFailovers()
 	}
 
 	if a.Readers {
@@ -84,6 +83,10 @@ func (a *Agents) buildConfig(node string) (configSection, error) {
 	}
 	return config, nil
 }
+
+// UnlimitedFailovers returns an automation section without the failover rate limits, for a lab that
+// injects faults repeatedly.
+func UnlimitedFailovers() map[string]any { return configSection{"cool_down": "0s", "max_per_hour": 0} }
 
 // mergeConfig copies the keys of extra into config, and merges the sections that both have.
 func mergeConfig(config, extra configSection) {

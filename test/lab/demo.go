@@ -19,12 +19,17 @@ const demoWidth = 100
 // for the failover, and then runs a switchover back to the original primary. It removes the lab at
 // the end. Unless verbose is set, the output fits one screen.
 func Demo(ctx context.Context, o Options, verbose bool, out io.Writer) error {
+	return runInDemoLab(ctx, o, verbose, out, func(l *Lab) error { return l.runDemo(ctx, verbose, out) })
+}
+
+// runInDemoLab runs a demo in a temporary lab, and tells the user what to expect.
+func runInDemoLab(ctx context.Context, o Options, verbose bool, out io.Writer, demo func(*Lab) error) error {
 	fmt.Fprintln(out, "Starting a temporary cluster in network namespaces. This takes about half a minute.")
 	progress, hint := io.Discard, " `baton lab demo --verbose` also shows the steps of every node."
 	if verbose {
 		progress, hint = out, ""
 	}
-	if err := WithLab(ctx, o, progress, func(l *Lab) error { return l.runDemo(ctx, verbose, out) }); err != nil {
+	if err := WithLab(ctx, o, progress, demo); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "\nThe cluster was removed."+hint)
@@ -36,31 +41,38 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	show := func(f Fault, target string) (Verdict, error) {
-		v, err := l.RunDrill(ctx, f, target, load.Options{})
-		if err != nil {
-			return v, err
-		}
-		s, err := l.lastSwitch(ctx, l.ControlSocket(v.Primary))
-		if err != nil {
-			return v, err
-		}
-		return v, printDemoResult(out, s, v, verbose)
-	}
 
 	fmt.Fprintf(out, "\n1. Failover: killing %s on the primary %s while clients write through the VIP %s.\n",
 		l.dialect().displayName, first, l.WriterVIPs()[0])
-	failover, err := show(Fault{Name: "crash", MovesPrimary: true}, first)
+	failover, err := l.runDemoDrill(ctx, Fault{Name: "crash", MovesPrimary: true}, first, verbose, out)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "\n2. Switchover: %s is a replica now. Moving the primary role back to it while clients write.\n", first)
-	switchover, err := show(Fault{Name: "switchover", MovesPrimary: true,
-		inject: func(ctx context.Context, _ string) error { return l.Agents.Switchover(ctx, first) }}, failover.Primary)
+	switchover, err := l.runDemoDrill(ctx, l.switchoverTo(first), failover.Primary, verbose, out)
 	if err != nil {
 		return err
 	}
 	return checkDemoWrites(failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters)
+}
+
+// runDemoDrill runs a drill that changes the primary, and prints its result.
+func (l *Lab) runDemoDrill(ctx context.Context, f Fault, target string, verbose bool, out io.Writer) (Verdict, error) {
+	v, err := l.RunDrill(ctx, f, target, load.Options{})
+	if err != nil {
+		return v, err
+	}
+	s, err := l.lastSwitch(ctx, l.ControlSocket(v.Primary))
+	if err != nil {
+		return v, err
+	}
+	return v, printDemoResult(out, s, v, verbose)
+}
+
+// switchoverTo returns a drill's fault that is a switchover to the node.
+func (l *Lab) switchoverTo(node string) Fault {
+	return Fault{Name: "switchover", MovesPrimary: true,
+		inject: func(ctx context.Context, _ string) error { return l.Agents.Switchover(ctx, node) }}
 }
 
 // checkDemoWrites returns an error if writes were lost or acknowledged during a split-brain.

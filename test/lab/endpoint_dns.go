@@ -16,6 +16,7 @@ const (
 	bindZone = "shop.test."
 	bindName = "db.shop.test."
 	bindKey  = "baton."
+	dnsTTL   = time.Second
 )
 
 // dnsEndpoints builds the DNS endpoints. The agents update BIND, and clients query Unbound.
@@ -31,7 +32,7 @@ func (s dnsEndpoints) dynamicUpdateEndpoint() Endpoint {
 		},
 		configEntry: func() configSection {
 			return configSection{"dns": configSection{"name": bindName, "zone": bindZone, "servers": []string{s.bindAddress()}, "key": bindKey,
-				"secret_file": s.path("secrets", "tsig.secret"), "ttl": "1s", "switch_ttl": "1s"}}
+				"secret_file": s.path("secrets", "tsig.secret"), "ttl": dnsTTL.String(), "switch_ttl": dnsTTL.String()}}
 		},
 		clientTarget: func(ctx context.Context) (string, error) {
 			return s.prober.resolveNode(ctx, "cl", s.unboundAddress(), bindName)

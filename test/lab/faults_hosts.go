@@ -103,6 +103,26 @@ func (fs *Faults) stopCPUHogs(ctx context.Context, node string) error {
 // cutPowerOfStoreLeader moves the store leadership to the host and then cuts the host's power.
 // Without the move, the agents would decide which host is the leader.
 func (fs *Faults) cutPowerOfStoreLeader(ctx context.Context, node string) error {
+	if err := fs.moveStoreLeader(ctx, node); err != nil {
+		return err
+	}
+	return fs.power.powerOff(ctx, node)
+}
+
+// AfterMovingStoreLeader returns a fault that moves the store leadership to the host, and injects f
+// before the agents can move it elsewhere.
+func (fs *Faults) AfterMovingStoreLeader(f Fault, host string) (Fault, error) {
+	bound, err := findFault(fs.supported(), f.Name)
+	f.inject = func(ctx context.Context, target string) error {
+		if err := fs.moveStoreLeader(ctx, host); err != nil {
+			return err
+		}
+		return bound.inject(ctx, target)
+	}
+	return f, err
+}
+
+func (fs *Faults) moveStoreLeader(ctx context.Context, node string) error {
 	leader := ""
 	if fs.Store == StoreEmbedded {
 		var err error
@@ -115,7 +135,7 @@ func (fs *Faults) cutPowerOfStoreLeader(ctx context.Context, node string) error 
 	}); err != nil {
 		return fmt.Errorf("move the store leadership to %s: %w", node, err)
 	}
-	return fs.power.powerOff(ctx, node)
+	return nil
 }
 
 // switchover requests a switchover. In a keepalived lab, it gracefully stops keepalived on the host

@@ -23,6 +23,8 @@ func TestLabLayout_AssignsHostsNodesAndSites(t *testing.T) {
 		"seven servers and a witness": {
 			options: Options{Servers: 7, Witness: true, Sites: []string{"a", "b", "b", "b", "a", "a", "a", "c"}},
 			hosts:   "cl cl2 db1 db2 db3 db4 db5 db6 db7 w1", nodes: "db1 db2 db3 db4 db5 db6 db7 w1", inSite: "db1 db5 db6 db7"},
+		"routed sites with two witnesses": {options: Options{Sites: []string{"a", "a", "b", "b", "c"}, Witnesses: 2, RoutedSites: true},
+			hosts: "cl cl2 db1 db2 db3 w1 w2 sv sc1 sc2 sc3", nodes: "db1 db2 db3 w1 w2", inSite: "db1 db2"},
 		"an endpoint adds the services host": {options: Options{Endpoints: []string{"dns"}},
 			hosts: "cl cl2 db1 db2 db3 sv", nodes: "db1 db2 db3", inSite: "db1 db2 db3"},
 	} {

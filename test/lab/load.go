@@ -60,6 +60,10 @@ type Verdict struct {
 	Hosts         map[string]Outage       `json:"hosts"`      // longest outage by client host
 	Primary       string                  `json:"primary"`    // node whose rows were compared with the acknowledged writes
 
+	// InSiteOutageMS is the longest time in which no client inside a routed site could write to that
+	// site's VIP. These clients depend on neither DNS nor a link between sites.
+	InSiteOutageMS float64 `json:"in_site_outage_ms,omitempty"`
+
 	// GateMS is the part of the outage before the new primary opened its gate. Only benchmarks set
 	// it.
 	GateMS  float64         `json:"gate_ms,omitempty"`
@@ -119,6 +123,9 @@ func (l *Load) evaluateAgainst(ctx context.Context, primary string, j load.Journ
 		Servers: map[string]int{}, Hosts: l.outagesByHost(j, s), Primary: primary, lastAck: gap.From,
 	}
 
+	if len(j.LocalAcks) > 0 {
+		v.InSiteOutageMS = milliseconds(load.LongestGap(load.Journal{Acks: j.LocalAcks, Length: j.Length}, s.InjectedAt, s.HealedAt).Length())
+	}
 	if s.HealedAt < j.Length {
 		v.AfterHealMS = milliseconds(load.LongestGap(j, s.HealedAt, math.MaxInt64).Length())
 	}

@@ -37,9 +37,8 @@ func (l *Layout) unhealthyFile(node string) string { return l.path(node, "unheal
 // serviceValues returns the values of the service's templates for a node.
 func (l *Layout) serviceValues(node string) serviceValues {
 	_, err := os.Stat(l.unhealthyFile(node))
-	vip := append(l.VIPsOf(node), l.host(node).IPv4())[0] // a site may have no VIP
 	return serviceValues{Node: node, Address: l.address(node), Dir: l.path(node), LabDir: l.Dir,
-		VIP: vip.String(), Healthy: err != nil}
+		VIP: l.publishedAddress(node).String(), Healthy: err != nil}
 }
 
 // servicePorts returns the ports in the service section of the agent configuration.

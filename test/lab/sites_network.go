@@ -65,6 +65,27 @@ func (l *Lab) RunRelay(ctx context.Context, out io.Writer) error {
 // SiteDNSName is the name through which the clients of a lab with routed sites connect.
 const SiteDNSName = "db.shop.test"
 
+// publishedAddress returns the IPv4 address to which SiteDNSName points while the node is the primary:
+// the VIP of its site, or its own address if that site has none.
+func (l *Layout) publishedAddress(node string) netip.Addr {
+	return append(l.VIPsOf(node), l.host(node).IPv4())[0]
+}
+
+// WaitForSiteName waits until clients resolve SiteDNSName to the address that leads to the given
+// primary, and returns that address.
+func (l *Lab) WaitForSiteName(ctx context.Context, primary string) (netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
+	defer cancel()
+	want := l.publishedAddress(primary)
+	return want, WaitUntil(ctx, fmt.Sprintf("%s resolves to %s", SiteDNSName, want), func(ctx context.Context) error {
+		got, err := l.Prober.ResolveSiteName(ctx)
+		if err == nil && !slices.Equal(got, []netip.Addr{want}) {
+			err = fmt.Errorf("the name resolves to %v", got)
+		}
+		return err
+	})
+}
+
 // ClientTarget returns the name or the first VIP through which the lab's clients connect.
 func (l *Layout) ClientTarget() string {
 	if l.RoutedSites {
@@ -92,14 +113,12 @@ func (g labEnv) dialAsClient(ctx context.Context, host, protocol, address string
 	if name != SiteDNSName {
 		return g.net.DialContext(ctx, host, protocol, address)
 	}
-	var found []netip.Addr
 	if slices.Contains(g.DataNodes(), host) {
-		found = append(g.VIPsOf(host), g.host(host).IPv4())
-	} else {
-		var err error
-		if found, err = (&Prober{g}).resolve(ctx, host, g.ResolverAddress()+":53", bindName); err != nil {
-			return nil, err
-		}
+		return g.net.DialContext(ctx, host, protocol, net.JoinHostPort(g.publishedAddress(host).String(), port))
+	}
+	found, err := (&Prober{g}).resolve(ctx, host, g.ResolverAddress()+":53", bindName)
+	if err != nil {
+		return nil, err
 	}
 	return g.net.DialContext(ctx, host, protocol, net.JoinHostPort(found[0].String(), port))
 }

@@ -10,6 +10,7 @@ import (
 func newDemoCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var verbose bool
 	var service string
+	var sites int
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Demonstrate a failover and a switchover in a temporary lab",
 		Long: `Creates a temporary lab and kills the primary's server while clients write. After the
@@ -18,10 +19,21 @@ outage and whether data was lost, as recorded by Baton and as observed by the cl
 
 With --service haproxy the clients write through two HAProxy hosts that share a VIP
 (docs/services/haproxy.md). The demo kills the active HAProxy, then the host that took
-over, and then the primary's server.`,
-		Example: "  baton lab demo\n  baton lab demo --verbose\n  baton lab demo --flavor mysql\n  baton lab demo --service haproxy",
+over, and then the primary's server.
+
+With --sites 3 the cluster has two data centres, 20 ms apart, and a witness in a third
+site. The clients resolve a name through Unbound and BIND. The demo cuts the power of the
+primary's data centre, and switches back when it has returned.`,
+		Example: "  baton lab demo\n  baton lab demo --verbose\n  baton lab demo --flavor mysql\n  baton lab demo --service haproxy\n  baton lab demo --sites 3",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("sites") {
+				if sites != 3 || service != "" {
+					return cli.UsageErrorf("the demo of a site loss needs --sites 3 and a database, because only three sites allow an automatic " +
+						"failover; for other layouts, use `baton lab up --routed-sites`")
+				}
+				return lab.DemoSites(cmd.Context(), *o, verbose, e.Out)
+			}
 			switch service {
 			case "":
 				return lab.Demo(cmd.Context(), *o, verbose, e.Out)
@@ -33,6 +45,7 @@ over, and then the primary's server.`,
 	}
 	addFlavorFlag(cmd, o)
 	cmd.Flags().StringVar(&service, "service", "", "demonstrate the failover of this `program` in front of the database: haproxy")
+	cmd.Flags().IntVar(&sites, "sites", 0, "demonstrate the loss of a data centre with this `number` of sites: 3")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show the steps of every node")
 	return cmd
 }

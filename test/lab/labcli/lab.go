@@ -54,7 +54,7 @@ and reports any missing programs.`,
 		newUpCommand(e, &o), newStatusCommand(e, &o), newEndpointsCommand(e, &o), newModeCommand(e, &o), newDownCommand(e, &o))
 	cli.AddCommandGroup(root, "Inject faults into a running lab",
 		newClientCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o), newScenarioCommand(e, &o))
-	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newBenchCommand(e, &o))
+	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newBenchCommand(e, &o), newBenchSitesCommand(e, &o))
 	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o), newRelayCommand(e, &o)) // hidden
 
 	e.Prepare(root)
