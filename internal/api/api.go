@@ -144,7 +144,7 @@ func NewPrimaryChangePlan(c candidate.Choice) SwitchPlan {
 func isPromotableOnRequest(why cluster.Reason) bool {
 	switch why {
 	case cluster.RejectedFartherSite, cluster.RejectedLessPreferred, cluster.RejectedLargerBacklog, cluster.RejectedByNameOrder,
-		cluster.RejectedFailedBefore, cluster.RejectedNetworkLost,
+		cluster.RejectedFailedBefore, cluster.RejectedNetworkLost, cluster.RejectedManualSite,
 		cluster.RejectedDegraded, cluster.UnfitAsPrimary, cluster.OlderServer:
 		return true
 	}
@@ -220,6 +220,9 @@ type OperationRequest struct {
 	// Epoch is the epoch that the operator saw when making the request. Zero means the current
 	// epoch.
 	Epoch cluster.Epoch `json:"epoch,omitempty"`
+	// Expect applies to pause, resume, maintenance and maintenance-end. It is the "at" of the entry
+	// that the operator saw, or "none". If another entry exists by now, the request is refused.
+	Expect string `json:"expect,omitempty"`
 	// At is the time (RFC 3339) at which to submit the request. Empty means now. Failovers and
 	// rejoins cannot be scheduled.
 	At string `json:"at,omitempty"`

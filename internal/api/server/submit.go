@@ -41,7 +41,7 @@ func (s *Server) parseRequest(w http.ResponseWriter, r *http.Request) (snap api.
 		SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("%s-%s", op.Kind, strings.ToLower(rand.Text()[:10])),
 		Kind: op.Kind, To: op.To, Node: op.Node, Force: op.Force, Method: op.Method, Drop: op.Drop, Why: op.Why,
 		By: fmt.Sprintf("%s@%s", auth.PrincipalFromContext(r.Context()).Name, snap.Node), Epoch: cmp.Or(op.Epoch, snap.Record.Epoch),
-		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: op.SlowWriters,
+		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: op.SlowWriters, Expect: op.Expect,
 	}
 	return snap, q, op, nil
 }
@@ -98,6 +98,8 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 		return api.DatabaseOnlyError(`"slow_writers"`, settings.Cluster)
 	case a.To != "" && !takesTo:
 		return bad(fmt.Sprintf("a %s does not accept \"to\"", a.Kind), "omit the field")
+	case a.Expect != "" && takesTo:
+		return bad(fmt.Sprintf("a %s does not accept \"expect\"", a.Kind), "use \"epoch\" instead")
 	case a.Force && a.Kind != cluster.RequestFailover && a.Kind != cluster.RequestRejoin:
 		return bad(fmt.Sprintf("a %s cannot be forced", a.Kind), "only a failover or a rejoin can be forced")
 	case a.SlowWriters && a.Kind != cluster.RequestSwitchover:

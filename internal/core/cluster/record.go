@@ -357,6 +357,9 @@ const (
 	RequestRejoin RequestKind = "rejoin"
 )
 
+// ExpectNoEntry is the value of Request.Expect if the requester saw no pause or maintenance entry.
+const ExpectNoEntry = "none"
+
 // Request is an operation that an operator has requested through any node.
 type Request struct {
 	SchemaVersion int         `json:"schema"`
@@ -375,6 +378,9 @@ type Request struct {
 	At     string       `json:"at"`
 	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
 	SlowWriters bool `json:"slow_writers,omitempty"`
+	// Expect is the At of the pause or maintenance entry that the requester saw, or ExpectNoEntry.
+	// The request is refused if another entry exists. If Expect is empty, any entry is replaced.
+	Expect string `json:"expect,omitempty"`
 	// Refused is the reason why the request was refused. A refused request is kept until the
 	// requester has read it.
 	Refused string `json:"refused,omitempty"`

@@ -69,6 +69,24 @@ func TestMaintenance_RequestsAreAppliedOrRefused(t *testing.T) {
 	}
 }
 
+func TestRequests_WithExpectationKeepAnotherOperatorsEntry(t *testing.T) {
+	entries := editRecord(func(r *cluster.Record) {
+		*r = r.WithMaintenance(cluster.Maintenance{Node: "db3", By: "ann", At: "noon"})
+		r.Paused = &cluster.Pause{By: "ann", At: "noon"}
+	})
+	for _, kind := range []cluster.RequestKind{cluster.RequestMaintenance, cluster.RequestMaintenanceEnd, cluster.RequestPause, cluster.RequestResume} {
+		for expect, refused := range map[string]bool{"": false, "noon": false, "morning": true, cluster.ExpectNoEntry: true} {
+			request := withRequest(cluster.Request{Kind: kind, Node: "db3", At: "evening", Expect: expect})
+			if out := Next(newWorld(entries, request), testNow); (len(out.Refused) > 0) != refused || (out.Next == nil) != refused {
+				t.Errorf("%s that expects %q: refused %+v, next %+v", kind, expect, out.Refused, out.Next)
+			}
+			if out := Next(newWorld(request), testNow); len(out.Refused) > 0 {
+				t.Errorf("%s that expects %q is refused although there is no entry: %+v", kind, expect, out.Refused)
+			}
+		}
+	}
+}
+
 // A node in maintenance is not elected, but its promise counts and the winner can fetch from it.
 func TestMaintenance_NodeIsNotElected(t *testing.T) {
 	election := newWorld(electingAfterDb1, withPromise("db2", "0-1-120"), withPromise("db3", "0-1-100"), inMaintenance("db2"))

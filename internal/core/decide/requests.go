@@ -24,6 +24,8 @@ func handleNextRequest(w World, now cluster.Instant) (Outcome, bool) {
 func handleRequest(w World, q cluster.Request, now cluster.Instant) Outcome {
 	r := w.Record
 	switch {
+	case (q.Kind == cluster.RequestPause || q.Kind == cluster.RequestResume) && r.Paused != nil && isUnexpectedEntry(q, r.Paused.At):
+		return refuseRequest(q, fmt.Sprintf("%s has paused the cluster in the meantime: see `baton status`", r.Paused.By))
 	case q.Kind == cluster.RequestPause:
 		next := r
 		next.Paused = &cluster.Pause{By: q.By, Why: q.Why, At: q.At}
@@ -69,6 +71,9 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 	if _, ok := w.Settings.Node(q.Node); !ok {
 		return refuseRequest(q, fmt.Sprintf("%q is not a node of this cluster; the nodes are %s", q.Node, formatNames(namesOfNodes(w.Settings.Nodes))))
 	}
+	if m := r.MaintenanceOf(q.Node); m != nil && isUnexpectedEntry(q, m.At) {
+		return refuseRequest(q, fmt.Sprintf("%s has put %s in maintenance in the meantime: see `baton status`", m.By, q.Node))
+	}
 	next, why := r.WithoutMaintenance(q.Node), cluster.MaintenanceEnded
 	if q.Kind == cluster.RequestMaintenance {
 		switch q.Node {
@@ -81,6 +86,12 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 			cluster.MaintenanceBegan
 	}
 	return markRequestDone(q, replaceRecord(next, r.Reason, r.Detail).withReason(why, fmt.Sprintf("%s, %s", q.Node, describeRequester(q))))
+}
+
+// isUnexpectedEntry reports whether a request must not change the pause or maintenance entry that
+// was made at the given time, because its requester has neither seen nor made that entry.
+func isUnexpectedEntry(q cluster.Request, at string) bool {
+	return q.Expect != "" && q.Expect != at && q.At != at
 }
 
 // describeRequester names the user who made the request, and the reason if one was given.
