@@ -36,9 +36,10 @@ func newFleetCommand(e *Env) *cobra.Command {
 	f := &fleetFlags{env: e}
 	cmd := newGroupCommand("fleet", "View and operate many clusters",
 		newFleetStatusCommand(e, f),
+		newFleetHistoryCommand(e, f), newFleetEvacuateCommand(e, f), newFleetReturnCommand(e, f), newFleetRollCommand(e, f),
+		newFleetPauseCommand(e, f), newFleetResumeCommand(e, f),
 	)
-	cmd.Long = `The fleet commands are clients of the agents' API. They keep no state, and no failover
-depends on them.
+	cmd.Long = `The fleet commands are clients of the agents' API. No failover depends on them.
 
 The clusters come from the fleet file, from the agent sockets in a directory (--sockets),
 or from an external etcd that they share (--etcd). Without any of these, the fleet is the

@@ -43,6 +43,7 @@ var serviceCases = map[string]serviceCase{
 	"token revoke": {}, "version": {},
 	"advise": {}, "check": {}, "config": {}, "hook": {}, "notify": {}, "store": {}, "store member": {},
 	"fleet": {}, "fleet status": {},
+	"fleet evacuate": {}, "fleet return": {}, "fleet roll": {}, "fleet pause": {}, "fleet resume": {}, "fleet history": {},
 }
 
 func TestCommands_EachHasATestCaseForServiceClusters(t *testing.T) {

@@ -1,0 +1,178 @@
+package operation
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// The functions in this file return a wait step and true while their condition is not met.
+
+// awaitStore waits until the agent can read and change the cluster record.
+func awaitStore(st api.Status) (step, bool) {
+	switch {
+	case st.Store.Unreachable:
+		return waitStep("the agent of %s cannot reach the store", st.Node), true
+	case !st.HasRecord:
+		return waitStep("the cluster has no record: it is new, or its agents only observe"), true
+	}
+	return step{}, false
+}
+
+// awaitSteady waits until a primary serves and no other operation is in progress.
+func awaitSteady(st api.Status) (step, bool) {
+	if s, waits := awaitStore(st); waits {
+		return s, true
+	}
+	if st.Phase != cluster.PhaseSteady {
+		return waitStep("a failover or switchover is in progress (%s)", st.Headline()), true
+	}
+	if i := slices.IndexFunc(st.Requests, func(q cluster.Request) bool { return q.Refused == "" }); i >= 0 {
+		return waitStep("a %s request of %s is pending", st.Requests[i].Kind, st.Requests[i].By), true
+	}
+	if st.Rejoin != nil {
+		return waitStep("%s is rejoining", st.Rejoin.Node), true
+	}
+	if p := nodeNamed(st, st.Primary); p.RuntimeRole != api.RolePrimary || p.Serving != st.Epoch {
+		return waitStep("%s does not serve clients", st.Primary), true
+	}
+	return step{}, false
+}
+
+// awaitEndpoints waits until all endpoints point to their target. It ignores the host-local
+// endpoints of the given nodes.
+func awaitEndpoints(st api.Status, ignored []cluster.NodeName) (step, bool) {
+	for _, e := range st.Endpoints {
+		if !e.Settled && !e.Unverifiable && e.Wanted != "" && !slices.Contains(ignored, e.On) {
+			return waitStep("endpoint %s", e), true
+		}
+	}
+	return step{}, false
+}
+
+// awaitServer waits until a node's agent reports, and its server or service is up.
+func awaitServer(st api.Status, n api.NodeStatus) (step, bool) {
+	switch {
+	case n.RuntimeRole == api.RoleUnreachable:
+		return waitStep("the agent of %s does not respond", n.Name), true
+	case n.Role == cluster.WitnessRole:
+	case st.Service && !n.IsServiceHealthy():
+		return waitStep("the service of %s is not healthy", n.Name), true
+	case n.Server != cluster.ServerUp:
+		return waitStep("the server of %s is not up", n.Name), true
+	}
+	return step{}, false
+}
+
+// awaitNode waits until a node is healthy. A replica must replicate, and lag by at most maxLag
+// beyond its configured delay.
+func awaitNode(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, bool) {
+	if s, waits := awaitServer(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
+		return s, waits
+	}
+	switch {
+	case n.Held != "":
+		return waitStep("%s is held: %s", n.Name, n.Held), true
+	case n.Errant != "":
+		return waitStep("%s has the errant transactions %s", n.Name, n.Errant), true
+	case n.ReplError != "":
+		return waitStep("replication on %s fails: %s", n.Name, n.ReplError), true
+	case n.RuntimeRole != api.RoleReplica || !n.Receiving:
+		return waitStep("%s does not replicate", n.Name), true
+	case n.Lag == nil || n.Behind == nil:
+		return waitStep("the replication lag of %s is unknown", n.Name), true
+	case n.Lag.Duration() > maxLag+time.Duration(n.DelaySeconds)*time.Second:
+		s := waitStep("%s lags by %s, and the limit is %s (--max-lag)", n.Name, n.LagText(), maxLag)
+		s.backlog = *n.Behind
+		return s, true
+	}
+	return step{}, false
+}
+
+// awaitNodes is like awaitNode for all nodes for which matches is true.
+func awaitNodes(st api.Status, maxLag time.Duration, matches func(api.NodeStatus) bool) (step, bool) {
+	for _, n := range st.Nodes {
+		if s, waits := awaitNode(st, n, maxLag); waits && matches(n) {
+			return s, true
+		}
+	}
+	return step{}, false
+}
+
+// awaitAcks waits until a replica acknowledges commits, if the cluster is lossless and has a
+// replica that could.
+func awaitAcks(st api.Status) (step, bool) {
+	if !st.Service && st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) == 0 && switchoverPreview(st).Candidate != "" {
+		return waitStep("no replica acknowledges commits"), true
+	}
+	return step{}, false
+}
+
+// awaitSurvival waits until the cluster would keep serving without the nodes of a forecast, after a
+// switchover if they include the primary.
+func awaitSurvival(f cluster.LossForecast) (step, bool) {
+	// A switchover is not prevented by what only blocks an automatic failover, such as a pause or
+	// a manual site. Only missing nodes matter.
+	missing := slices.DeleteFunc(slices.Clone(f.Reasons), func(r cluster.ReadinessReason) bool {
+		return !slices.Contains([]cluster.Reason{cluster.NoStoreQuorum, cluster.NoLeaseQuorum, cluster.TooFewAckReplicas}, r.Reason)
+	})
+	switch {
+	case f.Outcome == cluster.LossUnknown:
+		return waitStep("the effect of losing %s cannot be predicted: %s", api.JoinNames(f.Nodes), describeReasons(f.Reasons)), true
+	case f.Outcome == cluster.LossNeedsOperator && len(missing) > 0:
+		return waitStep("it would not survive without %s: %s", api.JoinNames(f.Nodes), describeReasons(missing)), true
+	}
+	return step{}, false
+}
+
+// awaitOtherAckReplica waits while commits depend on the nodes of a forecast only because another
+// replica has not joined the ack set yet.
+func awaitOtherAckReplica(f cluster.LossForecast) (step, bool) {
+	if f.Outcome == cluster.LossCommitsStall && hasReason(f, cluster.AckSetLeft) {
+		return waitStep("without %s, %s", api.JoinNames(f.Nodes), describeReasons(f.Reasons)), true
+	}
+	return step{}, false
+}
+
+func hasReason(f cluster.LossForecast, why cluster.Reason) bool {
+	return slices.ContainsFunc(f.Reasons, func(r cluster.ReadinessReason) bool { return r.Reason == why })
+}
+
+func describeReasons(reasons []cluster.ReadinessReason) string {
+	var texts []string
+	for _, r := range reasons {
+		texts = append(texts, timeline.FormatReason(r.Reason, r.Detail))
+	}
+	return strings.Join(texts, "; ")
+}
+
+func switchoverPreview(st api.Status) api.SwitchPlan {
+	if st.Preview == nil {
+		return api.SwitchPlan{Refused: "the agent returned no preview"}
+	}
+	return st.Preview.Switchover
+}
+
+// noCandidate returns the step for a cluster in which no node, except the excluded ones, could take
+// over in a switchover.
+func noCandidate(st api.Status, excluded []cluster.NodeName) step {
+	preview := switchoverPreview(st)
+	var reasons []string
+	for _, r := range preview.Rejected {
+		if !slices.Contains(excluded, r.Node) {
+			reasons = append(reasons, string(r.Node)+": "+timeline.FormatReason(r.Reason, r.Detail))
+		}
+	}
+	if len(reasons) == 0 && preview.Refused != "" {
+		reasons = []string{preview.Refused}
+	}
+	return waitStep("%s", withReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
+}
+
+func agentTooOld(st api.Status) step {
+	return refusal("the agent of %s is too old for this command (version %s): upgrade Baton in this cluster first", st.Node, st.Build)
+}

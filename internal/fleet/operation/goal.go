@@ -1,0 +1,155 @@
+// Package operation carries out planned work on many clusters: evacuation, rolling restarts and
+// upgrades, and pauses.
+//
+// A Goal is a pure function from a cluster's status to the next step. The plan and the real run
+// call the same function. Every step is an ordinary request that the cluster validates itself, so
+// this package cannot create a second primary or lose a write, and no failover depends on it.
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// A Goal is the state to which an operation brings each cluster.
+type Goal interface {
+	// forecastsNeeded returns the sets of nodes whose loss next needs a forecast for.
+	forecastsNeeded(st api.Status, p progress) [][]cluster.NodeName
+	// next returns the next step.
+	next(v view, p progress) step
+	// describe returns what the remaining steps would do.
+	describe(v view, p progress) Plan
+	// cleanUp returns the requests that leave the cluster in order after a run has stopped early.
+	cleanUp(st api.Status, p progress) []api.OperationRequest
+}
+
+// view is the input of a decision: a cluster's status, and the forecasts that the goal asked for.
+type view struct {
+	api.Status
+	// forecasts is empty if the agent is too old to compute them.
+	forecasts []cluster.LossForecast
+}
+
+// progress is what a run knows about a cluster in addition to its status.
+type progress struct {
+	added       []cluster.NodeName // the nodes that this run has put in maintenance
+	completed   []cluster.NodeName // the nodes on which the command of a roll has succeeded
+	command     commandState
+	hasConflict bool // the run has stopped because of another operator's work
+}
+
+// commandState describes the most recent run of a roll's command in one cluster.
+type commandState struct {
+	node         cluster.NodeName
+	incarnation  string // identifies the node's server process before the command
+	hasSucceeded bool
+	sinceEnd     time.Duration
+}
+
+type stepKind int
+
+const (
+	stepDone    stepKind = iota // the goal is reached
+	stepWait                    // a condition for the next change is not met
+	stepRefuse                  // the goal cannot be reached
+	stepRequest                 // submit a request to the cluster
+	stepCommand                 // run the command of a roll
+)
+
+// A step is the result of one decision.
+type step struct {
+	kind stepKind
+	text string // what the step does, or why it waits or refuses
+
+	request api.OperationRequest
+	// node is the node that a roll works on. The runner works on one node per host at a time.
+	node api.NodeStatus
+	// completesNode is true for the request that ends the work of a roll on a node.
+	completesNode bool
+
+	// isExpected is true for a wait that results from an earlier step of the same operation. A plan
+	// refuses a cluster for any other wait.
+	isExpected bool
+	// backlog is the number of transactions that a wait is for. A decrease counts as progress.
+	backlog uint64
+	// isConflict is true for a refusal because of another operator's work.
+	isConflict bool
+}
+
+func waitStep(format string, args ...any) step {
+	return step{kind: stepWait, text: fmt.Sprintf(format, args...)}
+}
+
+func refusal(format string, args ...any) step {
+	return step{kind: stepRefuse, text: fmt.Sprintf(format, args...)}
+}
+
+func conflict(format string, args ...any) step {
+	s := refusal(format, args...)
+	s.isConflict = true
+	return s
+}
+
+func (s step) expectedIf(isExpected bool) step {
+	s.isExpected = isExpected
+	return s
+}
+
+// beginMaintenance returns the step that puts a node in maintenance, or replaces the reason of the
+// entry that st shows.
+func beginMaintenance(st api.Status, n cluster.NodeName, why string) step {
+	expect := cluster.ExpectNoEntry
+	if m := maintenanceOf(st, n); m != nil {
+		expect = m.At
+	}
+	return step{kind: stepRequest, text: fmt.Sprintf("putting %s in maintenance", n),
+		request: api.OperationRequest{Kind: cluster.RequestMaintenance, Node: n, Why: why, Expect: expect}}
+}
+
+func endMaintenance(m cluster.Maintenance) step {
+	return step{kind: stepRequest, text: fmt.Sprintf("ending the maintenance of %s", m.Node),
+		request: api.OperationRequest{Kind: cluster.RequestMaintenanceEnd, Node: m.Node, Why: m.Why, Expect: m.At}}
+}
+
+func switchOver(st api.Status, to cluster.NodeName, why string) step {
+	return step{kind: stepRequest, text: fmt.Sprintf("switching over from %s to %s", st.Primary, to),
+		request: api.OperationRequest{Kind: cluster.RequestSwitchover, To: to, Why: why, Epoch: st.Epoch}}
+}
+
+func maintenanceOf(st api.Status, n cluster.NodeName) *cluster.Maintenance {
+	return cluster.Record{Maintenance: st.Maintenance}.MaintenanceOf(n)
+}
+
+func nodeNamed(st api.Status, name cluster.NodeName) api.NodeStatus {
+	if i := slices.IndexFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == name }); i >= 0 {
+		return st.Nodes[i]
+	}
+	return api.NodeStatus{Name: name, RuntimeRole: api.RoleUnreachable}
+}
+
+// nodesWhere returns the names of the nodes for which matches is true.
+func nodesWhere(st api.Status, matches func(api.NodeStatus) bool) (names []cluster.NodeName) {
+	for _, n := range st.Nodes {
+		if matches(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// withReason appends the operator's reason, if there is one, to the text by which an operation
+// recognizes its own entries.
+func withReason(marker, why string) string {
+	if why == "" {
+		return marker
+	}
+	return marker + ": " + why
+}
+
+func describeMaintenance(m cluster.Maintenance) string {
+	return withReason(fmt.Sprintf("%s was put in maintenance by %s", m.Node, m.By), m.Why)
+}

@@ -1,0 +1,85 @@
+package operation
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// journalLifetime is how long an unfinished roll can be continued. The limit keeps an abandoned
+// roll from making a later one skip nodes.
+const journalLifetime = 24 * time.Hour
+
+// A Journal remembers on the operator's machine for which nodes a command has succeeded. A roll
+// needs one if the status does not show which nodes are done. A nil Journal remembers nothing.
+type Journal struct {
+	Dir     string
+	Command string
+	// StartOver ignores what earlier runs have recorded.
+	StartOver bool
+}
+
+// file returns the file of one cluster. Its name depends on the addresses, because two fleets may
+// use the same cluster name.
+func (j *Journal) file(st api.Status) string {
+	key := fmt.Appendf(nil, "%q %q", j.Command, st.Cluster)
+	for _, n := range st.Nodes {
+		key = fmt.Appendf(key, " %q", n.Address)
+	}
+	return filepath.Join(j.Dir, fmt.Sprintf("roll-%x", sha256.Sum256(key)))
+}
+
+func (j *Journal) load(st api.Status) (completed []cluster.NodeName, err error) {
+	if j == nil || j.StartOver {
+		return nil, nil
+	}
+	info, err := os.Stat(j.file(st))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && time.Since(info.ModTime()) > journalLifetime {
+		return nil, nil
+	}
+	text, err := os.ReadFile(j.file(st))
+	if err != nil {
+		return nil, fmt.Errorf("read the progress of an earlier roll: %w", err)
+	}
+	for line := range strings.Lines(string(text)) {
+		completed = append(completed, cluster.NodeName(strings.TrimSuffix(line, "\n")))
+	}
+	return completed, nil
+}
+
+func (j *Journal) save(st api.Status, completed []cluster.NodeName) error {
+	if j == nil {
+		return nil
+	}
+	var text []byte
+	for _, n := range completed {
+		text = fmt.Appendln(text, n)
+	}
+	err := os.MkdirAll(j.Dir, 0o700)
+	if err == nil {
+		err = atomicfile.Write(j.file(st), text, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("save the progress of the roll (XDG_STATE_HOME selects the directory): %w", err)
+	}
+	return nil
+}
+
+func (j *Journal) remove(st api.Status) error {
+	if j == nil {
+		return nil
+	}
+	if err := os.Remove(j.file(st)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("delete the progress of the finished roll: %w", err)
+	}
+	return nil
+}
