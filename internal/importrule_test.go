@@ -58,6 +58,7 @@ var importRules = map[string][]string{
 	"agent":              slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
 	"agent/*":            lowerLayers,
 	"agent/membership":   slices.Concat(lowerLayers, []string{"api", "ops/join"}),
+	"agent/recovery":     slices.Concat(lowerLayers, []string{"api"}),
 	"agent/servicecheck": slices.Concat(lowerLayers, []string{"ops/serviceprobe"}),
 	"agent/settings":     slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
 	"agent/executor":     {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},

@@ -23,6 +23,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/hooks"
 	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/agent/notify"
+	"github.com/baton-db/baton/internal/agent/recovery"
 	"github.com/baton-db/baton/internal/agent/settings"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
@@ -87,6 +88,7 @@ type Agent struct {
 	listener         net.Listener
 	peerLink         *peer.Link // connection to the other agents; nil without certificates
 	membership       *membership.Manager
+	recovery         *recovery.Manager
 	settingsManager  *settings.Manager
 	notifier         *notify.Notifier // nil if no notifications are configured
 	watchers         []*nodeWatcher
@@ -128,7 +130,13 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if err := membership.CheckNotRemoved(c); err != nil {
 		return nil, err
 	}
+	if a.state, err = loadPersistentState(c.StateDir()); err != nil {
+		return nil, err
+	}
 	a.settingsManager = a.newSettingsManager()
+	if a.recovery, err = a.newRecoveryManager(); err != nil {
+		return nil, err
+	}
 	a.membership = a.newMembershipManager()
 	a.apiServer = a.newAPIServer()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, Service: c.IsService()})
@@ -138,13 +146,9 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 		return !unreachable
 	}, onHeartbeat: func(from cluster.NodeName, b node.Heartbeat) {
 		now := clock.Now()
+		a.recovery.RecordHeartbeat(from, now)
 		a.tryPostEvent(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
 	}}
-	m, err := loadPersistentState(c.StateDir())
-	if err != nil {
-		return nil, err
-	}
-	a.state = m
 	if err := a.activateConfig(c); err != nil {
 		return nil, err
 	}
@@ -177,7 +181,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
 	}
 
-	l.Cache.NewestEpoch, l.Divergence.Errant = m.Epoch, m.Errant
+	l.Cache.NewestEpoch, l.Divergence.Errant = max(m.Epoch, c.Shared.Recovery.Generation.StartEpoch()), m.Errant
 	l.OutsideSource = m.OutsideSource
 	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
@@ -267,6 +271,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.serveAPI(work, a.listener) })
 	a.startGoroutine(func() { a.watchCertificates(work) })
 	a.startGoroutine(func() { a.servePeers(work, a.peerLink) })
+	a.startGoroutine(func() { a.recovery.Run(work) })
 	a.startGoroutine(func() { a.serveHTTP(work, listenRetryInterval) })
 	a.startGoroutine(func() { a.serveDNS(work, listenRetryInterval) })
 	if a.Ready != nil {
@@ -337,15 +342,26 @@ func (a *Agent) run(ctx context.Context) error {
 // joinStore starts this node's member of the store, or connects to an external store, and creates
 // the main loop. On the first start of a cluster, it waits for all nodes.
 func (a *Agent) joinStore(ctx context.Context) error {
+	if err := a.recovery.LeaveOldStore(ctx); err != nil {
+		return err
+	}
 	s, err := openStore(ctx, a)
 	if err != nil {
 		return err
+	}
+	if err := a.recovery.EnterNewStore(ctx, recoveryStore{s}); err != nil {
+		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiStoreTimeout)
+		defer cancel()
+		return errors.Join(err, s.close(end))
 	}
 	a.storeMu.Lock()
 	a.store = s
 	a.history = &historyWriter{recorder: a.recorder, read: s.ReadTimelines, write: s.putHistory, log: a.Log}
 	a.storeMu.Unlock()
 	a.loop = a.newLoop(a.state)
+	if g := a.recovery.SupersededBy(); g != 0 {
+		a.loop.supersede(g)
+	}
 	return nil
 }
 

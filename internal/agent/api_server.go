@@ -35,7 +35,8 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 // network.
 func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: sharedKVStore{a},
+		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager,
+		Recoverer: recoverer{a.membership, a.recovery}, Notes: sharedKVStore{a},
 		Now: a.Wall, Log: a.Log})
 }
 

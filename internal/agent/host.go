@@ -89,7 +89,7 @@ func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err e
 	}
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.activeConfig().passwords, Timeline: a.recorder,
-		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
+		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS, OnNewerEpoch: a.onEndpointEpoch,
 		Report: func(statuses []cluster.EndpointStatus) { a.postEvent(func(l *loop) { l.EndpointStatuses = statuses }) }})
 	if err != nil {
 		return nil, err

@@ -44,6 +44,9 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 }
 
 func (g firewallGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
+	if len(nodes) == 0 {
+		return nil // this is the only data node that has survived
+	}
 	return g.Gate.BlockReplicationSources(ctx, g.serverAddrs(nodes)...)
 }
 

@@ -53,7 +53,7 @@ func (a *Agent) listenForPeersWithoutCA(ctx context.Context) (*peer.Link, error)
 		_, facts := a.loop.clusterState.get()
 		return facts[cluster.NodeName(n)].LinkKey
 	}
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Log: a.Log, SelfSigned: true,
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), Log: a.Log, SelfSigned: true,
 		Server: key.ServerTLS(known), ClientTLS: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
 	if err != nil {
 		return nil, err

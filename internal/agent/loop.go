@@ -229,6 +229,9 @@ func logLevel(why cluster.Reason) slog.Level {
 // onClusterRecord handles a cluster record from the store's watch or from this node's own
 // compare-and-swap.
 func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
+	if l.SupersededBy != 0 {
+		return
+	}
 	before, wentBack := l.Cache.Record, l.Cache.StoreRollback
 	if r.Epoch >= l.Cache.NewestEpoch {
 		l.voter.update(r, l.Cache.Lease)

@@ -14,7 +14,7 @@ import (
 // newMembershipManager connects package membership to this agent.
 func (a *Agent) newMembershipManager() *membership.Manager {
 	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.currentConfig, Build: a.Build,
-		Agent: membershipAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,
+		Agent: membershipAgent{a}, Settings: a.settingsManager, LostNodes: a.recovery, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,
 		JoinedStore: func() (membership.Store, error) {
 			s, err := a.joinedStore()
 			if err != nil {

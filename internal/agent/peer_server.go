@@ -25,7 +25,7 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.ServerTLS(), Log: a.Log,
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), LostNodes: peerAddresses(c, c.LostNodes), Server: id.ServerTLS(), Log: a.Log,
 		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasPendingJoins,
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
@@ -36,9 +36,9 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 }
 
 // peerAddresses returns the address on which each node's agent listens for the other agents.
-func peerAddresses(c *config.Config) map[cluster.NodeName]netip.AddrPort {
+func peerAddresses(c *config.Config, of []config.Node) map[cluster.NodeName]netip.AddrPort {
 	nodes := map[cluster.NodeName]netip.AddrPort{}
-	for _, n := range c.Nodes {
+	for _, n := range of {
 		nodes[n.Name] = c.PeerLinkAddress(n)
 	}
 	return nodes
@@ -53,6 +53,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	a.registerAnnouncementHandler(link)
 	a.settingsManager.AttachPeerLink(link)
 	a.membership.AttachPeerLink(link, id)
+	a.recovery.AttachPeerLink(link)
 	if a.host.workload != nil {
 		a.host.workload.registerPeerHandlers(link)
 	}

@@ -19,7 +19,7 @@ func (a *Agent) newSettingsManager() *settings.Manager {
 // have joined the store.
 func (a *Agent) newSettingsApplier() *settings.Applier {
 	o := settings.ApplierOptions{Config: a.Config, Agent: settingsAgent{a}, Loop: settingsLoop{a}, Store: a.store,
-		StoreTimeout: apiStoreTimeout, Log: a.Log}
+		SkipVersion: a.skipSettingsIfLost, StoreTimeout: apiStoreTimeout, Log: a.Log}
 	if a.Successor != nil {
 		o.Exec = a.Successor.Exec
 	}

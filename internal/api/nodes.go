@@ -71,6 +71,7 @@ const (
 	NodeInvited NodeState = "invited" // The node's host has not run `baton join` yet.
 	NodeJoining NodeState = "joining" // `baton join` has started
 	NodeMember  NodeState = "member"
+	NodeLost    NodeState = "lost" // `baton recover` has declared the node lost.
 )
 
 // RemoveNodeOptions are the options for removing a node.

@@ -122,7 +122,7 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 		newLostTransactionsCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
 	AddCommandGroup(root, "Operate the cluster",
 		e.skipSwitchoverForOtherUnits(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
-		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e))
+		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e), newRecoverCommand(e))
 	AddCommandGroup(root, "Many clusters", newFleetCommand(e))
 	AddCommandGroup(root, "Set up and configure the cluster",
 		newInitCommand(e), newImportCommand(e), newSetupCommand(e), newNodeCommand(e), newJoinCommand(e),

@@ -21,8 +21,8 @@ import (
 )
 
 func newNodeCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e))
-	cmd.Long = `Lists the cluster's nodes and the invited nodes that have not joined yet.`
+	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e), newNodeReadmitCommand(e))
+	cmd.Long = `Lists the cluster's nodes, the lost nodes, and the invited nodes that have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
 	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
@@ -272,14 +272,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	lastStep := ""
-	report := func(text string) {
-		if text != lastStep && text != "" && !e.IsJSONOutput() {
-			fmt.Fprintln(e.Err, "  "+StripControlChars(text))
-		}
-		lastStep = text
-		e.progress.setStep(progressStep{text: text})
-	}
+	lastStep, report := "", e.newStepReporter()
 	for again := false; ; again = true {
 		state, err := c.RemoveNode(ctx, n, how, again)
 		apiErr, refused := errors.AsType[*api.Error](err)
@@ -290,12 +283,13 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 					"That command deletes all clusters of a host. To delete only one, see docs/multiple-clusters.md.\n%s\n", n, address, left)
 			})
 		case err == nil:
-			report(state.WaitingFor)
+			lastStep = state.WaitingFor
 		case refused && apiErr.Status < 500 && !again, refused && apiErr.Status < 500 && apiErr.Status != 409:
 			return err
 		default:
-			report(err.Error()) // the agent may be restarting in place
+			lastStep = err.Error() // the agent may be restarting in place
 		}
+		report(lastStep)
 		select {
 		case <-ctx.Done():
 			return exitErrorf(exitTimeout, "%s is not removed yet (%s): run the command again to continue", n, StripControlChars(lastStep))

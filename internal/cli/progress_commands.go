@@ -36,6 +36,8 @@ var longCommands = map[string]longRunningCommand{
 	"baton setup":                {text: "setting up this host"},
 	"baton join":                 {text: "joining the cluster"},
 	"baton node add":             {text: "inviting the node"},
+	"baton recover":              {text: "recovering the cluster"},
+	"baton node readmit":         {"readmitting the node", rejoinStep},
 	"baton node remove":          {text: "removing the node"},
 	"baton store member replace": {text: "waiting for the new member of the store"},
 	"baton config check":         {text: "checking the host and the servers"},

@@ -26,6 +26,8 @@ type Config struct {
 	File     string  // the path that was passed to Load
 	Shared   Shared  // the cluster settings merged into the file
 	Previous *Config // the same file merged with the previous cluster settings, or nil
+	// LostNodes are the nodes that `baton recover` has declared lost. Nodes does not list them.
+	LostNodes []Node
 
 	Node       cluster.NodeName `key:"node"`
 	Cluster    string           `key:"cluster"`

@@ -38,7 +38,7 @@ func Load(path string) (*Config, Findings) {
 	}
 
 	whole := load(path, dir, content, kept.Shared)
-	whole.findings = append(whole.findings, whole.cfg.warnOverriddenKeys(file.cfg)...).sorted()
+	whole.findings = append(whole.findings, whole.cfg.withLostNodes().warnOverriddenKeys(file.cfg)...).sorted()
 	if kept.Previous != nil {
 		whole.cfg.Previous = load(path, dir, content, *kept.Previous).cfg
 	}
@@ -103,6 +103,7 @@ func load(file, dir string, content []byte, s Shared) *loader {
 		l.applyDefaults()
 		l.applyServerOverrides()
 		l.validate()
+		l.separateLostNodes()
 	}
 
 	l.findings.sorted()

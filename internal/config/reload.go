@@ -99,11 +99,12 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 		}
 	}
 
-	l := &loader{file: new.File, cfg: next, table: newKeyTable()}
+	l := &loader{file: new.File, cfg: next.withLostNodes(), table: newKeyTable()}
 	if l.validate(); len(l.findings.Errors()) > 0 {
 		return old, nil, markChangesRefused(Diff(old, new), "conflicts with settings that cannot be reloaded: "+
 			l.findings.Errors()[0].String())
 	}
+	next.LostNodes = new.LostNodes
 	applied = Diff(old, next)
 	for i, c := range applied {
 		applied[i].Line = max(0, new.lineNumberOfKey(wanted[c.Key].path))

@@ -32,11 +32,16 @@ type Shared struct {
 	// SkippedNodes lists the nodes that were unavailable and were therefore not asked to accept
 	// this settings version.
 	SkippedNodes []cluster.NodeName `json:"without,omitempty"`
+	// Recovery is zero unless the cluster was recovered from the loss of a majority.
+	Recovery Recovery `json:"recovery,omitzero"`
 }
 
-// sharedSettingsSchema is the schema version of the cluster settings that this build writes, and
-// the newest one that it can read.
-const sharedSettingsSchema = 1
+// The schema versions of the cluster settings. Settings with lost nodes have their own, because an
+// older agent would count these nodes as members.
+const (
+	sharedSettingsSchema = 1
+	schemaWithLostNodes  = 2 // the newest version that this build can read
+)
 
 // String returns a readable name of this version. Findings use it in place of a file name.
 func (s Shared) String() string {
@@ -49,6 +54,9 @@ func (s Shared) String() string {
 // Encode serializes the settings for the store.
 func (s Shared) Encode() ([]byte, error) {
 	s.Schema = sharedSettingsSchema
+	if len(s.Recovery.Lost) > 0 {
+		s.Schema = schemaWithLostNodes
+	}
 	return json.Marshal(s)
 }
 
@@ -57,9 +65,9 @@ func DecodeSharedSettings(b []byte) (s Shared, err error) {
 	if err = json.Unmarshal(b, &s); err != nil {
 		return Shared{}, fmt.Errorf("decode the cluster settings: %w", err)
 	}
-	if s.Schema < 1 || s.Schema > sharedSettingsSchema || s.Version < 1 {
+	if s.Schema < 1 || s.Schema > schemaWithLostNodes || s.Version < 1 {
 		return Shared{}, fmt.Errorf("the cluster settings use schema %d from a newer Baton; this version supports up to %d",
-			s.Schema, sharedSettingsSchema)
+			s.Schema, schemaWithLostNodes)
 	}
 	return s, nil
 }

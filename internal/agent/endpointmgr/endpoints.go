@@ -42,6 +42,9 @@ type Options struct {
 	// Report receives the status of all endpoints whenever one of them changes. Calls are never
 	// concurrent.
 	Report func([]cluster.EndpointStatus)
+	// OnNewerEpoch is called when a shared endpoint holds a newer epoch than that of this primary. It
+	// may be nil.
+	OnNewerEpoch func(endpoint string, epoch cluster.Epoch)
 }
 
 // Manager holds the endpoints that this node manages. It points shared endpoints to this node while it
@@ -161,6 +164,9 @@ func (s *Manager) onStateChange(e *managedEndpoint, now endpoint.State) {
 	defer s.mu.Unlock()
 	e.history.recordStateChange(s.opts.Timeline, e.state, now)
 	e.state = now
+	if epoch := e.storedEpoch(); epoch > now.Want.Epoch && now.Want.Node != "" && !e.hostLocal && s.opts.OnNewerEpoch != nil {
+		s.opts.OnNewerEpoch(e.Name, epoch)
+	}
 
 	var statuses []cluster.EndpointStatus
 	for _, e := range s.endpoints {

@@ -36,6 +36,14 @@ func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	return result
 }
 
+// storedEpoch returns the newest epoch that the endpoint is known to hold.
+func (e *managedEndpoint) storedEpoch() cluster.Epoch {
+	if stale, ok := errors.AsType[*endpoint.StaleEpochError](e.state.Problem); ok {
+		return max(stale.Known, e.state.Got.Epoch)
+	}
+	return e.state.Got.Epoch
+}
+
 // callLatencies records the latency of an endpoint's calls. The endpoint's goroutine writes it, and
 // any goroutine may read it.
 type callLatencies struct {

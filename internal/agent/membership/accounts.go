@@ -31,7 +31,7 @@ func SyncAccounts(ctx context.Context, c *config.Config, update AccountUpdater, 
 		return
 	}
 	var current []netip.Addr
-	for _, n := range c.Nodes {
+	for _, n := range c.AllNodes() { // a lost node keeps its accounts until it is removed
 		current = append(current, n.Address)
 	}
 	slices.SortFunc(current, netip.Addr.Compare)

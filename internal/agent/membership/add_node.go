@@ -37,6 +37,11 @@ func (m *Manager) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
 		}
 		all = append(all, row)
 	}
+	for _, n := range m.opts.ActiveConfig().LostNodes {
+		if _, invited := open[n.Name]; !invited {
+			all = append(all, api.NodeInfo{Name: n.Name, Role: n.Role, Address: n.Address.String(), Site: n.Site, State: api.NodeLost})
+		}
+	}
 	for _, n := range slices.Sorted(maps.Keys(open)) {
 		i := open[n]
 		row := api.NodeInfo{Name: n, Role: i.Node.Role, Address: i.Address.String(), Site: i.Node.Site,
@@ -57,6 +62,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	addr, err := netip.ParseAddr(strings.TrimSpace(request.Address))
 	n := config.Node{Name: name, Role: cmp.Or(request.Role, cluster.DataRole), Address: addr.Unmap(), Site: request.Site,
 		Prefer: request.Prefer, Never: request.Never}
+	lost, isLost := c.LostNodeByName(name)
 	switch existing, exists := c.NodeByName(name); {
 	case m.link == nil:
 		return result, newAPIError(http.StatusConflict, "add tls: to the configuration files of all nodes", "the agents have no certificates, which are required to add a node")
@@ -65,6 +71,9 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 			"%s (%s) is already a node of this cluster", name, existing.Address)
 	case err != nil:
 		return result, newAPIError(http.StatusBadRequest, "specify an address, such as "+string(name)+"=10.0.0.14", "%q is not an IP address", request.Address)
+	case isLost && (lost.Address != n.Address || lost.Role != n.Role || lost.Site != n.Site):
+		return result, newAPIError(http.StatusConflict, fmt.Sprintf("use the same values, or choose another name and run `baton node remove %s` afterwards", name),
+			"the lost node %s has the address %s, the role %s and the site %q", name, lost.Address, lost.Role, lost.Site)
 	case n.Role != cluster.DataRole && n.Role != cluster.WitnessRole:
 		return result, newAPIError(http.StatusBadRequest, "use data or witness", "%q is not a valid role", n.Role)
 	}

@@ -27,6 +27,9 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 	if err != nil {
 		return state, api.NewStoreUnavailableError(err)
 	}
+	if _, isLost := m.opts.ActiveConfig().LostNodeByName(n); isLost {
+		return m.removeLostNode(ctx, state, opts)
+	}
 	if _, in := m.opts.ActiveConfig().NodeByName(n); !in {
 		return m.removeUnlistedNode(ctx, s, state, opts)
 	}

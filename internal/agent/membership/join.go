@@ -63,7 +63,7 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 	}
 	if _, in := m.opts.ActiveConfig().NodeByName(n); !in {
 		e.Waits = "notifying the other nodes"
-		action := auth.Action{At: auth.FormatTimestamp(m.opts.Wall()), ID: "join-" + string(n), Node: string(m.opts.Config.Node),
+		action := auth.Action{ID: "join-" + string(n),
 			Who: auth.Principal{Name: cmp.Or(i.By, "unknown"), From: i.Address.String()}, What: "admit " + string(n) + " by invitation"}
 		err := m.changeNodes(ctx, i.By, string(n)+" joins", nil, func(nodes []config.Node) []config.Node {
 			return append(nodes, invitedNode(i))
@@ -73,13 +73,7 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 			e.Waits = apiErr.Message // the store is unavailable, or the settings changed concurrently
 			return e, nil
 		}
-		action.Result = string(api.Done)
-		if err != nil {
-			action.Result, action.Detail = string(api.Refused), err.Error()
-		}
-		if auditErr := auth.RecordAction(ctx, m.opts.Notes, action); auditErr != nil {
-			m.opts.Log.Warn("failed to record an action in the audit log", "what", action.What, "err", auditErr)
-		}
+		m.recordAction(ctx, action, err)
 		return e, err
 	}
 
@@ -89,6 +83,17 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 	}
 	e.State = join.StateReadyToStart
 	return e, nil
+}
+
+// recordAction writes a change of the node list and its result to the audit log.
+func (m *Manager) recordAction(ctx context.Context, action auth.Action, result error) {
+	action.At, action.Node, action.Result = auth.FormatTimestamp(m.opts.Wall()), string(m.opts.Config.Node), string(api.Done)
+	if result != nil {
+		action.Result, action.Detail = string(api.Refused), result.Error()
+	}
+	if err := auth.RecordAction(ctx, m.opts.Notes, action); err != nil {
+		m.opts.Log.Warn("failed to record an action in the audit log", "what", action.What, "err", err)
+	}
 }
 
 // inviteMember adds a new member for the node to the embedded store, unless the node already has

@@ -73,6 +73,7 @@ type Options struct {
 	Build        string                // version of this agent
 	Agent        Agent
 	Settings     Settings
+	LostNodes    LostNodes
 	// Snapshot returns the latest state of the main loop, and false before its first iteration.
 	Snapshot func() (api.Snapshot, bool)
 	// JoinedStore returns an error until this node has joined the store.

@@ -32,8 +32,8 @@ func (m *Manager) unresponsiveNodes() (names []cluster.NodeName) {
 }
 
 // pendingSettingsRollout describes which nodes do not run with the latest cluster settings yet. It
-// returns "" if all running nodes do.
-func (m *Manager) pendingSettingsRollout(ctx context.Context) string {
+// returns "" if all running nodes do, apart from the ignored ones.
+func (m *Manager) pendingSettingsRollout(ctx context.Context, ignored ...cluster.NodeName) string {
 	snap, ok := m.opts.Snapshot()
 	if !ok {
 		return fmt.Sprintf("the agent of %s is still starting", m.opts.Config.Node)
@@ -47,7 +47,7 @@ func (m *Manager) pendingSettingsRollout(ctx context.Context) string {
 		others = append(others, m.opts.Config.Node)
 	}
 	for _, row := range api.NewStatus(snap).Nodes {
-		if row.ConfigDiffers && row.RuntimeRole != api.RoleUnreachable {
+		if row.ConfigDiffers && row.RuntimeRole != api.RoleUnreachable && !slices.Contains(ignored, row.Name) {
 			others = append(others, row.Name)
 		}
 	}

@@ -51,7 +51,9 @@ type ApplierOptions struct {
 	// Exec restarts the agent in place at startup, before it takes part in the cluster. It is nil
 	// if an in-place restart is not possible.
 	Exec func() error
-	Log  *slog.Logger
+	// SkipVersion reports whether this node must not apply a version. It may be nil.
+	SkipVersion func(config.Shared) bool
+	Log         *slog.Logger
 }
 
 // Applier activates new cluster settings, and changes of the configuration file, on this node.

@@ -33,7 +33,7 @@ func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	all, _, err := readVersions(call, a.opts.Store)
 	cancel()
 	next, now := newestVersion(all), a.opts.Agent.ActiveConfig()
-	if err != nil || next.Version <= now.Shared.Version {
+	if err != nil || next.Version <= now.Shared.Version || a.mustSkip(next) {
 		return
 	}
 	wanted, changes, found := now.PreviewSharedSettings(next)
@@ -52,6 +52,10 @@ func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	if err != nil {
 		a.opts.Log.Error("failed to apply the cluster settings", "version", next.Version, "err", err)
 	}
+}
+
+func (a *Applier) mustSkip(s config.Shared) bool {
+	return a.opts.SkipVersion != nil && a.opts.SkipVersion(s)
 }
 
 func needsRestart(changes []config.Change) bool {
@@ -108,7 +112,7 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 // delay before it must be called again, or 0 if nothing is left to do.
 func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
 	now := a.opts.Agent.ActiveConfig()
-	if next.Version == now.Shared.Version && next.Text == now.Shared.Text {
+	if a.mustSkip(next) || next.Version == now.Shared.Version && next.Text == now.Shared.Text {
 		a.reportOutdatedSettings("")
 		return 0
 	}

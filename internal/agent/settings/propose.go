@@ -21,7 +21,7 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 	// Only a caller on the unix socket may change where secrets are sent. Root on a node can read
 	// the secret files anyway, but a remote administrator cannot.
 	mayRedirect := auth.PrincipalFromContext(ctx).Method == auth.MethodSocket
-	return m.proposeSettingsChange(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
+	return m.proposeSettingsChange(ctx, by, q, mayRedirect, m.opts.ActiveConfig().Shared.Recovery.Lost, func(text string, all []config.Shared) (string, error) {
 		switch {
 		case q.RollbackTo != nil && *q.RollbackTo == 0:
 			return "", nil
@@ -48,18 +48,27 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 }
 
 // ChangeNodes stores a new version of the cluster settings with the given list of nodes. The
-// skipped nodes do not validate that version.
+// skipped nodes do not validate that version. A lost node stays lost, unless nodes lists it, which
+// readmits it, or skipped lists it, which removes it.
 func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error {
 	const mayRedirect = true // a new node may receive secrets: it has a certificate from the cluster's CA
-	_, err := m.proposeSettingsChange(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect,
+	var stillLost []cluster.NodeName
+	for _, lost := range m.opts.ActiveConfig().LostNodes {
+		if i := slices.Index(skipped, lost.Name); i >= 0 {
+			skipped = slices.Delete(slices.Clone(skipped), i, i+1)
+		} else if !slices.ContainsFunc(nodes, func(n config.Node) bool { return n.Name == lost.Name }) {
+			nodes, stillLost = append(slices.Clip(nodes), lost), append(stillLost, lost.Name)
+		}
+	}
+	_, err := m.proposeSettingsChange(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect, stillLost,
 		func(text string, _ []config.Shared) (string, error) { return config.SetSharedNodes(text, nodes) })
 	return err
 }
 
 // proposeSettingsChange applies edit to the current settings, has every node validate the result, and
 // stores it as a new version if no node rejects it. edit receives the current text and all
-// versions, newest first.
-func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool,
+// versions, newest first. lost lists the nodes that the new version declares lost.
+func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool, lost []cluster.NodeName,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
 	all, err := m.storedVersions(ctx)
@@ -81,6 +90,14 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 		return none, &api.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
 
+	next.Recovery = m.opts.ActiveConfig().Shared.Recovery
+	next.Recovery.Lost = lost
+	if len(next.Recovery.Relaxed) > 0 {
+		if wanted, _ := config.LoadWithSettings(m.opts.Config.File, next); wanted != nil {
+			next.Recovery.Relaxed = wanted.StillRelaxed()
+		}
+	}
+
 	verdicts, err := m.validateOnAllNodes(ctx, next, q.Without)
 	if err != nil {
 		return none, err
@@ -93,7 +110,7 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	}
 	plan := planFromValidationResults(m.startupSettings.Nodes, verdicts)
 	plan.Version = now.Version
-	if next.Text == text || next.Text == now.Text {
+	if (next.Text == text || next.Text == now.Text) && slices.Equal(lost, now.Recovery.Lost) {
 		return plan, nil // the settings are unchanged
 	}
 	plan.Version++

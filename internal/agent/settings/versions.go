@@ -27,6 +27,11 @@ const (
 // sort by version.
 func versionName(version int) string { return fmt.Sprintf("%08d", version) }
 
+// DocumentOf returns the kind and the name under which the store holds a version of the settings.
+func (*Manager) DocumentOf(version int) (kind, name string) {
+	return storeEntryKind, versionName(version)
+}
+
 // readVersions returns all stored versions of the settings, newest first. It returns an error
 // if this build cannot decode the newest one, and skips older ones that it cannot decode.
 func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster.Revision, err error) {

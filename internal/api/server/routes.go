@@ -132,6 +132,10 @@ func (s *Server) Routes() []Route {
 			Parameter{"force", "remove the node despite objections"},
 			Parameter{"dry_run", "only report the consequences"},
 			Parameter{"again", "the removal has already started"}),
+		actionRoute[none, api.Readmission](http.MethodPost, "/v1/nodes/{node}/readmit", administrator,
+			"perform the next step of a lost node's return; repeat until it is readmitted", s.readmitNode),
+		actionRoute[api.RecoveryRequest, api.Recovery](http.MethodPost, "/v1/recovery", administrator,
+			"continue on the surviving nodes after the loss of a majority, or perform a dry run", s.recoverCluster),
 		actionRoute[none, none](http.MethodPost, "/v1/agent/restart", administrator,
 			"restart this node's agent in place", s.restartAgent).withAuditName("restart the agent"),
 

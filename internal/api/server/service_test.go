@@ -21,6 +21,7 @@ var isRefusedOnService = map[string]bool{
 	"GET /v1/planned": false, "DELETE /v1/planned/{name}": false, "POST /v1/agent/restart": false,
 	"GET /v1/store/members": false, "POST /v1/store/members/{node}/replace": false, "POST /v1/store/members/{node}/admit": false,
 	"GET /v1/nodes": false, "POST /v1/nodes/{node}": false, "DELETE /v1/nodes/{node}": false,
+	"POST /v1/nodes/{node}/readmit": false, "POST /v1/recovery": false,
 	"GET /v1/settings": false, "GET /v1/settings/versions": false, "POST /v1/settings": false,
 	"GET /v1/tokens": false, "POST /v1/tokens": false, "DELETE /v1/tokens/{name}": false,
 }

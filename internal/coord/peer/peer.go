@@ -40,6 +40,9 @@ const (
 type Options struct {
 	Self  cluster.NodeName
 	Nodes map[cluster.NodeName]netip.AddrPort // peer addresses of all nodes, including this one
+	// LostNodes holds the peer addresses of nodes that were declared lost. This node can call them,
+	// but they can call only the handlers registered with HandleIncludingLostNodes.
+	LostNodes map[cluster.NodeName]netip.AddrPort
 
 	Server    *tls.Config                        // TLS settings of the listener; must verify client certificates
 	ClientTLS func(cluster.NodeName) *tls.Config // returns the TLS settings for connecting to the given node
@@ -131,6 +134,9 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 			l.clients[n] = newClient(at, o.ClientTLS(n))
 		}
 	}
+	for n, at := range o.LostNodes {
+		l.clients[n] = newClient(at, o.ClientTLS(n))
+	}
 	return l, nil
 }
 
@@ -153,9 +159,14 @@ func newClient(at netip.AddrPort, conf *tls.Config) *http.Client {
 func (l *Link) Addr() net.Addr { return l.listener.Addr() }
 
 // Handle registers the handler for requests to path. It must be called before Serve.
-func (l *Link) Handle(path string, h Handler) {
+func (l *Link) Handle(path string, h Handler) { l.handle(path, h, false) }
+
+// HandleIncludingLostNodes is like Handle, but also accepts requests from Options.LostNodes.
+func (l *Link) HandleIncludingLostNodes(path string, h Handler) { l.handle(path, h, true) }
+
+func (l *Link) handle(path string, h Handler, acceptsLostNodes bool) {
 	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
-		request, from, ok := l.acceptRequest(w, r)
+		request, from, ok := l.acceptRequest(w, r, acceptsLostNodes)
 		if !ok {
 			return
 		}
@@ -177,9 +188,9 @@ func (l *Link) Handle(path string, h Handler) {
 
 // acceptRequest authenticates the caller and reads the request body. On failure it writes the error
 // response and returns false.
-func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request) (request []byte, from cluster.NodeName, ok bool) {
+func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLostNodes bool) (request []byte, from cluster.NodeName, ok bool) {
 	from, err := l.authenticateCaller(r.TLS)
-	if err != nil {
+	if err != nil && !(acceptsLostNodes && errors.Is(err, errLostNode)) {
 		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", r.RemoteAddr, "err", err)
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return nil, "", false
@@ -195,7 +206,11 @@ func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request) (request []
 	return request, from, true
 }
 
-// authenticateCaller returns the name of the peer node that the client certificate identifies.
+// errLostNode means that a caller has the valid certificate of a lost node.
+var errLostNode = errors.New("the node was declared lost")
+
+// authenticateCaller returns the name of the peer node that the client certificate identifies. For a
+// lost node, it returns the name together with errLostNode.
 func (l *Link) authenticateCaller(state *tls.ConnectionState) (cluster.NodeName, error) {
 	if state == nil || len(state.PeerCertificates) == 0 || len(state.VerifiedChains) == 0 && !l.opts.SelfSigned {
 		return "", errors.New("the client presented no certificate signed by the cluster CA")
@@ -205,6 +220,8 @@ func (l *Link) authenticateCaller(state *tls.ConnectionState) (cluster.NodeName,
 	switch _, member := l.opts.Nodes[name]; {
 	case leaf.VerifyHostname(string(name)) != nil:
 		return "", fmt.Errorf("the certificate of %q does not contain that name as a DNS name", name)
+	case l.opts.LostNodes[name].IsValid():
+		return name, fmt.Errorf("%s: %w", name, errLostNode)
 	case !member:
 		return "", fmt.Errorf("%q is not a node of this cluster", name)
 	case name == l.opts.Self:

@@ -71,6 +71,7 @@ const (
 	AwaitingNodes        Reason = "awaiting-nodes"      // bootstrap: not all nodes have reported
 	ConfigDiffers        Reason = "config-differs"      // nodes run with different settings
 	SettingsOutdated     Reason = "settings-behind"     // this node does not use the newest cluster settings
+	NodesLost            Reason = "nodes-lost"          // the cluster runs without the nodes that a recovery declared lost
 	NewerSchema          Reason = "newer-schema"        // a newer version of Baton wrote the stored value
 	StoreRolledBack      Reason = "store-went-back"     // the cluster record is older than one that this node has seen
 	MultipleWritable     Reason = "two-writable"        // bootstrap: more than one server is writable

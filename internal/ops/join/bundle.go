@@ -27,7 +27,7 @@ func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle
 	refuse := func(err error) (Bundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
-	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(o config.Node) bool { return o.Name == n.Name })
+	others := slices.DeleteFunc(c.AllNodes(), func(o config.Node) bool { return o.Name == n.Name })
 	text, err := c.FileContentForNewNode(n, append(others, n))
 	if err != nil {
 		return refuse(err)

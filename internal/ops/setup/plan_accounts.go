@@ -41,7 +41,7 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 		Probe:       db.Account{User: own.Probe.User, Password: passwords.Probe.Reveal()},
 		Writer:      db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
 	}
-	for _, n := range p.cfg.Nodes {
+	for _, n := range p.cfg.AllNodes() {
 		wanted.ClientHosts = append(wanted.ClientHosts, n.Address.String())
 	}
 	grantees := driver.Privileges.Grantees(wanted)

@@ -77,6 +77,9 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 	cfg.Name, cfg.Dir = string(o.Self), o.DataDir
 	cfg.TickMs, cfg.ElectionMs = uint(o.HeartbeatInterval.Milliseconds()), uint(o.ElectionTimeout.Milliseconds())
 	cfg.ClusterState, cfg.InitialCluster, cfg.InitialClusterToken = f.state, f.initialCluster, "baton-"+o.Cluster
+	if o.Generation != 0 {
+		cfg.InitialClusterToken += fmt.Sprintf("/%d", o.Generation)
+	}
 
 	peer, err := url.Parse(o.peerURL(o.Self))
 	if err != nil {

@@ -37,6 +37,9 @@ type Options struct {
 	Self    cluster.NodeName                    // name of this node; must be a key of Peers
 	Peers   map[cluster.NodeName]netip.AddrPort // peer address of every member, including this one
 
+	// Generation distinguishes the store of a recovered cluster from the one that it replaces.
+	Generation cluster.Generation
+
 	DataDir string // etcd data directory; it is created with mode 0700
 	// MarkerFile is a file outside DataDir that records this node's etcd member ID, so that a wiped
 	// data directory can be detected. If it is empty, a file next to DataDir is used.

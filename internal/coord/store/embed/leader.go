@@ -37,8 +37,17 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 
 // StepDown transfers the leadership to another member if this member is the leader, and returns
 // when it no longer is. The new leader may transfer it back before this member notices, in which
-// case StepDown transfers it again.
+// case StepDown transfers it again. The only voting member remains the leader.
 func (m *Member) StepDown(ctx context.Context) error {
+	voters := 0
+	for _, e := range m.etcd.Server.Cluster().Members() {
+		if !e.IsLearner {
+			voters++
+		}
+	}
+	if voters == 1 {
+		return nil
+	}
 	for m.transferLeadership(ctx); m.IsLeader(); m.transferLeadership(ctx) {
 		if !clock.Sleep(ctx, m.opts.ElectionTimeout) {
 			return ctx.Err()

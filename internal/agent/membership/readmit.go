@@ -1,0 +1,93 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// LostNodes contacts the nodes that `baton recover` has declared lost.
+type LostNodes interface {
+	// NotifyLostNode reports whether node n is fenced and waits for its readmission.
+	NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error)
+	// SendSettings makes the fenced node n restart with the active cluster settings.
+	SendSettings(ctx context.Context, n cluster.NodeName) error
+}
+
+// ReadmitNode implements server.Recoverer. The node becomes a member in the settings, gets a new
+// member of the store, and then restarts with these settings. Steps that are already complete are
+// skipped, so an interrupted caller can simply call it again.
+func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Readmission, error) {
+	c, state := m.opts.ActiveConfig(), api.Readmission{Node: n}
+	lost, isLost := c.LostNodeByName(n)
+	switch _, isMember := c.NodeByName(n); {
+	case !isLost && !isMember:
+		return state, newAPIError(http.StatusBadRequest, "`baton node` lists the nodes; add a new one with `baton node add`", "%q is not a node of this cluster", n)
+	case c.Shared.Recovery.Generation == 0 || n == c.Node || m.link == nil:
+		return state, newAPIError(http.StatusConflict, "run this command on a surviving node, for a node that `baton node` lists there as lost",
+			"%s has not declared %s lost", c.Node, n)
+	}
+
+	isFenced, err := m.opts.LostNodes.NotifyLostNode(ctx, n)
+	switch {
+	case isLost && errors.Is(err, peer.ErrNotMember):
+		return state, newAPIError(http.StatusConflict, "run this command on a node that belonged to the cluster before the recovery", "%s does not know %s", n, c.Node)
+	case isLost && err != nil:
+		return state, newAPIError(http.StatusConflict, "start or upgrade its agent; if its host was reinstalled, use `baton node add`",
+			"the agent of %s does not respond: %v", n, err)
+	case isLost && !isFenced:
+		return state, newAPIError(http.StatusConflict, "see `baton status` on both nodes", "%s has not accepted the generation of %s", n, c.Node)
+	case err != nil:
+		state.WaitingFor = "waiting for the agent of " + string(n)
+		return state, nil
+	case !isFenced:
+		state.Readmitted = true
+		return state, nil
+	}
+
+	if state.WaitingFor = m.pendingSettingsRollout(ctx, n); state.WaitingFor != "" {
+		return state, nil
+	}
+	if isLost {
+		state.WaitingFor = "notifying the other nodes"
+		return state, m.addLostNodeToSettings(ctx, lost)
+	}
+	if err := m.inviteMember(ctx, n); err != nil {
+		state.WaitingFor = err.Error()
+		return state, nil
+	}
+	state.WaitingFor = "restarting the agent of " + string(n)
+	if refusal, ok := errors.AsType[peer.RemoteError](m.opts.LostNodes.SendSettings(ctx, n)); ok {
+		return state, newAPIError(http.StatusConflict, "fix that, then run the command again", "%v", refusal)
+	}
+	return state, nil
+}
+
+// addLostNodeToSettings makes a lost node a member again, and records that in the audit log.
+func (m *Manager) addLostNodeToSettings(ctx context.Context, n config.Node) error {
+	who := auth.PrincipalFromContext(ctx)
+	err := m.changeNodes(ctx, who.Name, string(n.Name)+" is readmitted", nil, func(nodes []config.Node) []config.Node { return append(nodes, n) })
+	m.recordAction(ctx, auth.Action{ID: "readmit-" + string(n.Name), Who: who, What: "readmit the node " + string(n.Name)}, err)
+	return err
+}
+
+// removeLostNode removes a lost node from the settings. It is in neither the store nor the cluster
+// record any more.
+func (m *Manager) removeLostNode(ctx context.Context, state api.RemovalStatus, opts api.RemoveNodeOptions) (api.RemovalStatus, error) {
+	state.Consequences = []string{"it can no longer be readmitted, and it is no longer fenced if it returns: make sure that its agent never starts again"}
+	if opts.DryRun {
+		return state, nil
+	}
+	if state.WaitingFor = m.pendingSettingsRollout(ctx); state.WaitingFor != "" {
+		return state, nil
+	}
+	state.WaitingFor = "notifying the other nodes"
+	return state, m.changeNodes(ctx, auth.PrincipalFromContext(ctx).Name, string(state.Node)+" is removed", []cluster.NodeName{state.Node},
+		func(nodes []config.Node) []config.Node { return nodes })
+}

@@ -1,0 +1,125 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	"github.com/baton-db/baton/internal/agent/membership"
+	"github.com/baton-db/baton/internal/agent/recovery"
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// newRecoveryManager connects package recovery to this agent.
+func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
+	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.currentConfig, SavedEpoch: a.state.Epoch,
+		Agent: recoveryAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
+		Failpoint: failpoints{file: a.FailpointFile, log: a.Log}.trigger,
+		JoinedStore: func() (recovery.Store, error) {
+			s, err := a.joinedStore()
+			return recoveryStore{s}, err
+		}})
+}
+
+// recoverer implements server.Recoverer.
+type recoverer struct {
+	*membership.Manager
+	recovery *recovery.Manager
+}
+
+func (r recoverer) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
+	return r.recovery.Recover(ctx, q)
+}
+
+// recoveryStore implements recovery.Store.
+type recoveryStore struct{ *storeClient }
+
+func (s recoveryStore) LocalCopy(ctx context.Context) (cluster.Record, store.Archive, error) {
+	return s.ReadLocalCopy(ctx, s.etcd)
+}
+
+func (s recoveryStore) FormerEndpoints(ctx context.Context) ([]string, error) {
+	return s.etcd.FormerEndpoints(ctx)
+}
+
+// recoveryAgent implements recovery.Agent.
+type recoveryAgent struct{ *Agent }
+
+func (a recoveryAgent) CheckRestart(ctx context.Context, next *config.Config) error {
+	if a.Successor == nil {
+		return errors.New("it does not know the path of its own executable")
+	}
+	return errors.Join(a.Successor.Check(ctx), preflight.CheckStart(ctx, next).Err())
+}
+
+func (a recoveryAgent) Restart() {
+	err := errors.New("this agent does not know the path of its own executable")
+	if a.Successor != nil {
+		err = a.Successor.Exec()
+	}
+	// The saved settings belong to the next agent, so this one must not continue.
+	panic("restart the agent for a new generation of the cluster: " + err.Error())
+}
+
+func (a recoveryAgent) Supersede(g cluster.Generation) {
+	go a.postEvent(func(l *loop) { l.supersede(g) }) // the main loop may be the caller, or may not run yet
+}
+
+func (a recoveryAgent) StopReplication(ctx context.Context) error {
+	return membershipAgent(a).StopReplication(ctx)
+}
+
+func (a recoveryAgent) SetErrant(errant gtid.Set) {
+	a.tryPostEvent(func(l *loop) { l.Divergence.Errant = errant })
+}
+
+func (a recoveryAgent) ReportLostNodes(detail string) {
+	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.NodesLost, detail) })
+}
+
+// supersede fences this node, because generation g has replaced its cluster.
+func (l *loop) supersede(g cluster.Generation) {
+	before := l.Cache.Record
+	if g <= l.SupersededBy {
+		return
+	}
+	// This node may already have read a cluster record of generation g from an external store.
+	l.Cache.NewestEpoch = min(l.Cache.NewestEpoch, g.StartEpoch())
+	l.Supersede(g, clock.Now())
+	l.onSuperseded(before)
+}
+
+// onEndpointEpoch handles the epoch that a shared endpoint holds. A primary that finds a higher
+// generation there fences itself.
+func (a *Agent) onEndpointEpoch(endpoint string, epoch cluster.Epoch) {
+	a.postEvent(func(l *loop) {
+		before := l.Cache.Record
+		if l.ObserveEndpointEpoch(epoch, clock.Now()) {
+			l.onSuperseded(before)
+			a.startGoroutine(func() { a.recovery.Supersede(epoch.Generation(), "endpoint "+endpoint) })
+		}
+	})
+}
+
+// onSuperseded passes the local cluster record of a superseded node to the components. Its epoch is
+// not saved, so that deleting superseded.json is enough to undo it.
+func (l *loop) onSuperseded(before cluster.Record) {
+	l.voter.update(l.Cache.Record, l.Cache.Lease)
+	l.hooks.OnRecord(before, l.Cache.Record)
+	l.observeNow()
+}
+
+// skipSettingsIfLost reports whether this node must ignore a version of the cluster settings. With an
+// external store, a lost node reads the settings of the recovered cluster and fences itself. It
+// applies them only when it is readmitted.
+func (a *Agent) skipSettingsIfLost(s config.Shared) bool {
+	if s.Recovery.IsLost(a.Config.Node) {
+		a.recovery.Supersede(s.Recovery.Generation, "the cluster settings")
+	}
+	return a.recovery.IsLeavingGeneration()
+}

@@ -1,0 +1,175 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// contact is what the latest notice to a lost node has shown.
+type contact string
+
+const (
+	contactNone   contact = "does not respond"
+	contactFenced contact = "has returned and is fenced"
+	contactRival  contact = "was recovered separately and is fenced now; compare the data before you readmit it"
+	contactOld    contact = "runs an agent that is too old to be fenced: stop or upgrade it"
+)
+
+// Run sends notices until ctx is cancelled: to the lost nodes if this node has survived them, and to
+// the rest of its old generation if it is superseded. It needs neither the store nor the main loop.
+func (m *Manager) Run(ctx context.Context) {
+	if m.link == nil {
+		return
+	}
+	c := m.opts.Config
+	var all sync.WaitGroup
+	defer all.Wait()
+	for _, n := range c.AllNodes() {
+		if n.Name != c.Node {
+			all.Go(func() { m.sendNotices(ctx, n.Name) })
+		}
+	}
+	if c.Shared.Recovery.Generation != 0 {
+		all.Go(func() { m.watchIncompleteCluster(ctx) })
+	}
+}
+
+// sendNotices sends node n the notice that it needs, if any, once per heartbeat interval.
+func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
+	var forwarded cluster.Generation
+	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
+		m.mu.Lock()
+		superseded := m.superseded
+		m.mu.Unlock()
+		_, isLost := m.opts.ActiveConfig().LostNodeByName(n)
+		switch {
+		case superseded.Generation == 0 && isLost:
+			_, _ = m.NotifyLostNode(ctx, n) // the next notice follows after one interval
+		case superseded.Generation > forwarded && !slices.Contains(superseded.Members, n):
+			if _, err := m.sendNotice(ctx, n, superseded); err == nil {
+				forwarded = superseded.Generation
+			}
+		}
+	})
+}
+
+func (m *Manager) sendNotice(ctx context.Context, to cluster.NodeName, n notice) (response noticeResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.Config.Timing.Beat)
+	defer cancel()
+	err = m.link.Call(ctx, to, noticePath, n, &response)
+	return response, err
+}
+
+// NotifyLostNode tells node n about this generation, and reports whether n is fenced and waits for
+// its readmission. If n belongs to a higher generation, this node fences itself instead.
+func (m *Manager) NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
+	own := m.ownNotice()
+	response, err := m.sendNotice(ctx, n, own)
+	state := contactNone
+	switch {
+	case errors.Is(err, peer.ErrUnknownRequest):
+		state = contactOld
+		m.dismissOldAgent(ctx, n)
+	case err != nil:
+	case response.SupersededBy > own.Generation:
+		err = m.supersede(notice{Generation: response.SupersededBy}, string(n))
+	case response.SupersededBy == 0 && response.Own.supersedes(own, m.opts.Config.Node):
+		err = m.supersede(response.Own, string(n))
+	case response.SupersededBy != 0 && response.Own.Generation != 0 && !slices.Contains(response.Own.Members, m.opts.Config.Node):
+		state = contactRival
+	case response.SupersededBy != 0:
+		state = contactFenced
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if state != contactNone && state != m.contacts[n] {
+		m.opts.Log.Warn("a lost node responds", "lost", n, "state", state)
+	}
+	m.contacts[n] = state
+	return state == contactFenced || state == contactRival, err
+}
+
+// dismissOldAgent sends the request of `baton node remove` to an agent that does not know
+// generations. A primary refuses it, but loses its lease quorum once the other nodes have exited.
+func (m *Manager) dismissOldAgent(ctx context.Context, n cluster.NodeName) {
+	var done bool
+	if err := m.link.Call(ctx, n, "dismiss", "baton recover", &done); err != nil {
+		m.opts.Log.Debug("failed to stop the old agent of a lost node", "lost", n, "err", err)
+	}
+}
+
+// SendSettings makes the fenced node n restart as a member of this generation.
+func (m *Manager) SendSettings(ctx context.Context, n cluster.NodeName) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
+	defer cancel()
+	return m.link.Call(ctx, n, readmitPath, m.opts.ActiveConfig().Shared, &struct{}{})
+}
+
+// restoreRetryInterval is the delay before a failed restoration of the settings is retried.
+const restoreRetryInterval = 10 * time.Second
+
+// watchIncompleteCluster makes the primary report the lost nodes and the relaxed settings. It
+// restores these settings once no node is lost and all replicas receive from the primary.
+func (m *Manager) watchIncompleteCluster(ctx context.Context) {
+	var reported string
+	var restoreErr error
+	var retryAt cluster.Instant
+	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
+		c := m.opts.ActiveConfig()
+		snap, _ := m.opts.Snapshot()
+		detail, relaxed := "", c.Shared.Recovery.Relaxed
+		if snap.Record.Primary == c.Node {
+			if len(c.LostNodes) == 0 && len(relaxed) > 0 && clock.Now() >= retryAt && areAllReplicasReceiving(api.NewStatus(snap)) {
+				originals := map[string]string{}
+				for _, r := range relaxed {
+					originals[r.Key] = r.Original
+				}
+				_, restoreErr = m.opts.Settings.ChangeSettings(ctx, "baton", api.SettingsChangeRequest{Set: originals, Why: "all lost nodes are back"})
+				retryAt = clock.Now().Add(restoreRetryInterval)
+			}
+			detail = m.describeIncompleteCluster(restoreErr)
+		}
+		if detail != reported {
+			reported = detail
+			m.opts.Agent.ReportLostNodes(detail)
+		}
+	})
+}
+
+func areAllReplicasReceiving(st api.Status) bool {
+	return st.Phase == cluster.PhaseSteady && st.Rejoin == nil && len(st.Acks.Members) > 0 && !slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool {
+		return n.Role == cluster.DataRole && n.Name != st.Primary && (n.RuntimeRole != api.RoleReplica || !n.Receiving)
+	})
+}
+
+// describeIncompleteCluster returns what remains of a recovery, or "" if nothing does.
+func (m *Manager) describeIncompleteCluster(restoreErr error) string {
+	c := m.opts.ActiveConfig()
+	var parts []string
+	m.mu.Lock()
+	for _, n := range c.LostNodes {
+		if state, known := m.contacts[n.Name]; known {
+			parts = append(parts, fmt.Sprintf("%s %s", n.Name, state))
+		} else {
+			parts = append(parts, fmt.Sprintf("%s %s", n.Name, contactNone))
+		}
+	}
+	m.mu.Unlock()
+	for _, r := range c.Shared.Recovery.Relaxed {
+		parts = append(parts, fmt.Sprintf("%s is %s instead of %s", r.Key, r.Value, r.Original))
+	}
+	if restoreErr != nil && len(c.Shared.Recovery.Relaxed) > 0 {
+		parts = append(parts, "restoring the settings failed: "+strings.Join(strings.Fields(restoreErr.Error()), " "))
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,209 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// inspection is what one surviving node finds before a recovery.
+type inspection struct {
+	Refusals []string `json:"refusals,omitempty"`
+	// Silence is the time since this node last heard from a lost node, or since its agent started.
+	Silence time.Duration `json:"silence"`
+	// Fact is the node's current state, which the old store could not receive.
+	Fact cluster.Fact `json:"fact"`
+	// Record is the newest cluster record that the node has.
+	Record cluster.Record `json:"record"`
+	// FreeVersion is the lowest settings version above all those that the node knows.
+	FreeVersion int `json:"free_version"`
+}
+
+const (
+	// minProbeTimeout leaves time for one retransmission of a TCP SYN.
+	minProbeTimeout = 1200 * time.Millisecond
+	// inspectionTimeout limits the inspection of one node, which includes querying its server.
+	inspectionTimeout = 15 * time.Second
+)
+
+// inspectSurvivors inspects all surviving nodes concurrently.
+func (m *Manager) inspectSurvivors(ctx context.Context, next config.Shared, survivors []cluster.NodeName) map[cluster.NodeName]inspection {
+	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
+	defer cancel()
+	found := make([]inspection, len(survivors))
+	var all sync.WaitGroup
+	for i, n := range survivors {
+		all.Go(func() { found[i] = m.inspectNode(ctx, n, next) })
+	}
+	all.Wait()
+	byNode := map[cluster.NodeName]inspection{}
+	for i, n := range survivors {
+		byNode[n] = found[i]
+	}
+	return byNode
+}
+
+func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next config.Shared) (found inspection) {
+	if n == m.opts.Config.Node {
+		return m.inspect(ctx, next)
+	}
+	switch err := m.link.Call(ctx, n, inspectPath, next, &found); {
+	case errors.Is(err, peer.ErrUnknownRequest):
+		found.Refusals = []string{fmt.Sprintf("the agent of %s is too old for a recovery: upgrade it", n)}
+	case err != nil:
+		found.Refusals = []string{fmt.Sprintf("the surviving node %s does not respond (%v): start its agent, or list it with the other lost nodes in --lost", n, err)}
+	}
+	return found
+}
+
+// inspect checks whether this node can continue with the given settings. It changes nothing.
+func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspection) {
+	c := m.opts.ActiveConfig()
+	refuse := func(format string, args ...any) inspection {
+		found.Refusals = append(found.Refusals, fmt.Sprintf(format, args...))
+		return found
+	}
+	s, err := m.opts.JoinedStore()
+	snap, started := m.opts.Snapshot()
+	switch g := m.SupersededBy(); {
+	case g != 0:
+		return refuse("%s was declared lost, and generation %d has replaced its cluster: run `baton node readmit %[1]s` on a node of that generation", c.Node, g)
+	case err != nil || !started:
+		return refuse("the agent of %s is still starting: try again in a moment", c.Node)
+	case c.Mode == cluster.ModeObserve:
+		return refuse("%s runs in observe mode and changes nothing: set mode: active", c.Node)
+	}
+
+	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n config.Node) bool { return !next.Recovery.IsLost(n.Name) })
+	checks := []func() []string{
+		func() []string { return findSignsOfLife(ctx, c, lost) },
+		func() []string { return checkStore(ctx, c, s) },
+		func() []string { return m.checkSettings(ctx, c, next) },
+	}
+	results := make([][]string, len(checks))
+	var all sync.WaitGroup
+	for i, check := range checks {
+		all.Go(func() { results[i] = check() })
+	}
+	all.Wait()
+	found.Refusals = slices.Concat(results...)
+
+	snap, _ = m.opts.Snapshot()
+	found.Fact, found.Record, found.Silence = snap.Facts[c.Node].Value, snap.Record, clock.Now().Sub(m.startedAt)
+	for _, n := range lost {
+		if f, known := snap.Facts[n.Name]; known {
+			found.Silence = min(found.Silence, f.Age)
+		}
+		if at, known := m.lastHeartbeat.Load(n.Name); known {
+			found.Silence = min(found.Silence, clock.Now().Sub(at.(cluster.Instant)))
+		}
+	}
+	if len(found.Refusals) > 0 && c.Store.IsExternal() {
+		return found // the store may not respond
+	}
+	stored, archive, err := s.LocalCopy(ctx)
+	if err != nil {
+		return refuse("%s: %v", c.Node, err)
+	}
+	if snap.Rev == 0 {
+		found.Record = stored // this agent started after the store had lost its quorum
+	}
+	for found.FreeVersion = c.Shared.Version + 1; archive.HasDocument(m.opts.Settings.DocumentOf(found.FreeVersion)); {
+		found.FreeVersion++
+	}
+	return found
+}
+
+// checkSettings returns the reasons why this node's agent could not start with the new settings.
+func (m *Manager) checkSettings(ctx context.Context, c *config.Config, next config.Shared) []string {
+	wanted, found := config.LoadWithSettings(c.File, next)
+	err := found.Err()
+	if err == nil {
+		err = m.opts.Agent.CheckRestart(ctx, wanted)
+	}
+	if err != nil {
+		return []string{fmt.Sprintf("the agent of %s could not restart: %v", c.Node, err)}
+	}
+	return nil
+}
+
+// checkStore returns the reasons why the store does not permit a recovery. The embedded store must
+// have lost its quorum. An external store is kept, so it must work.
+func checkStore(ctx context.Context, c *config.Config, s Store) []string {
+	if !c.Store.IsExternal() {
+		ctx, cancel := context.WithTimeout(ctx, minProbeTimeout)
+		defer cancel()
+		if _, err := s.ReadLease(ctx); err == nil {
+			return []string{"a majority of the store's members still responds, so the cluster needs no recovery: see `baton explain`"}
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*minProbeTimeout)
+	defer cancel()
+	switch former, err := s.FormerEndpoints(ctx); {
+	case err != nil:
+		return []string{fmt.Sprintf("the external store has no quorum or does not respond to %s: restore etcd first (docs/site-recovery.md)", c.Node)}
+	case len(former) > 0:
+		return []string{fmt.Sprintf("store.endpoints of %s lists %s, which etcd no longer has as members and which could return with the old data: remove them and restart the agent",
+			c.Node, strings.Join(former, ", "))}
+	}
+	return nil
+}
+
+// portProbe is one TCP port on which a lost node, or its VIP, must not respond.
+type portProbe struct {
+	at   netip.AddrPort
+	what string
+	// host is set if a refused connection counts too, because it shows that this node's host is up.
+	// On the ports for clients, a refusal may come from the firewall gate of a surviving node.
+	host cluster.NodeName
+}
+
+// findSignsOfLife connects to the lost nodes and the VIPs, and describes everything that responds.
+func findSignsOfLife(ctx context.Context, c *config.Config, lost []config.Node) []string {
+	var probes []portProbe
+	addClientPorts := func(n cluster.NodeName, addr netip.Addr, what string) {
+		for _, port := range c.ClientPorts(n) {
+			probes = append(probes, portProbe{at: netip.AddrPortFrom(addr, uint16(port)), what: what})
+		}
+	}
+	for _, n := range lost {
+		probes = append(probes, portProbe{at: c.PeerLinkAddress(n), what: "the agent of " + string(n.Name), host: n.Name})
+		if n.Role != cluster.DataRole {
+			continue
+		}
+		addClientPorts(n.Name, n.Address, c.Settings().Terminology().Sprintf("the server of %s", n.Name))
+		for _, vip := range c.Addresses {
+			addClientPorts(n.Name, vip.Address, "the VIP")
+		}
+	}
+
+	dialer := net.Dialer{Timeout: max(minProbeTimeout, c.Detection.Timeout.Port)}
+	signs := make([]string, len(probes))
+	var all sync.WaitGroup
+	for i, p := range probes {
+		all.Go(func() {
+			switch conn, err := dialer.DialContext(ctx, "tcp", p.at.String()); {
+			case err == nil:
+				_ = conn.Close()
+				signs[i] = fmt.Sprintf("%s still answers on %s", p.what, p.at)
+			case p.host != "" && errors.Is(err, syscall.ECONNREFUSED):
+				signs[i] = fmt.Sprintf("the host of %s still answers on %s: start its agent, or power it off", p.host, p.at.Addr())
+			}
+		})
+	}
+	all.Wait()
+	return slices.DeleteFunc(signs, func(s string) bool { return s == "" })
+}

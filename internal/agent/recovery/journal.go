@@ -1,0 +1,257 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/coord/store/embed"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// order tells a surviving node to take part in a recovery.
+type order struct {
+	Settings config.Shared `json:"settings"`
+	Action   auth.Action   `json:"action"` // the entry for the audit log of the new store
+}
+
+// journal is this node's unfinished part of a recovery, or of its own readmission. It takes effect
+// when its settings are saved: an agent that starts with other settings ignores it.
+type journal struct {
+	order
+	// IsReadmission is true if this lost node joins the store of a recovered cluster.
+	IsReadmission bool `json:"readmission,omitempty"`
+	// Archive is the content of the embedded store that the new store takes over.
+	Archive store.Archive `json:"archive,omitempty"`
+	// Suffix is appended to the names of the old store's files.
+	Suffix string `json:"suffix"`
+	// HasLeftOldStore is true once the old store's files have been moved aside.
+	HasLeftOldStore bool `json:"left_old_store,omitempty"`
+}
+
+const (
+	// restartDelay gives a response time to be sent before the agent is replaced.
+	restartDelay = 100 * time.Millisecond
+	// retryInterval is the pause before a step of the journal is repeated.
+	retryInterval = 100 * time.Millisecond
+	// callTimeout limits one call to the store or to another agent.
+	callTimeout = 5 * time.Second
+)
+
+func (m *Manager) journalFile() string {
+	return filepath.Join(m.opts.Config.StateDir(), "recovery.json")
+}
+
+func (m *Manager) loadJournal() error {
+	var j journal
+	err := atomicfile.ReadJSON(m.journalFile(), &j)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the journal of the recovery: %w", err)
+	}
+	if active := m.opts.Config.Shared; j.Settings.Version == active.Version && isSameRecovery(j.Settings.Recovery, active.Recovery) {
+		m.journal = &j
+	}
+	return nil
+}
+
+func isSameRecovery(a, b config.Recovery) bool {
+	return a.Generation == b.Generation && slices.Equal(a.Lost, b.Lost)
+}
+
+// handleBegin starts this node's part of a recovery, unless it has started already. It reports
+// whether this node has left the old store, so that the new one can be created.
+func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) (hasLeftOldStore bool, err error) {
+	c, wanted, generation := m.opts.ActiveConfig(), o.Settings.Recovery, m.generation()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch j := m.journal; {
+	case j != nil && isSameRecovery(j.Settings.Recovery, wanted):
+		return j.HasLeftOldStore, nil
+	case j == nil && c.Shared.Recovery.Generation == wanted.Generation:
+		return true, nil
+	case j != nil, m.superseded.Generation != 0, generation >= wanted.Generation, wanted.IsLost(c.Node):
+		return false, newConflictError("see `baton status` there", "%s takes part in another recovery", c.Node)
+	}
+	j := &journal{order: o}
+	if !c.Store.IsExternal() {
+		s, err := m.opts.JoinedStore()
+		if err != nil {
+			return false, err
+		}
+		if _, j.Archive, err = s.LocalCopy(ctx); err != nil {
+			return false, err
+		}
+	}
+	return false, m.commitAndRestart(j)
+}
+
+// commitAndRestart saves the journal and then its settings, and replaces the agent. The caller must
+// hold mu.
+func (m *Manager) commitAndRestart(j *journal) error {
+	c := m.opts.ActiveConfig()
+	if _, found := config.LoadWithSettings(c.File, j.Settings); found.Err() != nil {
+		return found.Err()
+	}
+	j.Suffix = ".before-recovery-" + m.opts.Wall().UTC().Format("20060102T150405.000")
+	if err := atomicfile.WriteJSON(m.journalFile(), j); err != nil {
+		return fmt.Errorf("save the journal of the recovery: %w", err)
+	}
+	m.opts.Failpoint("recovery journal saved")
+	if err := atomicfile.WriteJSON(c.StoredSettingsFile(), config.StoredSettings{Shared: j.Settings, Previous: &c.Shared}); err != nil {
+		return fmt.Errorf("save the settings of the recovered cluster: %w", err)
+	}
+	m.opts.Failpoint("recovery settings saved")
+	m.journal, m.isRestarting = j, true
+	m.opts.Log.Warn("restarting the agent in a new generation of the cluster", "generation", j.Settings.Recovery.Generation, "lost", j.Settings.Recovery.Lost)
+	time.AfterFunc(restartDelay, m.opts.Agent.Restart)
+	return nil
+}
+
+// pendingJournal returns the journal that this agent must complete at startup, if there is one.
+func (m *Manager) pendingJournal() (journal, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.journal == nil || m.isRestarting {
+		return journal{}, false
+	}
+	return *m.journal, true
+}
+
+// LeaveOldStore performs the steps of an unfinished recovery that must precede the start of the
+// store. It moves the old store aside, and waits until all surviving nodes have done the same.
+func (m *Manager) LeaveOldStore(ctx context.Context) error {
+	c := m.opts.Config
+	j, pending := m.pendingJournal()
+	if !pending {
+		return nil
+	}
+	if !j.HasLeftOldStore {
+		if !c.Store.IsExternal() {
+			if err := embed.MoveDataAside(c.StoreDir(), j.Suffix); err != nil {
+				return err
+			}
+		}
+		if err := os.Remove(m.supersededFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		m.opts.Failpoint("recovery store moved")
+		j.HasLeftOldStore = true
+		if err := atomicfile.WriteJSON(m.journalFile(), j); err != nil {
+			return fmt.Errorf("save the journal of the recovery: %w", err)
+		}
+		m.mu.Lock()
+		m.journal = &j
+		m.mu.Unlock()
+	}
+	if j.IsReadmission {
+		return nil
+	}
+	return m.retry(ctx, func(ctx context.Context) error {
+		var errs []error
+		for _, n := range c.Nodes {
+			var hasLeft bool
+			if n.Name == c.Node {
+				continue
+			}
+			if err := m.link.Call(ctx, n.Name, beginPath, j.order, &hasLeft); err != nil {
+				errs = append(errs, fmt.Errorf("waiting for the agent of %s: %w", n.Name, err))
+			} else if !hasLeft {
+				errs = append(errs, fmt.Errorf("restarting the agent of %s", n.Name))
+			}
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// EnterNewStore performs the remaining steps of an unfinished recovery. It must be called before
+// this node reads the store or publishes anything in it.
+func (m *Manager) EnterNewStore(ctx context.Context, s Store) error {
+	j, pending := m.pendingJournal()
+	if !pending {
+		return nil
+	}
+	if !j.IsReadmission {
+		m.opts.Failpoint("recovery store started")
+		if err := m.retry(ctx, func(ctx context.Context) error { return m.beginGeneration(ctx, s, j) }); err != nil {
+			return err
+		}
+		m.opts.Failpoint("recovery store filled")
+	}
+	if err := errors.Join(os.Remove(m.journalFile()), atomicfile.Sync(m.opts.Config.StateDir())); err != nil {
+		return fmt.Errorf("delete the journal of the recovery: %w", err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.journal, m.waitingFor = nil, ""
+	return nil
+}
+
+// beginGeneration fills the new store, unless another surviving node has done so.
+func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error {
+	settings, err := j.Settings.Encode()
+	if err != nil {
+		return err
+	}
+	kind, name := m.opts.Settings.DocumentOf(j.Settings.Version)
+	if err := s.BeginGeneration(ctx, j.Archive, kind, name, settings); err != nil && !errors.Is(err, store.ErrConflict) {
+		return err
+	}
+	versions, err := s.ListDocuments(ctx, kind)
+	if err != nil {
+		return err
+	}
+	if stored, _ := config.DecodeSharedSettings(versions[name]); !isSameRecovery(stored.Recovery, j.Settings.Recovery) {
+		return m.abandon()
+	}
+	return auth.RecordAction(ctx, s, j.Action)
+}
+
+// abandon returns to the previous settings, because other nodes have changed the settings in the
+// external store since the recovery was checked. These nodes are therefore not lost.
+func (m *Manager) abandon() error {
+	c := m.opts.Config
+	m.opts.Log.Error("abandoning the recovery: other nodes have changed the cluster settings in the store")
+	var before config.StoredSettings
+	if c.Previous != nil {
+		before.Shared = c.Previous.Shared
+	}
+	if err := atomicfile.WriteJSON(c.StoredSettingsFile(), before); err != nil {
+		return err
+	}
+	m.opts.Agent.Restart()
+	return errors.New("the recovery was abandoned")
+}
+
+// retry repeats a step until it succeeds or ctx is cancelled. The operator sees its latest error.
+func (m *Manager) retry(ctx context.Context, step func(context.Context) error) error {
+	for {
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := step(call)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		m.mu.Lock()
+		if m.waitingFor != err.Error() {
+			m.waitingFor = err.Error()
+			m.opts.Log.Info("the recovery is waiting", "for", err)
+		}
+		m.mu.Unlock()
+		if !clock.Sleep(ctx, retryInterval) {
+			return fmt.Errorf("the recovery is unfinished, and continues at the next start: %w", err)
+		}
+	}
+}

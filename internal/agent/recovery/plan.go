@@ -1,0 +1,237 @@
+package recovery
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// resolveLostNodes returns the sorted names of the nodes that a request declares lost. nodes
+// includes those that an earlier recovery has declared lost.
+func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.NodeName) ([]cluster.NodeName, error) {
+	invalid := func(hint, format string, args ...any) ([]cluster.NodeName, error) {
+		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf(format, args...), Hint: hint}
+	}
+	lost, names := slices.Clone(q.Lost), namesOf(nodes)
+	var sites []string
+	for _, n := range nodes {
+		if n.Site != "" && !slices.Contains(sites, n.Site) {
+			sites = append(sites, n.Site)
+		}
+		if q.LostSite != "" && n.Site == q.LostSite {
+			lost = append(lost, n.Name)
+		}
+	}
+	unknown := slices.DeleteFunc(slices.Clone(lost), func(n cluster.NodeName) bool { return slices.Contains(names, n) })
+	switch {
+	case len(lost) == 0 && len(sites) == 0:
+		return invalid("name the lost nodes with --lost", "the nodes of this cluster have no sites")
+	case len(lost) == 0:
+		return invalid("the sites are "+strings.Join(sites, ", "), "no node is in site %q", q.LostSite)
+	case len(unknown) > 0:
+		return invalid("the nodes are "+api.JoinNames(names), "this cluster has no node %q", api.JoinNames(unknown))
+	case slices.Contains(lost, self):
+		return invalid("run the command on a surviving node", "%s is serving this request, so it is not lost", self)
+	}
+	slices.Sort(lost)
+	return slices.Compact(lost), nil
+}
+
+// minimumSilence returns how long the lost nodes must have been silent. It is long enough that a
+// short network outage is not mistaken for a loss, and that a primary has stopped if it still
+// reaches its lease voters but no longer an external store (docs/dev/safety.md, rule 5).
+func minimumSilence(s cluster.Settings) time.Duration {
+	return max(min(15*s.GracePeriod(), time.Minute), max(10*time.Second, 2*s.Lease)+s.Lease)
+}
+
+// situation is everything that the plan of a recovery depends on.
+type situation struct {
+	settings        cluster.Settings // with the nodes that are about to be declared lost
+	self            cluster.NodeName
+	lost, survivors []cluster.NodeName
+	inspections     map[cluster.NodeName]inspection
+	next            config.Shared
+	primaryPosition gtid.Set // the last known position of the old primary
+	now             time.Time
+}
+
+// plan returns what a recovery would do, or why it is refused.
+func (s situation) plan() api.Recovery {
+	p := api.Recovery{State: api.RecoveryPlanned, Lost: s.lost, Survivors: s.survivors, Generation: s.next.Recovery.Generation,
+		SilenceMS: s.silence().Milliseconds(), Refusals: s.refusals(), Consequences: s.consequences()}
+	if len(p.Refusals) > 0 {
+		p.State = api.RecoveryRefused
+	}
+	if !s.settings.Service && s.isInspectionComplete() {
+		p.Data = s.assessData()
+	}
+	return p
+}
+
+func (s situation) isInspectionComplete() bool {
+	return !slices.ContainsFunc(s.survivors, func(n cluster.NodeName) bool { return s.inspections[n].Fact.Node == "" })
+}
+
+func (s situation) silence() time.Duration {
+	silence := s.inspections[s.self].Silence
+	for _, found := range s.inspections {
+		if found.Fact.Node != "" {
+			silence = min(silence, found.Silence)
+		}
+	}
+	return silence
+}
+
+func (s situation) survivingDataNodes() []cluster.NodeName {
+	return slices.DeleteFunc(s.settings.DataNodes(), func(n cluster.NodeName) bool { return slices.Contains(s.lost, n) })
+}
+
+// refusals returns all reasons why the recovery must not start.
+func (s situation) refusals() (all []string) {
+	refuse := func(format string, args ...any) { all = append(all, s.settings.Terminology().Sprintf(format, args...)) }
+	if len(s.survivors) >= s.settings.Majority() {
+		refuse("%s are a majority of the nodes, so the cluster needs no recovery: see `baton explain`, and use `baton node remove` for a node that will not return",
+			api.JoinNames(s.survivors))
+	}
+	for _, n := range s.survivors {
+		for _, why := range s.inspections[n].Refusals {
+			if !slices.Contains(all, why) {
+				all = append(all, why)
+			}
+		}
+	}
+	if !s.isInspectionComplete() {
+		return all
+	}
+	if silence, needed := s.silence(), minimumSilence(s.settings); silence < needed {
+		refuse("the lost nodes have been silent for only %s, and a recovery needs %s: try again in %s",
+			silence.Truncate(time.Second), needed, (needed-silence).Truncate(time.Second)+time.Second)
+	}
+	for _, n := range s.survivors {
+		if s.inspections[n].Fact.SettingsVersion > s.inspections[s.self].Fact.SettingsVersion {
+			refuse("%s has newer cluster settings than %s: run the command on %[1]s", n, s.self)
+		}
+	}
+
+	hasCandidate := false
+	for _, n := range s.survivingDataNodes() {
+		node, _ := s.settings.Node(n)
+		hasCandidate = hasCandidate || !node.NeverPromote
+		switch f := s.inspections[n].Fact; {
+		case f.ServingEpoch != 0:
+			refuse("%s is the primary and serves clients, so the cluster needs no recovery", n)
+		case s.settings.Service:
+		case f.Server.State != cluster.ServerUp:
+			refuse("the server of %s does not respond, and the election must compare its data: start it", n)
+		case f.HoldReason != "":
+			refuse("%s is on hold and cannot take part in the election, because %s: power it off and list it in --lost, or restore a backup", n, f.HoldReason)
+		}
+	}
+	if !hasCandidate {
+		refuse("no surviving node can become primary: each is a witness or has never: true")
+	}
+	return all
+}
+
+// consequences describes the recovered cluster.
+func (s situation) consequences() []string {
+	all := []string{fmt.Sprintf("the cluster continues with %s as generation %d; settings, tokens and history are kept",
+		api.JoinNames(s.survivors), s.next.Recovery.Generation)}
+	for _, r := range s.next.Recovery.Relaxed {
+		all = append(all, fmt.Sprintf("%s changes from %s to %s until all lost nodes are back", r.Key, r.Original, r.Value))
+	}
+	if r := s.inspections[s.self].Record; r.Paused != nil || len(r.Maintenance) > 0 {
+		all = append(all, "the pause and the maintenance mode of all nodes end")
+	}
+	if !s.settings.Service && len(s.survivingDataNodes()) == 1 {
+		all = append(all, "no replica receives the writes until a lost node is back")
+	}
+	if len(s.survivors) < 3 {
+		all = append(all, "the cluster survives no further failure until it has three nodes again")
+	}
+	return all
+}
+
+// assessData returns what is known about writes that the surviving nodes lack.
+func (s situation) assessData() *api.RecoveryData {
+	var position gtid.Set
+	var record cluster.Record
+	data := s.survivingDataNodes()
+	for _, n := range s.survivors {
+		found := s.inspections[n]
+		position = position.Union(found.Fact.Server.Transactions())
+		if found.Record.Epoch > record.Epoch || found.Record.Epoch == record.Epoch && n == s.self {
+			record = found.Record
+		}
+	}
+	d := &api.RecoveryData{Position: position.String()}
+	add := func(format string, args ...any) { d.Findings = append(d.Findings, fmt.Sprintf(format, args...)) }
+	lastContact := s.now.Add(-s.silence()).UTC().Format(time.RFC3339)
+
+	why := s.whyWritesMayBeMissing(record)
+	if d.HasAcknowledgedWrites = why == ""; d.HasAcknowledgedWrites {
+		add("every write that was acknowledged until the last contact (%s or earlier) is on %s", lastContact, api.JoinNames(data))
+	} else {
+		add("ACKNOWLEDGED WRITES MAY BE LOST: %s", why)
+	}
+	if missing := s.primaryPosition.Subtract(position); !missing.IsZero() {
+		d.Missing = missing.String()
+		add("the old primary had also logged %s, which no surviving node has received", missing)
+	}
+	if d.HasAcknowledgedWrites && s.settings.IsStrictAcrossSites() && s.areLostDataNodesInOneSite() {
+		add("with across_sites: strict, the lost nodes can acknowledge no later write, unless someone has changed that setting there")
+	} else {
+		add("if the lost nodes kept running after the last contact, their later commits exist only there")
+	}
+	return d
+}
+
+// whyWritesMayBeMissing returns "" if an ordinary election among the surviving nodes would see every
+// write that was acknowledged under the given cluster record.
+func (s situation) whyWritesMayBeMissing(r cluster.Record) string {
+	if s.settings.Durability != cluster.Lossless {
+		return "replication is asynchronous (durability.mode)"
+	}
+	if len(r.Quorums) == 0 {
+		return "the surviving nodes have no record of which replicas acknowledged"
+	}
+	for _, q := range r.Quorums {
+		promised := s.survivingDataNodes()
+		for _, n := range s.survivingDataNodes() {
+			incarnation := s.inspections[n].Fact.Server.Incarnation
+			if n == q.Primary && q.PrimaryRestarted(incarnation) {
+				promised = slices.DeleteFunc(promised, func(o cluster.NodeName) bool { return o == n })
+			}
+			if boot := q.BootIDs[n]; boot != "" && boot != cluster.BootIDOf(incarnation) {
+				q.RebootedMembers = append(q.RebootedMembers, n)
+			}
+		}
+		switch {
+		case q.IsSatisfiedBy(promised):
+		case len(q.Members) == 0:
+			return fmt.Sprintf("%s confirmed commits without any replica", q.Primary)
+		case len(q.RebootedMembers) > 0:
+			return fmt.Sprintf("%s rebooted after acknowledging, and may have lost the end of the relay log", api.JoinNames(q.RebootedMembers))
+		default:
+			return fmt.Sprintf("the latest commits of %s may have been acknowledged only by %s", q.Primary, api.JoinNames(q.MissingPromises(promised)))
+		}
+	}
+	return ""
+}
+
+func (s situation) areLostDataNodesInOneSite() bool {
+	sites := map[string]bool{}
+	for _, n := range s.settings.Nodes {
+		if n.Role == cluster.DataRole && slices.Contains(s.lost, n.Name) {
+			sites[n.Site] = true
+		}
+	}
+	return len(sites) <= 1
+}

@@ -1,0 +1,98 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// Recover implements server.Recoverer. The dry run and the real start perform the same checks.
+func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
+	c := m.opts.ActiveConfig()
+	declared, err := resolveLostNodes(q, c.AllNodes(), c.Node)
+	if err != nil {
+		return api.Recovery{}, err
+	}
+	if progress, started := m.progressOf(declared); started {
+		return progress, nil
+	}
+	if m.link == nil {
+		return api.Recovery{}, newConflictError("use `baton failover --force`, which works with an external store",
+			"the agents have no certificates (tls), so they could not fence the lost nodes")
+	}
+
+	s := situation{settings: c.Settings(), self: c.Node}
+	for _, n := range s.settings.NodeNames() {
+		if slices.Contains(declared, n) {
+			s.lost = append(s.lost, n)
+		} else {
+			s.survivors = append(s.survivors, n)
+		}
+	}
+	if s.next, err = c.SettingsWithout(s.lost, s.settings.NextGeneration(m.generation(), s.survivors)); err != nil {
+		return api.Recovery{}, err
+	}
+	s.inspections, s.now = m.inspectSurvivors(ctx, s.next, s.survivors), m.opts.Wall()
+	snap, _ := m.opts.Snapshot()
+	s.primaryPosition = snap.Facts[cmp.Or(snap.Record.Primary, snap.Record.Previous)].Value.Server.Executed
+	plan := s.plan()
+	switch {
+	case q.DryRun:
+		return plan, nil
+	case plan.State == api.RecoveryRefused:
+		return plan, newConflictError("", "nothing was changed:\n  %s", strings.Join(plan.Refusals, "\n  "))
+	}
+
+	who := auth.PrincipalFromContext(ctx)
+	action := auth.Action{At: auth.FormatTimestamp(s.now), ID: fmt.Sprintf("recover-%d", plan.Generation), Who: who, Node: string(c.Node),
+		What: "recover without " + q.Confirmation(), Why: q.Why, Epoch: uint64(s.inspections[c.Node].Record.Epoch), Result: string(api.Done)}
+	if plan.Data != nil {
+		action.Detail = strings.Join(plan.Data.Findings, "; ")
+	}
+	s.next.Author, s.next.Reason, s.next.At = who.Name, cmp.Or(q.Why, action.What), s.now.UTC().Format(time.RFC3339)
+	for _, found := range s.inspections {
+		s.next.Version = max(s.next.Version, found.FreeVersion)
+	}
+	m.opts.Log.Warn("recovering without a majority of the nodes", "lost", s.lost, "generation", plan.Generation, "by", who.Name, "why", q.Why, "data", action.Detail)
+	if _, err := m.handleBegin(ctx, c.Node, order{Settings: s.next, Action: action}); err != nil {
+		return plan, err
+	}
+	plan.State, plan.WaitingFor = api.RecoveryRunning, "restarting the agents"
+	return plan, nil
+}
+
+// progressOf returns the progress of the recovery that has declared the given nodes lost, and false
+// if there is no such recovery.
+func (m *Manager) progressOf(declared []cluster.NodeName) (api.Recovery, bool) {
+	c := m.opts.ActiveConfig()
+	m.mu.Lock()
+	r, waitingFor, unfinished := c.Shared.Recovery, m.waitingFor, m.journal != nil
+	if unfinished {
+		r = m.journal.Settings.Recovery
+	}
+	m.mu.Unlock()
+	if m.SupersededBy() != 0 || slices.ContainsFunc(declared, func(n cluster.NodeName) bool { return !r.IsLost(n) }) {
+		return api.Recovery{}, false
+	}
+
+	p := api.Recovery{State: api.RecoveryRunning, Lost: r.Lost, Survivors: slices.DeleteFunc(c.Settings().NodeNames(), r.IsLost), Generation: r.Generation}
+	snap, _ := m.opts.Snapshot()
+	switch record := snap.Record; {
+	case unfinished:
+		p.WaitingFor = cmp.Or(waitingFor, "restarting the agents")
+	case record.Phase == cluster.PhaseSteady && snap.Facts[record.Primary].Value.ServingEpoch == record.Epoch:
+		p.State, p.Primary, p.Epoch = api.RecoveryDone, record.Primary, record.Epoch
+	case record.Phase == cluster.PhasePromoting:
+		p.WaitingFor = "promoting " + string(record.Primary)
+	default:
+		p.WaitingFor = cmp.Or(snap.Verdict.Detail, "holding an election")
+	}
+	return p, true
+}

@@ -1,0 +1,169 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// notice announces a generation of the cluster. Surviving nodes send it to the lost nodes, and a
+// lost node passes it on to the other nodes of its old generation.
+type notice struct {
+	Generation cluster.Generation `json:"generation"`
+	// Members are the nodes of that generation, sorted. The list is empty if the generation is known
+	// only from an endpoint or from an external store.
+	Members []cluster.NodeName `json:"members,omitempty"`
+	// Position is the GTID set of the generation's primary, if the primary sends the notice.
+	Position gtid.Set `json:"position,omitzero"`
+	// IsForwarded is true if the sender is itself a lost node.
+	IsForwarded bool `json:"forwarded,omitempty"`
+}
+
+// noticeResponse is the state of a node after it has received a notice.
+type noticeResponse struct {
+	Own          notice             `json:"own"` // the generation to which the node belongs
+	SupersededBy cluster.Generation `json:"superseded_by,omitempty"`
+}
+
+// supersedes reports whether a node of the generation own must stop. Two sides that recovered
+// independently have different generations, except after repeated recoveries; their member lists
+// then decide.
+func (n notice) supersedes(own notice, self cluster.NodeName) bool {
+	if slices.Contains(n.Members, self) {
+		return false
+	}
+	isRival := n.Generation == own.Generation && !n.IsForwarded && len(n.Members) > 0 &&
+		!slices.ContainsFunc(n.Members, func(m cluster.NodeName) bool { return slices.Contains(own.Members, m) })
+	return n.Generation > own.Generation || isRival && slices.Compare(n.Members, own.Members) > 0
+}
+
+func (m *Manager) supersededFile() string {
+	return filepath.Join(m.opts.Config.StateDir(), "superseded.json")
+}
+
+func (m *Manager) loadSuperseded() error {
+	if m.journal != nil && m.journal.IsReadmission {
+		return nil
+	}
+	if err := atomicfile.ReadJSON(m.supersededFile(), &m.superseded); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("check whether this node was declared lost: %w", err)
+	}
+	return nil
+}
+
+// SupersededBy returns the generation that has replaced this node's cluster, or 0 if none is known.
+func (m *Manager) SupersededBy() cluster.Generation {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.superseded.Generation
+}
+
+// ownNotice returns the notice for the generation to which this node belongs.
+func (m *Manager) ownNotice() notice {
+	c := m.opts.ActiveConfig()
+	own := notice{Generation: m.generation(), Members: c.Settings().NodeNames()}
+	if snap, _ := m.opts.Snapshot(); snap.Facts[c.Node].Value.ServingEpoch != 0 {
+		own.Position = snap.Facts[c.Node].Value.Server.Executed
+	}
+	return own
+}
+
+// Supersede fences this node permanently, because it has found a higher generation in source.
+func (m *Manager) Supersede(g cluster.Generation, source string) {
+	if err := m.supersede(notice{Generation: g}, source); err != nil {
+		m.opts.Log.Error("failed to save that this node was declared lost", "err", err)
+	}
+}
+
+// supersede fences this node and saves the notice, so that it stays fenced after a restart.
+func (m *Manager) supersede(n notice, source string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if known := m.superseded; m.isRestarting || n.Generation < known.Generation || n.Generation == known.Generation && len(n.Members) <= len(known.Members) {
+		return nil
+	}
+	m.opts.Agent.Supersede(n.Generation) // fence even if the disk is full
+	m.opts.Log.Error("this node was declared lost, and the cluster continues without it: fencing it", "generation", n.Generation, "source", source)
+	n.Position, n.IsForwarded = gtid.Set{}, true
+	m.superseded = n
+	return atomicfile.WriteJSON(m.supersededFile(), n)
+}
+
+// handleNotice fences this node if the notice is from a higher generation.
+func (m *Manager) handleNotice(ctx context.Context, from cluster.NodeName, n notice) (noticeResponse, error) {
+	c, own := m.opts.ActiveConfig(), m.ownNotice()
+	if !slices.Contains(namesOf(c.AllNodes()), from) {
+		return noticeResponse{}, fmt.Errorf("%s was removed from the cluster", from)
+	}
+	snap, _ := m.opts.Snapshot()
+	isJoining := m.opts.SavedEpoch == 0 && (snap.Rev == 0 || snap.Record.Epoch.Generation() >= n.Generation)
+	if n.supersedes(own, c.Node) && !(isJoining && n.IsForwarded) {
+		if err := m.supersede(n, string(from)); err != nil {
+			return noticeResponse{}, err
+		}
+	}
+	response := noticeResponse{Own: own, SupersededBy: m.SupersededBy()}
+	if response.SupersededBy == n.Generation && !n.Position.IsZero() {
+		m.findErrantTransactions(ctx, snap.Facts[c.Node].Value, n.Position)
+	}
+	return response, nil
+}
+
+// findErrantTransactions compares the server of this superseded node with the new primary, so that
+// `baton lost` shows its extra transactions before the node is readmitted.
+func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, primary gtid.Set) {
+	if own.Mode != cluster.ModeActive || own.Server.State != cluster.ServerUp || !own.Server.ReadOnly {
+		return
+	}
+	if own.Server.Replica.Started {
+		if err := m.opts.Agent.StopReplication(ctx); err != nil {
+			m.opts.Log.Warn("failed to stop replication on this lost node, will retry", "err", err)
+		}
+		return
+	}
+	// The two positions are read at different times, so only a repeated result counts.
+	errant := own.Server.Executed.Subtract(primary)
+	m.mu.Lock()
+	isStable := errant.Equal(m.lastErrant)
+	m.lastErrant = errant
+	m.mu.Unlock()
+	if isStable {
+		m.opts.Agent.SetErrant(errant)
+	}
+}
+
+// handleReadmit makes this superseded node restart with the settings of the recovered cluster.
+func (m *Manager) handleReadmit(ctx context.Context, _ cluster.NodeName, s config.Shared) (struct{}, error) {
+	next, found := config.LoadWithSettings(m.opts.Config.File, s)
+	err := found.Err()
+	if err == nil {
+		err = m.opts.Agent.CheckRestart(ctx, next)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case err != nil:
+		return struct{}{}, fmt.Errorf("the agent could not start with the cluster's settings: %w", err)
+	case m.isRestarting || m.superseded.Generation == 0:
+		return struct{}{}, nil // the request was repeated
+	case m.superseded.Generation != s.Recovery.Generation:
+		return struct{}{}, fmt.Errorf("generation %d has replaced the cluster of this node, not generation %d", m.superseded.Generation, s.Recovery.Generation)
+	}
+	return struct{}{}, m.commitAndRestart(&journal{order: order{Settings: s}, IsReadmission: true})
+}
+
+// IsLeavingGeneration reports whether this agent is superseded, or about to restart in another
+// generation. It must then not save the cluster settings that it reads from the store.
+func (m *Manager) IsLeavingGeneration() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.superseded.Generation != 0 || m.isRestarting
+}

@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// RecoveryRequest is the body of POST /v1/recovery. It declares a majority of the nodes lost, either
+// by their site or by their names.
+type RecoveryRequest struct {
+	LostSite string             `json:"lost_site,omitempty"`
+	Lost     []cluster.NodeName `json:"lost,omitempty"`
+	// Confirm must repeat the site, or the names separated by commas. A dry run does not need it.
+	Confirm string `json:"confirm,omitempty"`
+	// DryRun only returns the plan, or the progress of a recovery that has started.
+	DryRun bool   `json:"dry_run,omitempty"`
+	Why    string `json:"why,omitempty"`
+}
+
+// Confirmation returns the text that confirms the request.
+func (q RecoveryRequest) Confirmation() string {
+	if q.LostSite != "" {
+		return q.LostSite
+	}
+	return strings.ReplaceAll(JoinNames(q.Lost), ", ", ",")
+}
+
+// RecoveryState says how far a recovery has come.
+type RecoveryState string
+
+// The states of a recovery.
+const (
+	RecoveryRefused RecoveryState = "refused" // The recovery cannot start; see the refusals.
+	RecoveryPlanned RecoveryState = "planned" // The recovery can start once it is confirmed.
+	RecoveryRunning RecoveryState = "running" // The recovery has started, and continues without the caller.
+	RecoveryDone    RecoveryState = "done"    // A surviving node serves clients.
+)
+
+// Recovery is the plan or the progress of a recovery from the loss of a majority.
+type Recovery struct {
+	State     RecoveryState      `json:"state"`
+	Lost      []cluster.NodeName `json:"lost"`
+	Survivors []cluster.NodeName `json:"survivors"`
+	// Generation is the generation of the recovered cluster. Its epochs are above those of all
+	// earlier generations.
+	Generation cluster.Generation `json:"generation"`
+	// Refusals are the reasons why the recovery cannot start.
+	Refusals []string `json:"refusals,omitempty"`
+	// SilenceMS is the time since any surviving node last heard from a lost node.
+	SilenceMS int64 `json:"silence_ms,omitempty"`
+	// Data describes which writes may be lost. It is absent for a service, and after the start.
+	Data *RecoveryData `json:"data,omitempty"`
+	// Consequences describes the recovered cluster.
+	Consequences []string `json:"consequences,omitempty"`
+	// WaitingFor describes what a running recovery waits for.
+	WaitingFor string `json:"waiting_for,omitempty"`
+	// Primary and Epoch are set when the recovery is done.
+	Primary cluster.NodeName `json:"primary,omitempty"`
+	Epoch   cluster.Epoch    `json:"epoch,omitempty"`
+}
+
+// RecoveryData is what the surviving nodes know about possible data loss.
+type RecoveryData struct {
+	// HasAcknowledgedWrites is true if the surviving nodes have every write that was acknowledged
+	// before they lost contact. Writes that the lost nodes accepted later exist only there.
+	HasAcknowledgedWrites bool `json:"has_acknowledged_writes"`
+	// Position is the GTID set that the surviving nodes have together.
+	Position string `json:"position"`
+	// Missing is the GTID set that the old primary is known to have had in addition.
+	Missing string `json:"missing,omitempty"`
+	// Findings explains the other fields.
+	Findings []string `json:"findings"`
+}
+
+// Readmission is the progress of a lost node's return to the cluster.
+type Readmission struct {
+	Node cluster.NodeName `json:"node"`
+	// Readmitted is true once the node's agent runs with the settings of the recovered cluster.
+	Readmitted bool `json:"readmitted"`
+	// WaitingFor describes what must happen before the readmission continues.
+	WaitingFor string `json:"waiting_for,omitempty"`
+}
+
+// Recover plans or starts a recovery from the loss of a majority. If that recovery has already
+// started, it returns the progress.
+func (c *Client) Recover(ctx context.Context, q RecoveryRequest) (Recovery, error) {
+	return post[Recovery](ctx, c, "/v1/recovery", q)
+}
+
+// ReadmitNode performs the next step of a lost node's return.
+func (c *Client) ReadmitNode(ctx context.Context, name cluster.NodeName) (Readmission, error) {
+	return post[Readmission](ctx, c, "/v1/nodes/"+url.PathEscape(string(name))+"/readmit", nil)
+}

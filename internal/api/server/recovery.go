@@ -1,0 +1,60 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// Recoverer recovers a cluster from the loss of a majority, and brings the lost nodes back. It
+// writes its own audit log entries, because the old store accepts none.
+type Recoverer interface {
+	// Recover plans or starts a recovery, or returns the progress of one that has started.
+	Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error)
+	// ReadmitNode performs the next step of a lost node's return.
+	ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Readmission, error)
+}
+
+var errNoRecoverer = &api.Error{Status: http.StatusNotFound, Message: "this agent cannot recover a cluster"}
+
+func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
+	var q api.RecoveryRequest
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, api.MaxBody))
+	d.DisallowUnknownFields()
+	const example = `send for example {"lost_site": "idc1", "dry_run": true}`
+	switch err := d.Decode(&q); {
+	case err != nil:
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err), Hint: example}
+	case (q.LostSite == "") == (len(q.Lost) == 0):
+		return &api.Error{Status: http.StatusBadRequest, Message: "the request must specify either lost_site or lost", Hint: example}
+	case !q.DryRun && q.Confirm != q.Confirmation():
+		return &api.Error{Status: http.StatusBadRequest, Message: "the recovery is not confirmed",
+			Hint: fmt.Sprintf("review a dry run, then set confirm to %q", q.Confirmation())}
+	case s.Recoverer == nil:
+		return errNoRecoverer
+	}
+	progress, err := s.Recoverer.Recover(r.Context(), q)
+	if err == nil {
+		return writeJSON(w, http.StatusOK, progress)
+	}
+	if !q.DryRun {
+		s.auditActionResult(r.Context(), s.auditActionStart(r, auth.Action{What: "recover without " + q.Confirmation(), Why: q.Why}), err)
+	}
+	return err
+}
+
+func (s *Server) readmitNode(w http.ResponseWriter, r *http.Request) error {
+	if s.Recoverer == nil {
+		return errNoRecoverer
+	}
+	progress, err := s.Recoverer.ReadmitNode(r.Context(), cluster.NodeName(r.PathValue("node")))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, progress)
+}

@@ -1,0 +1,24 @@
+package embed
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// MoveDataAside renames the data directory and the member ID file of a stopped member by appending
+// suffix. The node can then found a new store, or join one as a new member. An interrupted call may
+// be repeated.
+func MoveDataAside(dataDir, suffix string) error {
+	dataDir = filepath.Clean(dataDir)
+	for _, path := range []string{dataDir, Options{DataDir: dataDir}.withDefaults().MarkerFile} {
+		if err := os.Rename(path, path+suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("move the data of the old store aside: %w", err)
+		}
+	}
+	return atomicfile.Sync(filepath.Dir(dataDir))
+}
