@@ -197,9 +197,8 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 			if last != nil {
 				l.lastPrimaryChange, l.lastPrimaryChangeReadAt = last, now
 			}
-			r := l.Cache.Record
-			if usesVoters := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && status.Leader == l.Self && usesVoters == (r.Primary == l.Self) {
-				go a.store.transferLeadership(ctx, preferredStoreLeaders(r, l.Self, l.Settings))
+			if better := a.storeLeaderPolicy(l).betterLeaders(l.Self); status.Leader == l.Self && len(better) > 0 {
+				go a.store.transferLeadership(ctx, better)
 			}
 		})
 	})

@@ -96,7 +96,8 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		// The handover is complete once the clients are reset and a database server replicates from
 		// the new primary.
 		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateClientsPaused
-		return handoverState{done: clientsMoved && (requestID == "" || l.Settings.Service || l.Server.Replica.Started), storeLeaders: preferredStoreLeaders(r, l.Self, l.Settings)}
+		leaders := storeLeaderPolicy{record: r, settings: l.Settings}.successors(l.Self)
+		return handoverState{done: clientsMoved && (requestID == "" || l.Settings.Service || l.Server.Replica.Started), storeLeaders: leaders}
 
 	case r.Phase != cluster.PhaseSteady:
 		return handoverState{}

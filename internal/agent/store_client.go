@@ -227,25 +227,6 @@ func (s *storeClient) ReadTimelines(ctx context.Context) ([]timeline.NodePart, e
 	return parts, nil
 }
 
-// preferredStoreLeaders returns the nodes that should lead the store instead of self, best first.
-// If the store grants the lease, that is the primary, so that the loss of another node never
-// disturbs renewals. If the voters grant it, that is any node but the primary, so that the loss of
-// the primary causes no election in the store. Witnesses come first, because their disks are
-// otherwise idle.
-func preferredStoreLeaders(r cluster.Record, self cluster.NodeName, s cluster.Settings) (names []cluster.NodeName) {
-	if len(r.Voters) == 0 {
-		return []cluster.NodeName{r.Primary}
-	}
-	for _, role := range []cluster.Role{cluster.WitnessRole, cluster.DataRole} {
-		for _, n := range s.Nodes {
-			if n.Role == role && n.Name != r.Primary && n.Name != self {
-				names = append(names, n.Name)
-			}
-		}
-	}
-	return names
-}
-
 // transferLeadership transfers the store's leadership to the first of the given nodes whose member
 // responds.
 func (s *storeClient) transferLeadership(ctx context.Context, to []cluster.NodeName) {
