@@ -51,6 +51,9 @@ func BenchSites(ctx context.Context, o Options, runs int, progress io.Writer) (S
 	r := SitesBenchResult{Flavor: three.Flavor, Profile: o.Profile, RTTMS: milliseconds(three.SiteRTT), TTLMS: milliseconds(dnsTTL),
 		Machine: LocalMachine()}
 	err = WithLab(ctx, three, progress, func(l *Lab) error { return l.benchThreeSites(ctx, runs, &r, progress) })
+	if err == nil {
+		err = benchRecovery(ctx, two, runs, &r.Recovery, progress)
+	}
 	r.Machine.LoadAfter = LoadAverage()
 	return r, err
 }
