@@ -14,16 +14,20 @@ type clusterPlan struct {
 	nodeNames  []string // all data nodes that the cluster can have
 	firstHost  int      // last byte of the first data node's addresses
 	vip        int      // last group of the VIPs
-	portOffset int      // added to the agents' ports
+	portOffset int      // added to the ports of the agents and the database servers
 }
 
 // serviceNodeNames lists the names of all data nodes that a service lab can have.
 var serviceNodeNames = [len(dataNodeNames)]string{"lb1", "lb2", "lb3", "lb4", "lb5", "lb6", "lb7"}
 
+// databaseClusterNames lists the names of the database clusters that can share a lab's hosts.
+var databaseClusterNames = [...]string{clusterName, "billing", "orders", "search", "stock", "users", "mail", "audit"}
+
 func (l *Layout) plan() clusterPlan {
 	switch {
 	case l.Service == nil:
-		return clusterPlan{name: clusterName, nodeNames: dataNodeNames[:], firstHost: 11, vip: 50}
+		return clusterPlan{name: databaseClusterNames[l.Instance], nodeNames: dataNodeNames[:], firstHost: 11,
+			vip: 50 + l.Instance, portOffset: 10 * l.Instance}
 	case l.Parent == nil:
 		return clusterPlan{name: "edge", nodeNames: serviceNodeNames[:], firstHost: 21, vip: 60}
 	}
@@ -37,6 +41,25 @@ func (l *Layout) ClusterName() string { return l.plan().name }
 // HTTPPort.
 func (l *Layout) agentPort(standard int) int { return standard + l.plan().portOffset }
 
+// serverPort returns the port that this cluster's database servers use in place of Port.
+func (l *Layout) serverPort() int { return Port + l.plan().portOffset }
+
+// AddDatabase adds another database cluster to a running lab, with its own servers, agents and VIPs
+// on the same hosts. Each added cluster needs a different instance number, from 1. Down removes it
+// together with l.
+func (l *Lab) AddDatabase(ctx context.Context, instance int, progress io.Writer) (*Lab, error) {
+	o := l.Options
+	switch {
+	case instance < 1 || instance >= len(databaseClusterNames):
+		return nil, fmt.Errorf("%w: instance %d: use 1 to %d", ErrInvalidOptions, instance, len(databaseClusterNames)-1)
+	case o.Service != nil || l.Parent != nil || o.Manager != ManagerBaton || o.Store != StoreEmbedded ||
+		o.Adopt || o.Observe || o.Defaults || o.Disks || o.Readers || o.RoutedSites || o.HostNames || len(o.Endpoints) > 0:
+		return nil, fmt.Errorf("%w: another database cluster needs a plain database lab with Baton and an embedded store", ErrInvalidOptions)
+	}
+	added := &Layout{Options: o, Parent: l.Layout, Instance: instance, Secrets: newSecrets()}
+	return addCluster(ctx, added, progress)
+}
+
 // AddService adds a second cluster to a running service lab. It has the same nodes and protects the
 // same program, with its own agents and VIPs. Down removes it together with l.
 func (l *Lab) AddService(ctx context.Context, s ServiceOptions, progress io.Writer) (*Lab, error) {
@@ -46,10 +69,15 @@ func (l *Lab) AddService(ctx context.Context, s ServiceOptions, progress io.Writ
 	added := &Layout{Options: l.Options, Parent: l.Layout, Secrets: newSecrets()}
 	s.Program, s.Config = l.Options.Service.Program, ""
 	added.Service, added.Endpoints, added.ExtraEndpoints = &s, nil, nil
-	added.Dir = l.path(added.ClusterName())
 	if err := added.validateService(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidOptions, err)
 	}
+	return addCluster(ctx, added, progress)
+}
+
+// addCluster starts a cluster on the hosts of its parent.
+func addCluster(ctx context.Context, added *Layout, progress io.Writer) (*Lab, error) {
+	added.Dir = added.Parent.path(added.ClusterName())
 	return create(ctx, added, func(ctx context.Context, l *Lab) error {
 		return RunSteps(
 			l.makeDirs,
@@ -60,7 +88,7 @@ func (l *Lab) AddService(ctx context.Context, s ServiceOptions, progress io.Writ
 	})
 }
 
-// addedClusters returns the labs that AddService has added to this one.
+// addedClusters returns the labs that AddService and AddDatabase have added to this one.
 func (l *Layout) addedClusters() ([]*Lab, error) {
 	files, err := filepath.Glob(l.path("*", stateFile))
 	if err != nil {

@@ -20,8 +20,10 @@ type Layout struct {
 	Secrets Secrets `json:"secrets"`
 	// Modes holds the mode of each node whose mode was changed after Up.
 	Modes map[string]cluster.Mode `json:"modes,omitempty"`
-	// Parent is the lab whose hosts and service this lab shares. Only AddService sets it.
+	// Parent is the lab whose hosts this lab shares. Only AddService and AddDatabase set it.
 	Parent *Layout `json:"parent,omitempty"`
+	// Instance is the number of a database cluster that AddDatabase has added, and otherwise 0.
+	Instance int `json:"instance,omitempty"`
 }
 
 // Secrets holds the passwords of a lab's accounts. Each lab generates new ones.
@@ -194,7 +196,7 @@ func (l *Layout) WriterVIPs() []netip.Addr {
 }
 
 // clientAddresses returns the host:port addresses through which clients connect to the primary.
-func (l *Layout) clientAddresses() []string { return l.addressesWithPort(Port) }
+func (l *Layout) clientAddresses() []string { return l.addressesWithPort(l.serverPort()) }
 
 // readerVIPNumber is the host number of the reader VIPs of a routed site.
 const readerVIPNumber = 70
@@ -223,7 +225,7 @@ func (l *Layout) AppCredentials() (user, password string) { return appUser, l.Se
 // DirectAddress returns the host:port of a node's server on the host's own address instead of a
 // VIP.
 func (l *Layout) DirectAddress(node string) string {
-	return fmt.Sprintf("%s:%d", l.address(node), Port)
+	return fmt.Sprintf("%s:%d", l.address(node), l.serverPort())
 }
 
 // leaseByProfile maps each timing profile to its lease duration.

@@ -46,7 +46,7 @@ func (d databaseProgram) configureAgent(node string, config configSection) error
 	}
 
 	server := configSection{
-		"flavor": d.Flavor, "port": Port, "socket": d.serverSocket(node),
+		"flavor": d.Flavor, "port": d.serverPort(), "socket": d.serverSocket(node),
 		"binlog_program": d.serverTool(d.dialect().binlog),
 		"user":           agentUser, "password_file": password("agent"),
 		"replication": configSection{"user": replicationUser, "password_file": password("repl")},
@@ -62,7 +62,7 @@ func (d databaseProgram) configureAgent(node string, config configSection) error
 		replication["tls"], replication["ca"] = true, d.ServerCA()
 	}
 	if !d.Defaults {
-		server["extra_port"] = Port + 1
+		server["extra_port"] = d.serverPort() + 1
 		// Each test decides how to handle a diverged server.
 		rejoin := configSection{"acknowledged": "hold", "unacknowledged": "hold"}
 		if d.Rewind {

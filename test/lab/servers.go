@@ -28,7 +28,7 @@ func serverProcessName(node string) string { return node + "-server" }
 // writeConfig writes a node's my.cnf.
 func (s *Servers) writeConfig(node string) error {
 	cnf := fmt.Sprintf("%sserver_id=%d\nport=%d\ndatadir=%s\ntmpdir=%s\nsocket=%s\npid_file=%s\nlog_error=%s\n",
-		s.commonOptions(node), s.serverID(node), Port,
+		s.commonOptions(node), s.serverID(node), s.serverPort(),
 		s.dataDir(node), s.path(node, "tmp"), s.serverSocket(node), s.path(node, "mysqld.pid"), s.path(node, "mysqld.log"))
 	return writeFile(s.path(node, "my.cnf"), []byte(cnf), 0o640)
 }
@@ -43,7 +43,7 @@ func (s *Servers) commonOptions(node string) string {
 			text += o.Name + "=" + o.Value + "\n"
 		}
 	} else {
-		text += w.settings + "report_host=" + s.address(node) + "\n"
+		text += strings.ReplaceAll(w.settings, "_port=3307", fmt.Sprintf("_port=%d", s.serverPort()+1)) + "report_host=" + s.address(node) + "\n"
 	}
 	if s.HostNames {
 		text = strings.ReplaceAll(text, "skip_name_resolve=ON\n", "") // MySQL ignores a later OFF
@@ -83,13 +83,24 @@ func (s *Servers) Start(ctx context.Context, node string) error {
 			return fmt.Errorf("remove the stale socket lock file: %w", err)
 		}
 		p, err = s.start(node, serverProcessName(node), "mysqld.log",
-			[]string{s.Program, "--defaults-file=" + s.path(node, "my.cnf")})
+			[]string{s.programOf(node), "--defaults-file=" + s.path(node, "my.cnf")})
 		if err != nil {
 			return err
 		}
 		return WaitProcessReady(ctx, p, up, s.path(node, "mysqld.log"),
 			func(ctx context.Context) error { return s.ping(ctx, node) })
 	})
+}
+
+// ProgramFile returns the file that, if it exists, contains the path of the server binary with which
+// a node starts next. Writing it simulates a package upgrade.
+func (s *Servers) ProgramFile(node string) string { return s.path(node, "server-program") }
+
+func (s *Servers) programOf(node string) string {
+	if path, err := os.ReadFile(s.ProgramFile(node)); err == nil {
+		return strings.TrimSpace(string(path))
+	}
+	return s.Program
 }
 
 // Stop shuts down the node's server gracefully.

@@ -54,7 +54,7 @@ func (l *Layout) servicePorts() []int {
 // of a service.
 func (l *Layout) publishedPort() int {
 	if l.Service == nil {
-		return Port
+		return l.serverPort()
 	}
 	return l.servicePorts()[0]
 }
