@@ -84,10 +84,12 @@ type SiteTiming struct {
 	Links []SiteLink `json:"links"`
 	// RemoteAck is absent if commits do not wait for another site.
 	RemoteAck *RemoteAck `json:"remote_ack,omitempty"`
-	// Profile is the current timing profile. Recommended is the fastest profile that tolerates the
-	// round trips; it is empty while a round trip is unknown.
-	Profile     config.Profile `json:"profile"`
-	Recommended config.Profile `json:"recommended_profile,omitempty"`
+	// Profile and Lease are the current settings.
+	Profile config.Profile  `json:"profile"`
+	Lease   timeline.Millis `json:"lease_ms"`
+	// Recommended describes the fastest timing that tolerates the round trips. It is empty while a
+	// round trip is unknown.
+	Recommended string `json:"recommended,omitempty"`
 
 	advice config.TimingAdvice
 }
@@ -98,7 +100,7 @@ func siteTiming(s Snapshot, timing config.NetworkTiming) *SiteTiming {
 	if len(sites) < 2 {
 		return nil
 	}
-	t := &SiteTiming{RemoteAck: remoteAck(s), Profile: timing.Profile}
+	t := &SiteTiming{RemoteAck: remoteAck(s), Profile: timing.Profile, Lease: timeline.Millis(timing.Lease)}
 	longest, complete := time.Duration(0), true
 	for i, from := range sites {
 		for _, to := range sites[i+1:] {
@@ -113,7 +115,7 @@ func siteTiming(s Snapshot, timing config.NetworkTiming) *SiteTiming {
 	}
 	if complete || longest > timing.MaxRoundTrip {
 		t.advice = timing.Advise(longest)
-		t.Recommended = t.advice.Profile
+		t.Recommended = t.advice.Settings
 	}
 	return t
 }

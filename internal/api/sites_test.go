@@ -53,8 +53,8 @@ func TestEstimateOutage_RecommendsProfileForRoundTrips(t *testing.T) {
 	s := apitest.TwoDistantSites()
 	s.Settings.Lease = wan.Lease
 	got := api.EstimateOutage(s, nil, api.ClientPath{Timing: wan})
-	if first := got.Advice[0]; got.SiteTiming.Recommended != config.BalancedProfile || first.Saves.Duration() != 8*time.Second ||
-		!strings.Contains(first.Text, "profile: balanced") {
+	if first := got.Advice[0]; !strings.HasPrefix(got.SiteTiming.Recommended, "profile: balanced") ||
+		first.Saves.Duration() != 8500*time.Millisecond || !strings.Contains(first.Text, got.SiteTiming.Recommended) {
 		t.Errorf("timing %+v, first advice %+v", got.SiteTiming, first)
 	}
 	if slices.ContainsFunc(got.Advice, func(a api.Advice) bool { return strings.Contains(a.Text, "profile fast") }) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -70,8 +71,9 @@ func (e *Env) printSiteTiming(b *strings.Builder, x api.OutageEstimate) {
 		fmt.Fprintf(w, "  %s to %s\t%s\n", DashIfEmpty(l.From), DashIfEmpty(l.To), durationOrUnknown(l.RoundTrip))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
+	printLabeledItem(b, "timing", fmt.Sprintf("profile %s, lease %s", t.Profile, config.FormatDuration(t.Lease.Duration())))
 	if t.Recommended != "" {
-		printLabeledItem(b, "profile", fmt.Sprintf("%s; the fastest profile recommended for these round trips is %s", t.Profile, t.Recommended))
+		printLabeledItem(b, "", "the fastest timing for these round trips is "+t.Recommended)
 	}
 	if t.RemoteAck != nil {
 		printLabeledItem(b, "latency", t.RemoteAck.String())

@@ -6,44 +6,45 @@ import (
 	"time"
 )
 
-func TestAdvise_RecommendsFastestProfileThatToleratesRoundTrip(t *testing.T) {
+func TestAdvise_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
 	for _, tt := range []struct {
 		roundTrip time.Duration
 		external  bool
-		want      Profile
+		want      string
 	}{
-		{2 * time.Millisecond, false, FastProfile},
-		{3 * time.Millisecond, false, BalancedProfile},
-		{50 * time.Millisecond, false, BalancedProfile},
-		{51 * time.Millisecond, false, WANProfile},
-		{62 * time.Millisecond, true, BalancedProfile},
-		{63 * time.Millisecond, true, WANProfile},
-		{time.Second, false, WANProfile},
+		{2 * time.Millisecond, false, "profile: fast"},
+		{3 * time.Millisecond, false, "profile: balanced with timing.lease: 1.5s"},
+		{46 * time.Millisecond, false, "profile: balanced with timing.lease: 1.5s"},
+		{50 * time.Millisecond, false, "profile: balanced"},
+		{51 * time.Millisecond, false, "profile: wan"},
+		{62 * time.Millisecond, true, "profile: balanced"},
+		{150 * time.Millisecond, true, "profile: wan"},
+		{150 * time.Millisecond, false, "profile: wan with store.heartbeat of at least 150ms and store.election of at least 1.5s"},
 	} {
-		if got := profileDefaults(ShortProfile, tt.external).NetworkTiming().Advise(tt.roundTrip).Profile; got != tt.want {
+		if got := profileDefaults(ShortProfile, 0, tt.external).NetworkTiming().Advise(tt.roundTrip).Settings; got != tt.want {
 			t.Errorf("%s, external store %t: got %s, want %s", tt.roundTrip, tt.external, got, tt.want)
 		}
 	}
 }
 
 func TestCheckRoundTrip_WarnsAboutTimingThatDoesNotSuitLink(t *testing.T) {
-	shortElection := profileDefaults(BalancedProfile, false)
+	shortElection := profileDefaults(BalancedProfile, 0, false)
 	shortElection.Store.Election = 250 * time.Millisecond
 	for name, tt := range map[string]struct {
 		config *Config
 		millis time.Duration
 		want   string
 	}{
-		"balanced at 20 ms": {profileDefaults(BalancedProfile, false), 20, ""},
-		"balanced in a LAN": {profileDefaults(BalancedProfile, false), 1, ""},
-		"wan at 80 ms":      {profileDefaults(WANProfile, false), 80, ""},
-		"wan at 20 ms": {profileDefaults(WANProfile, false), 20,
-			"the lease of 10s is longer than necessary, and delays every failover after the loss of a host; profile: balanced replaces a lost host after about 2s"},
-		"fast at 30 ms": {profileDefaults(FastProfile, false), 30,
+		"balanced at 20 ms": {profileDefaults(BalancedProfile, 0, false), 20, ""},
+		"balanced in a LAN": {profileDefaults(BalancedProfile, 0, false), 1, ""},
+		"wan at 80 ms":      {profileDefaults(WANProfile, 0, false), 80, ""},
+		"wan at 20 ms": {profileDefaults(WANProfile, 0, false), 20,
+			"the lease of 10s delays the replacement of a lost host by 8.5s more than necessary; use profile: balanced with timing.lease: 1.5s"},
+		"fast at 30 ms": {profileDefaults(FastProfile, 0, false), 30,
 			"is 30ms, but store.heartbeat allows only 20ms, so the store can time out and cause needless failovers; use profile: balanced"},
-		"wan at 150 ms": {profileDefaults(WANProfile, false), 150,
-			"use profile: wan, and store.heartbeat of at least 150ms, and store.election of at least 1.5s"},
-		"an override is too short": {shortElection, 30, "remove store.election"},
+		"wan at 150 ms": {profileDefaults(WANProfile, 0, false), 150,
+			"use profile: wan with store.heartbeat of at least 150ms"},
+		"an override is too short": {shortElection, 30, "store.election allows only 25ms"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			found := tt.config.CheckRoundTrip(tt.millis * time.Millisecond)
