@@ -43,7 +43,8 @@ var importRules = map[string][]string{
 	"fence":    base,
 	"monitor":  base,
 
-	"api": readModel,
+	"api":     readModel,
+	"api/web": slices.Concat(readModel, []string{"api", "fleet"}),
 
 	// The fleet client reads an external etcd only to find the clusters. It uses the API for the rest.
 	"fleet": slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile"}),
@@ -64,7 +65,7 @@ var importRules = map[string][]string{
 	"agent/executor":     {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
 	"cli":                slices.Concat(readModel, []string{"api", "fleet", "ops/advise", "ops/importer", "ops/join"}),
 
-	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "ops"}),
+	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "fleet", "ops"}),
 	"cmd/baton-lab": {"test/lab/labcli"},
 	"client":        nil,
 	"packaging":     {"config", "cli", "test/lab/labcli"},
@@ -77,8 +78,8 @@ var importRules = map[string][]string{
 // serverPackages serve the API. Only the folders in serverImporters may import them, so that a
 // program that only calls the API does not depend on the server.
 var (
-	serverPackages  = []string{"api/server", "api/public", "api/web"}
-	serverImporters = slices.Concat(serverPackages, []string{"api/apitest", "agent"})
+	serverPackages  = []string{"api/server", "api/public", "api/web", "fleet/server"}
+	serverImporters = slices.Concat(serverPackages, []string{"api/apitest", "agent", "cmd/baton"})
 )
 
 // isBelow reports whether a package is in one of the folders.
@@ -229,6 +230,8 @@ func TestCheckImport_RejectsForbiddenImports(t *testing.T) {
 		{"internal/api/web/page.go", "internal/fence", false},
 		{"internal/api/server/server.go", "internal/monitor/timeline", true},
 		{"internal/cli/status.go", "internal/api", true},
+		{"internal/cli/fleet_serve.go", "internal/fleet/server", false},
+		{"internal/agent/loop.go", "internal/fleet", false},
 		{"internal/cli/status.go", "internal/api/server", false},
 		{"internal/api/client.go", "internal/api/server", false},
 		{"internal/api/web/web.go", "internal/api/server", true},

@@ -39,7 +39,7 @@ func main() {
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Dependencies{
 		Run: runAgent, Check: preflight.Check, CheckStart: runStartupChecks, IssueCertificates: issueCertificates, AccountsSQL: accountsSQL,
 		Notify: sendTestNotification, Clean: cleanHost, Setup: setUpHost, Join: joinCluster, IssueNodeCertificate: issueNodeCertificate, Drill: runDrill,
-		StopsServer: setup.SystemdUnitRunsServer,
+		StopsServer: setup.SystemdUnitRunsServer, ServeFleet: serveFleet,
 	}))
 }
 

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -131,7 +129,7 @@ func (p *listenErrors) update(address, problem string) string {
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
 func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkConnLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
+		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkConnLongLived, Provider: web.NewOIDCProvider(a.Config.HTTP.Login)})
 	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.serveHTTPOn(ctx, address, h, listening)
@@ -143,15 +141,6 @@ func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
 	return &auth.Authenticator{Tokens: a.apiServer.Tokens, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
 		CertificateRoles: config.ParseRoles(h.Certificates), ListedCertificatesOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
-}
-
-// oidcProvider returns the identity provider for user logins, or nil if none is configured.
-func oidcProvider(l config.Login) *web.OIDCProvider {
-	if l.Issuer == "" {
-		return nil
-	}
-	return &web.OIDCProvider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
-		Roles: config.ParseRoles(l.GroupRoles)}
 }
 
 // serveWithRetry serves on the addresses until ctx is cancelled. If an address fails, it raises a
@@ -203,61 +192,10 @@ func httpTLSConfig(c *config.Config) (secure *tls.Config, plain bool, err error)
 	if files.Cert == "" {
 		return nil, true, nil
 	}
-	if secure, err = loadServerTLS(files); err == nil && plain && secure.ClientAuth != tls.NoClientCert {
+	if secure, err = public.LoadServerTLS(files); err == nil && plain && secure.ClientAuth != tls.NoClientCert {
 		secure.ClientAuth = tls.VerifyClientCertIfGiven // users are not required to have certificates
 	}
 	return secure, plain, err
-}
-
-func loadServerTLS(files config.TLS) (*tls.Config, error) {
-	c := &reloadingCertificate{files: files}
-	if _, err := c.get(nil); err != nil {
-		return nil, err
-	}
-	secure := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
-	if files.CA == "" {
-		return secure, nil
-	}
-	pem, err := os.ReadFile(files.CA)
-	if err != nil {
-		return nil, fmt.Errorf("read the client CA: %w", err)
-	}
-	secure.ClientCAs, secure.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
-	if !secure.ClientCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("read the client CA: %s contains no certificate", files.CA)
-	}
-	return secure, nil
-}
-
-// reloadingCertificate is a certificate that is reloaded when its file changes, as short-lived
-// certificates require.
-type reloadingCertificate struct {
-	files config.TLS
-
-	mu      sync.Mutex
-	cert    *tls.Certificate
-	modTime time.Time // modification time of the file
-}
-
-// get returns the certificate. If the file cannot be loaded, it returns the previous certificate.
-func (c *reloadingCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	info, err := os.Stat(c.files.Cert)
-	if err == nil && c.cert != nil && info.ModTime().Equal(c.modTime) {
-		return c.cert, nil
-	}
-	var pair tls.Certificate
-	if err == nil {
-		pair, err = tls.LoadX509KeyPair(c.files.Cert, c.files.Key)
-	}
-	switch {
-	case err == nil:
-		c.cert, c.modTime = &pair, info.ModTime()
-	case c.cert == nil:
-		return nil, fmt.Errorf("load the certificate: %w", err)
-	}
-	return c.cert, nil
 }
 
 var _ public.StatusSource = (*statusCache)(nil)

@@ -41,7 +41,7 @@ type Client struct {
 	sudoUser string // the user who ran sudo
 	http     *http.Client
 
-	insecure bool // True if a token was given for an unencrypted connection.
+	isUnencrypted bool // True if the connection crosses a network in plain text, so that no token may be sent.
 }
 
 // NewClient returns a client for the agent that listens on a unix socket. It does not connect yet.
@@ -69,7 +69,7 @@ func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.C
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted, Certificates: own}
 	return &Client{target: at.Host, baseURL: strings.TrimSuffix(at.String(), "/"), token: token,
-		insecure: token != "" && at.Scheme == "http" && !auth.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
+		isUnencrypted: at.Scheme == "http" && !auth.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
 			// Do not follow redirects, so that the token is sent only to the given address.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
 }
@@ -80,13 +80,24 @@ func NewInProcessClient(t http.RoundTripper) *Client {
 	return &Client{target: "this agent", baseURL: "http://baton", http: &http.Client{Transport: t}}
 }
 
+// WithToken returns a client that uses the same connections with another token.
+func (c *Client) WithToken(token string) *Client {
+	other := *c
+	other.token = token
+	return &other
+}
+
+// IsUnencrypted reports whether the connection crosses a network in plain text. The client then
+// refuses to send a token.
+func (c *Client) IsUnencrypted() bool { return c.isUnencrypted }
+
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // do sends a request and returns the response if its status is 2xx. It returns any other response
 // as an *Error.
 func (c *Client) do(ctx context.Context, method, path string, body any) (*http.Response, error) {
-	if c.insecure {
+	if c.token != "" && c.isUnencrypted {
 		return nil, &Error{Status: http.StatusForbidden, Message: "the token was not sent: the connection to " + c.target + " is not encrypted",
 			Hint: "use https://" + c.target}
 	}
@@ -125,7 +136,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any, head h
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.token != "" && !c.insecure {
+	if c.token != "" && !c.isUnencrypted {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	if c.sudoUser != "" {

@@ -25,6 +25,11 @@ func (c *Client) PublicStatus(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/cluster")
 }
 
+// CurrentUser returns the caller's identity and role, as the agent sees them.
+func (c *Client) CurrentUser(ctx context.Context) (auth.Principal, error) {
+	return get[auth.Principal](ctx, c, "/v1/me")
+}
+
 // Facts returns the raw contents of the store: the cluster record, the lease and the state that
 // each node has published.
 func (c *Client) Facts(ctx context.Context) (RawFacts, error) {

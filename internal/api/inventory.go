@@ -55,13 +55,37 @@ func (c ConfiguredAddresses) inSite(vips []netip.Addr, site string) (all []strin
 // BuildInventory lists the hosts and then the endpoints. Configured values are always present.
 // Observed values are empty while no node reports them.
 func BuildInventory(s Snapshot) []Item {
-	st, all := NewStatus(s), []Item{}
+	vipSites := map[string]string{}
+	for vip, site := range s.Addresses.Sites {
+		vipSites[formatAddr(vip)] = site
+	}
+	return listItems(NewStatus(s), vipSites, s.Endpoints)
+}
+
+// InventoryOf is like BuildInventory, for a client that has a status. Of the endpoints other than
+// VIPs, it lists only those that a node reports.
+func InventoryOf(st Status) []Item {
+	vipSites := map[string]string{}
+	for _, site := range st.Sites {
+		for _, vip := range slices.Concat(site.Addresses, site.Readers) {
+			vipSites[vip] = site.Name
+		}
+	}
+	var endpoints []EndpointSetting
+	for _, e := range st.Endpoints {
+		endpoints = append(endpoints, EndpointSetting{Name: e.Endpoint, Kind: e.Kind})
+	}
+	return listItems(st, vipSites, slices.CompactFunc(endpoints, func(a, b EndpointSetting) bool { return a.Name == b.Name }))
+}
+
+func listItems(st Status, vipSites map[string]string, endpoints []EndpointSetting) []Item {
+	all := []Item{}
 	for _, r := range st.Nodes {
 		if st.Service && r.Role == cluster.DataRole {
 			r.Flavor = "service"
 		}
 		all = append(all, Item{Cluster: st.Cluster, Item: ItemHost, Name: string(r.Name), Kind: string(r.Role),
-			Role: string(r.RuntimeRole), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
+			Role: string(r.RuntimeRole), Address: r.Address, Site: r.Site,
 			Server: r.Flavor, ServerVersion: r.ServerVersion, BatonVersion: r.Build})
 	}
 
@@ -73,20 +97,20 @@ func BuildInventory(s Snapshot) []Item {
 			}
 		}
 	}
-	addVIPs := func(addresses []netip.Addr, role string) {
+	addVIPs := func(addresses []string, role string) {
 		for _, a := range addresses {
-			all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: formatAddr(a), Kind: KindVIP, Role: role,
-				Address: formatAddr(a), Target: holders[formatAddr(a)], Site: s.Addresses.Sites[a]})
+			all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: a, Kind: KindVIP, Role: role,
+				Address: a, Target: holders[a], Site: vipSites[a]})
 		}
 	}
-	addVIPs(s.Addresses.Writers, RoleWriters)
-	addVIPs(s.Addresses.Readers, RoleReaders)
+	addVIPs(st.WriterVIPs, RoleWriters)
+	addVIPs(st.ReaderVIPs, RoleReaders)
 
 	targets := map[string]cluster.NodeName{}
 	for _, l := range st.Endpoints {
 		targets[l.Endpoint] = l.To
 	}
-	for _, e := range s.Endpoints {
+	for _, e := range endpoints {
 		all = append(all, Item{Cluster: st.Cluster, Item: ItemEndpoint, Name: e.Name, Kind: e.Kind, Role: RoleWriters,
 			Target: string(targets[e.Name]), Site: e.Site})
 	}

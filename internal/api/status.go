@@ -142,6 +142,8 @@ type NodeStatus struct {
 	Source    string `json:"follows,omitempty"` // replication source: a node, or host:port outside the cluster
 	Receiving bool   `json:"receiving,omitempty"`
 	ReplError string `json:"replication_error,omitempty"`
+	// ApplierStopped is true if the server has a replication source but does not apply its transactions.
+	ApplierStopped bool `json:"applier_stopped,omitempty"`
 	// Behind is the number of the primary's transactions that the node has not applied. It is
 	// absent if unknown.
 	Behind *uint64 `json:"behind,omitempty"`
@@ -266,6 +268,7 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	}
 	row.Source = cmp.Or(string(f.Server.Replica.Source), f.Server.Replica.Foreign)
 	row.Receiving, row.ReplError = f.Server.Replica.Receiving, f.Server.Replica.Error
+	row.ApplierStopped = row.Source != "" && !f.Server.Replica.Applier
 	row.Acks = slices.Contains(s.Record.CurrentAckQuorum().Members, n.Name)
 	row.Gate, row.Serving, row.Fenced, row.Addresses = f.Gate, f.ServingEpoch, f.FencedEpoch, f.Addresses
 	row.Readers = f.Readers

@@ -20,6 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/config/installed"
+	"github.com/baton-db/baton/internal/fleet"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
@@ -178,7 +179,8 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(append(strings.Fields(cmd.Annotations[extraFormatAnnotation]), "table", "json"), e.output) {
-				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output, cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"))
+				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output,
+					strings.ReplaceAll(cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"), " ", ", "))
 			}
 			if err := e.selectTarget(cmd, args); err != nil {
 				return err
@@ -278,6 +280,8 @@ type Dependencies struct {
 	IssueNodeCertificate func(dir string, n config.Node) (generate.KeyPair, error)
 	// Notify sends a test notification to one target in notify.targets, or to all of them.
 	Notify func(ctx context.Context, c *config.Config, only string) ([]NotifyResult, error)
+	// ServeFleet serves the list of a fleet's clusters until ctx is canceled.
+	ServeFleet func(context.Context, fleet.ServeOptions) error
 	// Drill injects a fault and reports its effect on an application.
 	Drill DrillFunc
 	// Clean removes the network state that a dead agent left on this host. If an agent is running,

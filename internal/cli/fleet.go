@@ -35,7 +35,7 @@ type fleetFlags struct {
 func newFleetCommand(e *Env) *cobra.Command {
 	f := &fleetFlags{env: e}
 	cmd := newGroupCommand("fleet", "View and operate many clusters",
-		newFleetStatusCommand(e, f),
+		newFleetStatusCommand(e, f), newFleetAddCommand(e, f), newFleetServeCommand(e, f), newFleetExportCommand(e, f),
 		newFleetHistoryCommand(e, f), newFleetEvacuateCommand(e, f), newFleetReturnCommand(e, f), newFleetRollCommand(e, f),
 		newFleetPauseCommand(e, f), newFleetResumeCommand(e, f),
 	)
@@ -93,12 +93,16 @@ func (f *fleetFlags) withFleet(run func(ctx context.Context, all *fleet.Fleet, f
 		}
 		all := fleet.New(f.sources())
 		defer all.Close()
-		err = run(cmd.Context(), all, filter, args)
-		if _, ok := errors.AsType[*fleet.InputError](err); ok {
-			return UsageErrorf("%w", err)
-		}
-		return err
+		return asFleetUsageError(run(cmd.Context(), all, filter, args))
 	}
+}
+
+// asFleetUsageError gives an error about invalid input the exit code for usage errors.
+func asFleetUsageError(err error) error {
+	if _, ok := errors.AsType[*fleet.InputError](err); ok {
+		return UsageErrorf("%w", err)
+	}
+	return err
 }
 
 // fileName returns the path of the fleet file, which need not exist.

@@ -74,7 +74,7 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 		if s.Nodes > 0 {
 			nodes = fmt.Sprintf("%d/%d", s.Online, s.Nodes)
 		}
-		if s.Kind == "service" {
+		if s.Kind == fleet.KindService {
 			server = s.Kind
 		}
 		cells := []string{s.Name, string(s.Health), s.State, string(s.Readiness), string(s.Primary), s.Site, nodes, s.LagText(),

@@ -42,7 +42,7 @@ var serviceCases = map[string]serviceCase{
 	"notify test": {}, "planned cancel": {}, "run": {}, "setup": {}, "store member replace": {}, "token": {}, "token add": {},
 	"token revoke": {}, "version": {}, "recover": {}, "node readmit": {},
 	"advise": {}, "check": {}, "config": {}, "hook": {}, "notify": {}, "store": {}, "store member": {},
-	"fleet": {}, "fleet status": {},
+	"fleet": {}, "fleet status": {}, "fleet add": {}, "fleet serve": {}, "fleet export": {},
 	"fleet evacuate": {}, "fleet return": {}, "fleet roll": {}, "fleet pause": {}, "fleet resume": {}, "fleet history": {},
 }
 

@@ -96,7 +96,7 @@ func (a answer) rank() int {
 		return 3
 	case a.err == nil:
 		return 2
-	case !isSilence(a.err):
+	case !errors.Is(a.err, api.ErrUnreachable):
 		return 1
 	}
 	return 0
@@ -149,6 +149,8 @@ func (c *Cluster) queryAgent(ctx context.Context, a *agent) (api.Status, error) 
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w on %s within %s", api.ErrUnreachable, a.address, c.timeout)
+	case asCertificateError(err) != nil:
+		err = fmt.Errorf("the certificate of the agent on %s is not trusted: %w; check ca in the fleet file, or --ca", a.address, asCertificateError(err))
 	case err != nil:
 	case c.Name != "" && st.Cluster != c.Name:
 		err = fmt.Errorf("the agent on %s belongs to cluster %s: correct the name or the address", a.address, st.Cluster)
@@ -171,7 +173,7 @@ func (c *Cluster) close() {
 type agent struct {
 	address string
 	client  *api.Client
-	// isAnonymous is true if there are no credentials. The agent then withholds all free text.
+	// isAnonymous is true if there are no credentials, or the connection cannot protect them. The agent then withholds all free text.
 	isAnonymous bool
 
 	mu        sync.Mutex

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -44,6 +43,11 @@ func (c Credentials) mapPaths(change func(string) string) Credentials {
 		}
 	}
 	return c
+}
+
+// forCluster returns the credentials with a cluster's name in place of {cluster}.
+func (c Credentials) forCluster(name string) Credentials {
+	return c.mapPaths(func(path string) string { return strings.ReplaceAll(path, "{cluster}", name) })
 }
 
 // credentialData is the content of a cluster's credential files.
@@ -109,7 +113,7 @@ type connectionKey [sha256.Size]byte
 // if neither the entry nor its credentials have changed.
 func connect(e Entry, files fileCache, timeout time.Duration, previous map[connectionKey]*Cluster) (*Cluster, connectionKey) {
 	c := &Cluster{Name: e.Name, Labels: e.Labels, Agents: e.Agents, timeout: timeout, err: e.err}
-	paths := e.mapPaths(func(path string) string { return strings.ReplaceAll(path, "{cluster}", e.Name) })
+	paths := e.forCluster(e.Name)
 	var data credentialData
 	for _, address := range e.Agents {
 		if c.err == nil && !isSocket(address) {
@@ -147,18 +151,25 @@ func newAgents(addresses []string, paths Credentials, d credentialData) (agents 
 			a.client = api.NewClient(address)
 		} else if a.client, err = api.NewRemoteClient(address, d.token, trusted, certificates...); err != nil {
 			return nil, err
-		} else {
-			a.isAnonymous = d.token == "" && len(certificates) == 0
+		} else if a.client.IsUnencrypted() || d.token == "" && len(certificates) == 0 {
+			a.client, a.isAnonymous = a.client.WithToken(""), true
 		}
 		agents = append(agents, a)
 	}
 	return agents, nil
 }
 
-// isSilence reports whether an error only says that an agent did not respond.
-func isSilence(err error) bool {
-	_, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err)
-	_, isWrongName := errors.AsType[x509.HostnameError](err)
-	_, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
-	return errors.Is(err, api.ErrUnreachable) && !isUnknownCA && !isWrongName && !isInvalid && !errors.Is(err, fs.ErrPermission)
+// asCertificateError returns the reason why an agent's certificate was rejected, or nil if err has
+// another cause.
+func asCertificateError(err error) error {
+	if cause, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return cause
+	}
+	if cause, ok := errors.AsType[x509.HostnameError](err); ok {
+		return cause
+	}
+	if cause, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
+		return cause
+	}
+	return nil
 }

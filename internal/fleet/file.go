@@ -22,6 +22,9 @@ type File struct {
 	Credentials `yaml:",inline"`
 	Etcd        Etcd    `yaml:"etcd"`
 	Clusters    []Entry `yaml:"clusters"`
+	// HTTP and Catalogue apply only to `baton fleet serve`.
+	HTTP      HTTP      `yaml:"http"`
+	Catalogue Catalogue `yaml:"catalogue"`
 }
 
 // Entry describes how to reach one cluster.
@@ -77,7 +80,8 @@ func parseFile(path string, content []byte) (File, error) {
 		return filepath.Join(filepath.Dir(path), file)
 	}
 	f.Credentials = f.mapPaths(resolve)
-	for _, file := range []*string{&f.Etcd.CA, &f.Etcd.Cert, &f.Etcd.Key, &f.Etcd.PasswordFile} {
+	for _, file := range []*string{&f.Etcd.CA, &f.Etcd.Cert, &f.Etcd.Key, &f.Etcd.PasswordFile,
+		&f.HTTP.TLS.CA, &f.HTTP.TLS.Cert, &f.HTTP.TLS.Key, &f.HTTP.Login.SecretFile, &f.Catalogue.PasswordFile, &f.Catalogue.CA} {
 		*file = resolve(*file)
 	}
 	for i := range f.Clusters {
@@ -89,6 +93,9 @@ func parseFile(path string, content []byte) (File, error) {
 		for _, problem := range e.normalize() {
 			problems = append(problems, e.place+": "+problem)
 		}
+	}
+	for _, problem := range append(f.HTTP.problems(), f.Catalogue.problems()...) {
+		problems = append(problems, path+": "+problem)
 	}
 	if len(problems) > 0 {
 		return File{}, errors.New(strings.Join(problems, "\n"))
@@ -119,9 +126,13 @@ var (
 	unknownKeyPattern = regexp.MustCompile(`field (.*) not found in type fleet\.(\w+)`)
 	wrongTypePattern  = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
 	validKeys         = map[string]string{
-		"File":  "ca, token_file, cert, key, etcd and clusters",
-		"Entry": "name, agents, ca, token_file, cert, key and labels",
-		"Etcd":  "endpoints, ca, cert, key, user and password_file",
+		"File":      "ca, token_file, cert, key, etcd, clusters, http and catalogue",
+		"Entry":     "name, agents, ca, token_file, cert, key and labels",
+		"Etcd":      "endpoints, ca, cert, key, user and password_file",
+		"HTTP":      "listen, tls, proxies, login, token_cluster and require_login",
+		"TLS":       "ca, cert and key",
+		"Login":     "issuer, client_id, secret_file, url, claim and roles",
+		"Catalogue": "cluster, address, table, user, password_file and ca",
 	}
 )
 
@@ -133,6 +144,8 @@ func describeYAMLError(path, text string) string {
 		expected := "keys with values, such as {name: value}"
 		if m[1] == "string" {
 			expected = "a single value"
+		} else if m[1] == "bool" {
+			expected = "true or false"
 		} else if strings.HasPrefix(m[1], "[]") {
 			expected = "a list, such as [a, b]"
 		}

@@ -63,10 +63,11 @@ func (f Filter) CanEvaluate(o Observation) bool {
 
 // Select returns the observations that match the filter, and those for which it cannot be evaluated.
 func (f Filter) Select(all []Observation) []Observation {
-	return slices.DeleteFunc(slices.Clone(all), func(o Observation) bool {
-		hasNodeCondition := f.Site != "" || f.Host != ""
-		return !f.matchesCluster(o.Cluster) || hasNodeCondition && f.CanEvaluate(o) && !slices.ContainsFunc(o.Status.Nodes, f.MatchesNode)
-	})
+	return slices.DeleteFunc(slices.Clone(all), func(o Observation) bool { return !f.selects(o) })
+}
+
+func (f Filter) selects(o Observation) bool {
+	return f.matchesCluster(o.Cluster) && (f.Site == "" && f.Host == "" || !f.CanEvaluate(o) || slices.ContainsFunc(o.Status.Nodes, f.MatchesNode))
 }
 
 // matchesCluster evaluates the conditions that need no query. An unreachable etcd matches all of them,
@@ -83,13 +84,13 @@ func (f Filter) matchesCluster(c *Cluster) bool {
 	return len(f.Names) == 0 || slices.Contains(f.Names, c.Name)
 }
 
-// checkNames returns an error if the filter names a cluster that the fleet does not have.
-func (f Filter) checkNames(all []*Cluster) error {
+// CheckNames returns an *InputError if the filter names a cluster that the fleet does not have.
+func (f Filter) CheckNames(all []*Cluster) error {
 	missing := slices.DeleteFunc(slices.Clone(f.Names), func(name string) bool {
 		return slices.ContainsFunc(all, func(c *Cluster) bool { return c.Name == name || c.Name == EtcdSourceName })
 	})
 	if len(missing) > 0 {
-		return fmt.Errorf("the fleet has no cluster %s; `baton fleet status` lists the clusters", strings.Join(missing, ", "))
+		return InputErrorf("the fleet has no cluster %s; `baton fleet status` lists the clusters", strings.Join(missing, ", "))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,13 +36,19 @@ type Sources struct {
 type Fleet struct {
 	sources Sources
 
+	// listed is the last result of Clusters. It can be read while Clusters waits for etcd.
+	listed atomic.Pointer[[]*Cluster]
+
 	mu         sync.Mutex
 	clusters   map[connectionKey]*Cluster
 	discovered []Entry // the last list of the clusters in the external etcd
 }
 
-// InputError means that the fleet file or the filter is invalid, so that no cluster was queried.
+// InputError means that the fleet file, the filter or another setting is invalid.
 type InputError struct{ error }
+
+// InputErrorf returns an *InputError.
+func InputErrorf(format string, args ...any) error { return &InputError{fmt.Errorf(format, args...)} }
 
 // New returns a fleet. It does not read the sources yet.
 func New(s Sources) *Fleet {
@@ -85,7 +92,18 @@ func (f *Fleet) Clusters(ctx context.Context) ([]*Cluster, error) {
 	}
 	f.clusters = current
 	slices.SortStableFunc(all, func(a, b *Cluster) int { return cmp.Compare(a.Name, b.Name) })
+	f.listed.Store(new(slices.Clone(all)))
 	return all, nil
+}
+
+// LastListed returns a cluster from the last result of Clusters, without reading the sources.
+func (f *Fleet) LastListed(name string) (*Cluster, error) {
+	if all := f.listed.Load(); all != nil {
+		if i := slices.IndexFunc(*all, func(c *Cluster) bool { return c.Name == name }); i >= 0 {
+			return (*all)[i], nil
+		}
+	}
+	return nil, fmt.Errorf("the fleet has no cluster %s", name)
 }
 
 // listEntries returns the entries of all sources. An entry of the file replaces a discovered
@@ -159,8 +177,8 @@ func (f *Fleet) Survey(ctx context.Context, filter Filter) ([]Observation, error
 	if err != nil {
 		return nil, err
 	}
-	if err := filter.checkNames(clusters); err != nil {
-		return nil, &InputError{err}
+	if err := filter.CheckNames(clusters); err != nil {
+		return nil, err
 	}
 	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return !filter.matchesCluster(c) })
 	all := make([]Observation, len(clusters))

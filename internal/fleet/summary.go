@@ -37,11 +37,17 @@ const (
 	StateStarting  = "starting"  // the agents have not created the first record yet
 )
 
+// The kinds of clusters.
+const (
+	KindDatabase = "database"
+	KindService  = "service"
+)
+
 // Summary is the state of one cluster in the fleet's list. Values that are not known are omitted.
 type Summary struct {
 	Name   string            `json:"name"`
 	Labels map[string]string `json:"labels,omitempty"`
-	Kind   string            `json:"kind,omitempty"` // "database" or "service"
+	Kind   string            `json:"kind,omitempty"`
 	Health Health            `json:"health"`
 	State  string            `json:"state"`
 	// Readiness says whether a failover would work if the primary's host were lost now.
@@ -51,7 +57,7 @@ type Summary struct {
 	Site      string                 `json:"site,omitempty"` // the primary's site
 	Online    int                    `json:"online,omitempty"`
 	Nodes     int                    `json:"nodes,omitempty"`
-	// Lag is the highest replication lag. LagAtLeast is true if it is only a lower bound.
+	// Lag is the highest lag of a replica without a configured delay. LagAtLeast is true if it is only a lower bound.
 	Lag            *timeline.Millis `json:"lag_ms,omitempty"`
 	LagAtLeast     bool             `json:"lag_at_least,omitempty"`
 	ServerVersions []string         `json:"server_versions,omitempty"`
@@ -109,9 +115,9 @@ func (o Observation) Summary() Summary {
 	}
 
 	st := o.Status
-	s.Kind, s.State = "database", stateOf(st)
+	s.Kind, s.State = KindDatabase, stateOf(st)
 	if st.Service {
-		s.Kind = "service"
+		s.Kind = KindService
 	}
 	s.Epoch, s.Primary, s.Online, s.Nodes, s.LastSwitch = st.Epoch, st.Primary, st.Online, len(st.Nodes), st.LastSwitch
 	if st.Readiness != nil {
@@ -122,7 +128,7 @@ func (o Observation) Summary() Summary {
 			s.Site = n.Site
 		}
 		s.ServerVersions, s.BatonVersions = addVersion(s.ServerVersions, n.ServerVersion), addVersion(s.BatonVersions, n.Build)
-		if n.Lag != nil && n.CanLag() && n.RuntimeRole != api.RoleUnreachable && (s.Lag == nil || *n.Lag > *s.Lag) {
+		if n.Lag != nil && n.CanLag() && n.DelaySeconds == 0 && n.RuntimeRole != api.RoleUnreachable && (s.Lag == nil || *n.Lag > *s.Lag) {
 			s.Lag, s.LagAtLeast = n.Lag, n.LagAtLeast
 		}
 	}
@@ -205,7 +211,7 @@ func clusterProblems(st api.Status) (all []Problem) {
 		all = append(all, Problem{Health: HealthWarning, Reason: cluster.PrimaryChangeInProgress, Detail: st.Headline()})
 	case st.Phase != cluster.PhaseSteady || state == StateStarting:
 		all = append(all, unsteady)
-	case slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == st.Primary && !isServing(st, n) }):
+	case slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == st.Primary && !IsServing(st, n) }):
 		all = append(all, Problem{Health: HealthCritical, Node: st.Primary, Detail: st.Terminology().Text("the primary does not serve clients")})
 	}
 	if p := st.Paused; p != nil {
@@ -214,9 +220,10 @@ func clusterProblems(st api.Status) (all []Problem) {
 	return all
 }
 
-// isServing reports whether a node is the primary and accepts clients in the current epoch.
-func isServing(st api.Status, n api.NodeStatus) bool {
-	return n.RuntimeRole == api.RolePrimary && n.Serving == st.Epoch && n.Server == cluster.ServerUp
+// IsServing reports whether a node is the primary and accepts clients in the current epoch.
+func IsServing(st api.Status, n api.NodeStatus) bool {
+	isInEpoch := n.Serving == st.Epoch || n.Mode == cluster.ModeObserve && !n.ReadOnly // an observing agent opens no gate
+	return n.RuntimeRole == api.RolePrimary && isInEpoch && n.Server == cluster.ServerUp
 }
 
 func describeOperatorAction(by, why string) string {
@@ -249,7 +256,7 @@ func nodeProblems(st api.Status, n api.NodeStatus) (all []Problem) {
 	case len(all) > 0: // the conditions explain the rest
 	case n.Held != "":
 		all = warn(cluster.RejectedOnHold, n.Held)
-	case st.HasRecord && st.Phase == cluster.PhaseSteady && !st.Service && n.CanLag() && !n.Receiving:
+	case st.HasRecord && st.Phase == cluster.PhaseSteady && !st.Service && n.CanLag() && (!n.Receiving || n.ApplierStopped):
 		all = warn("", "it does not replicate")
 	case n.ConfigDiffers:
 		all = warn(cluster.ConfigDiffers, "its settings differ from those of "+string(st.Node))

@@ -23,6 +23,17 @@ var chineseTexts = map[string]string{
 	"Writes stop until the lost hosts return.":               "写入停止，直到失效的主机恢复。",
 	"This assumes that the external store keeps its quorum.": "前提是外部存储仍保有多数派。",
 
+	// Translations for the page of a fleet.
+	"Fleet": "集群列表", "Back to the fleet": "返回集群列表", "site": "机房", "host address": "主机地址", "label": "标签", "Filter": "筛选",
+	"health": "健康状况", "state": "状态", "nodes": "节点", "versions": "版本", "last switch": "最近一次切换", "As of %s": "截至 %s",
+	"ok": "正常", "warning": "警告", "critical": "严重", "ready": "就绪", "at-risk": "有风险", "not-possible": "无法进行",
+	"steady": "稳定", "handoff": "正在计划内切换", "fencing": "正在隔离", "electing": "正在选举", "observing": "观察模式",
+	"Log in to see the details.":                                                                "登录后可查看详情。",
+	"%d in total: %d ok, %d warning, %d unknown, %d critical":                                   "共 %d 个集群：%d 个正常，%d 个警告，%d 个未知，%d 个严重",
+	"This page could not be updated, so the state of the clusters is unknown. It keeps trying.": "页面无法更新，因此各集群的状态未知。正在重试。",
+	"The list of clusters cannot be read, so its last valid version is used:":                   "无法读取集群列表，因此使用上一个有效版本：",
+	"The catalogue table cannot be written:":                                                    "无法写入目录表：",
+
 	// Translations for the status banner.
 	"The connection to the agent was lost. This page shows the last known state and is reconnecting.": "页面与 agent 失去联系：下面是之前的状态，正在重试。",
 	"This cluster is not bootstrapped yet":               "集群尚未初始化",

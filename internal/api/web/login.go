@@ -29,7 +29,7 @@ func (s *webUI) submitLogin(w http.ResponseWriter, r *http.Request, v *pageConte
 // startSession creates a session and sets its cookie. tokenName is the token that the user logged
 // in with, if any.
 func (s *webUI) startSession(w http.ResponseWriter, r *http.Request, who string, role auth.Role, tokenName string) error {
-	session, err := s.API.Tokens.CreateSession(r.Context(), who, role, tokenName)
+	session, err := s.Authenticator.Tokens.CreateSession(r.Context(), who, role, tokenName)
 	if err != nil {
 		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again, or use another node"}
 	}
@@ -42,7 +42,7 @@ func (s *webUI) startSession(w http.ResponseWriter, r *http.Request, who string,
 
 func (s *webUI) logOut(w http.ResponseWriter, r *http.Request, _ *pageContext) error {
 	if c, err := r.Cookie(s.Authenticator.CookieName); err == nil {
-		if err := s.API.Tokens.EndSession(r.Context(), c.Value); err != nil {
+		if err := s.Authenticator.Tokens.EndSession(r.Context(), c.Value); err != nil {
 			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again"}
 		}
 	}

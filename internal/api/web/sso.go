@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/platform/auth"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
@@ -34,6 +35,15 @@ type OIDCProvider struct {
 
 	mu         sync.Mutex
 	discovered *oidc.Provider
+}
+
+// NewOIDCProvider returns the identity provider for user logins, or nil if none is configured.
+func NewOIDCProvider(l config.Login) *OIDCProvider {
+	if l.Issuer == "" {
+		return nil
+	}
+	return &OIDCProvider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
+		Roles: config.ParseRoles(l.GroupRoles)}
 }
 
 const (

@@ -38,7 +38,7 @@ type Options struct {
 //go:embed pages/*.html
 var pageFS embed.FS
 
-//go:embed files/page.css files/page.js files/icon.svg
+//go:embed files/page.css files/page.js files/fleet.js files/icon.svg
 var staticFS embed.FS
 
 // webUI is the handler of all pages.
@@ -72,8 +72,7 @@ func acquireSemaphore(r *http.Request, slots chan struct{}) (done func(), err er
 
 // Handler returns the handler for all network requests: health checks, the API and the web UI.
 func Handler(o Options) http.Handler {
-	s := &webUI{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
-		ssoSlots: make(chan struct{}, maxConcurrentPages)}
+	s := newWebUI(o)
 	s.progress = newFailoverProgress(o.API.Live, o.Now)
 
 	mux := http.NewServeMux()
@@ -95,17 +94,28 @@ func Handler(o Options) http.Handler {
 		"POST /do":         {s.submitOperation, auth.Operator},
 		"POST /take":       {s.acknowledgeCondition, auth.Operator},
 		"POST /cancel":     {s.cancelScheduledRequest, auth.Operator},
-		"GET /login":       {s.showLogin, auth.Anonymous},
-		"POST /login":      {s.submitLogin, auth.Anonymous},
-		"POST /logout":     {s.logOut, auth.Anonymous},
 	} {
 		mux.HandleFunc(pattern, s.wrapPage(page, s.renderSlots))
 	}
+	mux.HandleFunc("GET /live", s.streamSections)
+	s.registerCommonPages(mux)
+	return mux
+}
+
+// newWebUI returns the pages of a cluster, or those of a fleet if o.API is nil.
+func newWebUI(o Options) *webUI {
+	return &webUI{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
+		ssoSlots: make(chan struct{}, maxConcurrentPages)}
+}
+
+// registerCommonPages adds the login and the static files, which a cluster and a fleet share.
+func (s *webUI) registerCommonPages(mux *http.ServeMux) {
+	for pattern, handle := range map[string]pageFunc{"GET /login": s.showLogin, "POST /login": s.submitLogin, "POST /logout": s.logOut} {
+		mux.HandleFunc(pattern, s.wrapPage(pageHandler{handle, auth.Anonymous}, s.renderSlots))
+	}
 	mux.HandleFunc("GET /sso", s.wrapPage(pageHandler{s.startSSO, auth.Anonymous}, s.ssoSlots))
 	mux.HandleFunc("GET /sso-back", s.wrapPage(pageHandler{s.handleSSOCallback, auth.Anonymous}, s.ssoSlots))
-	mux.HandleFunc("GET /live", s.streamSections)
 	mux.HandleFunc("GET /files/{name}", s.serveStatic)
-	return mux
 }
 
 // serveStatus passes a status request to the public handler with the caller's role. It needs no
@@ -127,9 +137,11 @@ func (s *webUI) serveHealthCheck(w http.ResponseWriter, r *http.Request) {
 	s.Public.ServeHTTP(w, r)
 }
 
+type pageFunc = func(http.ResponseWriter, *http.Request, *pageContext) error
+
 // pageHandler is the handler of one page, with the minimum role that it requires.
 type pageHandler struct {
-	handle  func(http.ResponseWriter, *http.Request, *pageContext) error
+	handle  pageFunc
 	minRole auth.Role
 }
 
@@ -139,6 +151,7 @@ type pageContext struct {
 	wording
 	Secure  bool // True if the connection is secure enough for a login.
 	Page    string
+	IsFleet bool // True for the pages of `baton fleet serve`, which have no cluster and no client.
 	Cluster string
 	Node    string
 
@@ -170,8 +183,10 @@ func (s *webUI) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w)
 		v, err := s.pageContext(r)
-		if err == nil {
+		if v.client != nil {
 			defer v.client.Close()
+		}
+		if err == nil {
 			err = server.Authorize(v.Who, p.minRole)
 		}
 		if err == nil {
@@ -191,6 +206,9 @@ func (s *webUI) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 func (s *webUI) pageContext(r *http.Request) (*pageContext, error) {
 	who, err := s.Authenticator.Authenticate(r)
 	v := &pageContext{Who: who, wording: wording{Language: requestLanguage(r)}, Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
+	if v.IsFleet = s.API == nil; v.IsFleet {
+		return v, err
+	}
 	if snap, ok := s.API.Live.Snapshot(); ok {
 		v.Cluster, v.Node, v.Service = snap.Settings.Cluster, string(snap.Node), snap.Settings.Service
 	}

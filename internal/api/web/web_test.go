@@ -309,6 +309,9 @@ func TestTranslations_CoverAllTexts(t *testing.T) {
 	for _, text := range phaseTexts {
 		texts[text] = true
 	}
+	for _, text := range strings.Fields("ok warning unknown critical observing starting steady handoff fencing electing promoting ready at-risk not-possible") {
+		texts[text] = true // the health, state and readiness of a cluster in the fleet's list
+	}
 	for _, text := range firewallGateTexts {
 		texts[text] = true
 	}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -20,9 +21,16 @@ type AccessError struct {
 
 func (r *AccessError) Error() string { return r.Message + ": " + r.Hint }
 
+// TokenService checks tokens and keeps browser sessions. TokenStore describes the methods.
+type TokenService interface {
+	Lookup(ctx context.Context, secret string) (Token, error)
+	CreateSession(ctx context.Context, user string, role Role, of string) (string, error)
+	EndSession(ctx context.Context, secret string) error
+}
+
 // Authenticator identifies the client of an HTTP request.
 type Authenticator struct {
-	Tokens *TokenStore
+	Tokens TokenService
 	Now    func() time.Time
 	// CookieName is the name of the session cookie.
 	CookieName string

@@ -1,0 +1,262 @@
+package fleet
+
+import (
+	"bytes"
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// ErrNameInUse means that the fleet file has another cluster of the same name.
+var ErrNameInUse = errors.New("the fleet has another cluster of this name")
+
+// AddOptions describes a cluster to add to a fleet file.
+type AddOptions struct {
+	Agent       string // the address of any agent of the cluster
+	Credentials Credentials
+	Labels      map[string]string
+	Timeout     time.Duration
+}
+
+// Added is the result of Add.
+type Added struct {
+	Name   string   `json:"name"`
+	Agents []string `json:"agents"`
+	// Updated is true if the file already had the cluster.
+	Updated bool `json:"updated,omitempty"`
+}
+
+// Add asks one agent for the name and the agents of its cluster, and writes them to the fleet file. It
+// updates the entry if the file has the cluster already, and keeps the rest of the file with its comments.
+func Add(ctx context.Context, path string, o AddOptions) (Added, error) {
+	address, err := normalizeAgent(o.Agent)
+	if err != nil {
+		return Added{}, &InputError{err}
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return Added{}, fmt.Errorf("create the directory of the fleet file: %w", err)
+	}
+	unlock, err := lockDirectory(filepath.Dir(path))
+	if err != nil {
+		return Added{}, err
+	}
+	defer unlock()
+	content, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Added{}, fmt.Errorf("read the fleet file: %w", err)
+	}
+	content = config.DecodeToUTF8(content)
+	file, err := parseFile(path, content)
+	if err != nil {
+		return Added{}, &InputError{err}
+	}
+
+	given := o.Credentials
+	if i := slices.IndexFunc(file.Clusters, func(e Entry) bool { return slices.Contains(e.Agents, address) }); i >= 0 {
+		given = given.withDefaults(file.Clusters[i].withDefaults(file.Credentials).forCluster(file.Clusters[i].Name))
+	}
+	c, _ := connect(Entry{Agents: []string{address}, Credentials: given.withDefaults(file.Credentials)}, fileCache{}, o.Timeout, nil)
+	defer c.close()
+	if c.err != nil {
+		return Added{}, &InputError{c.err}
+	}
+	seen := c.Observe(ctx)
+	if seen.Err != nil {
+		return Added{}, seen.Err
+	}
+	added := Added{Name: seen.Status.Cluster, Agents: listAgents(address, seen.Status)}
+	if !config.IsClusterName(added.Name) {
+		return Added{}, fmt.Errorf("the agent on %s reports %q, which is not a cluster name", address, added.Name)
+	}
+
+	index := slices.IndexFunc(file.Clusters, func(e Entry) bool { return e.Name == added.Name })
+	labels := map[string]string{}
+	if added.Updated = index >= 0; added.Updated {
+		old := file.Clusters[index]
+		if len(old.Agents) > 0 && !slices.ContainsFunc(old.Agents, func(a string) bool { return slices.Contains(added.Agents, a) }) {
+			return Added{}, fmt.Errorf("add %s: %w, with the agents %s (%s); remove that entry, or use another fleet file",
+				added.Name, ErrNameInUse, strings.Join(old.Agents, ", "), old.place)
+		}
+		maps.Copy(labels, old.Labels)
+	}
+	maps.Copy(labels, o.Labels)
+	entry := Entry{Name: added.Name, Agents: added.Agents, Labels: labels}
+	if !isSocket(address) {
+		if entry.Credentials, err = keepCredentials(path, added.Name, o.Credentials, file.Credentials); err != nil {
+			return Added{}, err
+		}
+	}
+	return added, writeEntry(path, content, index, entry)
+}
+
+// lockDirectory makes concurrent changes of a fleet file wait for each other. The file itself cannot
+// hold the lock, because every change replaces it.
+func lockDirectory(dir string) (unlock func(), err error) {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil, fmt.Errorf("lock the fleet file: %w", err)
+	}
+	if err := syscall.Flock(int(d.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), d.Close())
+	}
+	return func() { _ = d.Close() }, nil // Closing the directory releases the lock.
+}
+
+// listAgents returns the address that has responded, followed by those of the cluster's other agents.
+// An agent that publishes no URL, like those of earlier versions, is assumed to use the same port.
+func listAgents(contacted string, st api.Status) []string {
+	all := []string{contacted}
+	first, err := url.Parse(contacted)
+	if isSocket(contacted) || err != nil {
+		return all
+	}
+	for _, n := range st.Nodes {
+		address := n.AgentURL
+		if address == "" && n.Address != "" && first.Port() != "" {
+			address = first.Scheme + "://" + net.JoinHostPort(n.Address, first.Port())
+		}
+		address, err := normalizeAgent(address)
+		if err != nil || isSocket(address) || n.Name == st.Node || slices.Contains(all, address) {
+			continue
+		}
+		if at, _ := url.Parse(address); auth.IsLoopback(at.Hostname()) == auth.IsLoopback(first.Hostname()) {
+			all = append(all, address)
+		}
+	}
+	return all
+}
+
+// keepCredentials returns the credentials that a new entry needs in addition to the file's defaults.
+// It copies the CA certificate next to the fleet file. A token stays in its own file.
+func keepCredentials(path, name string, given, defaults Credentials) (kept Credentials, err error) {
+	isOwn := func(file, defaultFile string) bool {
+		own, _ := filepath.Abs(file)
+		common, _ := filepath.Abs(defaultFile)
+		return file != "" && own != common
+	}
+	if isOwn(given.TokenFile, defaults.TokenFile) {
+		if kept.TokenFile, err = filepath.Abs(given.TokenFile); err != nil {
+			return Credentials{}, fmt.Errorf("find the token file: %w", err)
+		}
+	}
+	if !isOwn(given.CA, defaults.CA) {
+		return kept, nil
+	}
+	kept.CA = filepath.Join("ca", name+".crt")
+	target := filepath.Join(filepath.Dir(path), kept.CA)
+	content, err := os.ReadFile(given.CA)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(target), 0o755)
+	}
+	if err == nil {
+		err = atomicfile.Write(target, certificatesIn(content), 0o644)
+	}
+	if err != nil {
+		return Credentials{}, fmt.Errorf("copy the CA certificate: %w", err)
+	}
+	return kept, nil
+}
+
+// writeEntry writes the file with a new entry, or with the entry's values in the cluster at index.
+func writeEntry(path string, content []byte, index int, e Entry) error {
+	var document, entry yaml.Node
+	if err := errors.Join(yaml.Unmarshal(content, &document), entry.Encode(e)); err != nil {
+		return fmt.Errorf("change the fleet file: %w", err)
+	}
+	var out bytes.Buffer
+	if len(document.Content) == 0 || document.Content[0].Kind != yaml.MappingNode {
+		document = yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{{Kind: yaml.MappingNode}}}
+		if comments := bytes.TrimSpace(content); bytes.HasPrefix(comments, []byte("#")) {
+			out.Write(append(comments, '\n'))
+		}
+	}
+	clusters := valueOfKey(document.Content[0], "clusters")
+	if len(clusters.Content) == 0 {
+		clusters.Kind, clusters.Tag, clusters.Value, clusters.Style = yaml.SequenceNode, "", "", 0
+	}
+	clusters.Content = slices.DeleteFunc(clusters.Content, func(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode })
+	if index < 0 {
+		clusters.Content = append(clusters.Content, &entry)
+	}
+	for i := 0; index >= 0 && i < len(entry.Content); i += 2 {
+		old, value := valueOfKey(clusters.Content[index], entry.Content[i].Value), entry.Content[i+1]
+		value.LineComment, value.Anchor = old.LineComment, old.Anchor
+		*old = *value
+	}
+
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err := errors.Join(encoder.Encode(&document), encoder.Close())
+	if err == nil {
+		_, err = parseFile(path, out.Bytes())
+	}
+	if err == nil {
+		err = replaceFile(path, out.Bytes())
+	}
+	if err != nil {
+		return fmt.Errorf("write the fleet file: %w", err)
+	}
+	return nil
+}
+
+// replaceFile writes a file atomically. An existing file keeps its mode and group, and a symbolic link
+// keeps pointing to it.
+func replaceFile(path string, content []byte) error {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return atomicfile.Write(path, content, 0o644)
+	}
+	info, err := os.Stat(target)
+	if err != nil {
+		return err
+	}
+	owner := &atomicfile.Owner{UID: -1, GID: -1}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
+		owner.UID, owner.GID = int(stat.Uid), int(stat.Gid)
+	}
+	return atomicfile.WriteFunc(target, info.Mode().Perm(), owner, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
+}
+
+// valueOfKey returns the value of a key in a YAML mapping. It adds the key if it is missing.
+func valueOfKey(mapping *yaml.Node, key string) *yaml.Node {
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		if mapping.Content[i].Value == key {
+			return mapping.Content[i+1]
+		}
+	}
+	value := &yaml.Node{}
+	mapping.Content = append(mapping.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
+	return value
+}
+
+// certificatesIn returns only the certificates of a PEM file, so that a copy never exposes a key.
+func certificatesIn(content []byte) (certificates []byte) {
+	for block, rest := pem.Decode(config.DecodeToUTF8(content)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			certificates = append(certificates, pem.EncodeToMemory(block)...)
+		}
+	}
+	return certificates
+}

@@ -1,0 +1,116 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// ServeOptions are the settings of `baton fleet serve`.
+type ServeOptions struct {
+	Fleet     *Fleet
+	Filter    Filter
+	Interval  time.Duration // the time between two queries of a cluster
+	HTTP      HTTP
+	Catalogue Catalogue // If it is zero, no table is written.
+}
+
+// HTTP configures the listener of `baton fleet serve`. TLS, Proxies and Login have the same meaning
+// as in an agent's configuration.
+type HTTP struct {
+	Listen  string   `yaml:"listen"`
+	TLS     TLS      `yaml:"tls"`
+	Proxies []string `yaml:"proxies"`
+	Login   Login    `yaml:"login"`
+	// TokenCluster is the cluster whose tokens give access to the page and the API.
+	TokenCluster string `yaml:"token_cluster"`
+	// RequireLogin refuses anonymous users, who otherwise see the list without free text.
+	RequireLogin bool `yaml:"require_login"`
+}
+
+// TLS has the paths of the listener's certificate and of the CA for client certificates.
+type TLS struct {
+	CA   string `yaml:"ca"`
+	Cert string `yaml:"cert"`
+	Key  string `yaml:"key"`
+}
+
+// Login configures an OpenID Connect identity provider.
+type Login struct {
+	Issuer     string   `yaml:"issuer"`
+	ClientID   string   `yaml:"client_id"`
+	SecretFile string   `yaml:"secret_file"`
+	URL        string   `yaml:"url"`
+	Claim      string   `yaml:"claim"`
+	GroupRoles []string `yaml:"roles"`
+}
+
+// Catalogue names the table that `baton fleet serve` keeps current, and the account for it.
+type Catalogue struct {
+	// Cluster is the cluster of the fleet whose primary has the table. Address is the alternative:
+	// host:port, or the path of a socket.
+	Cluster      string `yaml:"cluster"`
+	Address      string `yaml:"address"`
+	Table        string `yaml:"table"` // DATABASE.TABLE
+	User         string `yaml:"user"`
+	PasswordFile string `yaml:"password_file"`
+	// CA verifies the server's certificate. Without it, TLS is used if the server offers it.
+	CA string `yaml:"ca"`
+}
+
+var tableNamePattern = regexp.MustCompile(`^([\w$-]{1,64}\.)?[\w$-]{1,64}$`)
+
+// IsTableName reports whether a text has the form TABLE or DATABASE.TABLE, with only letters, digits,
+// underscores, dashes and dollar signs.
+func IsTableName(text string) bool { return tableNamePattern.MatchString(text) }
+
+func (h HTTP) problems() (all []string) {
+	if _, _, err := net.SplitHostPort(h.Listen); h.Listen != "" && err != nil {
+		all = append(all, fmt.Sprintf("http.listen: %q is not an address with a port; use a value such as 10.0.0.5:7479", h.Listen))
+	}
+	if (h.TLS.Cert == "") != (h.TLS.Key == "") || h.TLS.CA != "" && h.TLS.Cert == "" {
+		all = append(all, "http.tls: the server's certificate is incomplete; set both cert and key")
+	}
+	for _, proxy := range h.Proxies {
+		if len(config.HTTP{Proxies: []string{proxy}}.TrustedProxies()) == 0 {
+			all = append(all, fmt.Sprintf("http.proxies: %q is not an IP address or network; use a value such as 10.1.0.0/24", proxy))
+		}
+	}
+	l := h.Login
+	isUsed := cmp.Or(l.Issuer, l.ClientID, l.SecretFile, l.URL) != ""
+	if isUsed && (l.Issuer == "" || l.ClientID == "" || l.SecretFile == "" || l.URL == "" || len(l.GroupRoles) == 0) {
+		all = append(all, "http.login: a key is missing; set issuer, client_id, secret_file, url and roles")
+	}
+	for _, assignment := range l.GroupRoles {
+		_, role, _ := strings.Cut(assignment, "=")
+		if _, err := auth.ParseRole(role); err != nil {
+			all = append(all, fmt.Sprintf("http.login.roles: %q does not have the form GROUP=ROLE; use a value such as dba=viewer", assignment))
+		}
+	}
+	return all
+}
+
+func (c Catalogue) problems() (all []string) {
+	if c == (Catalogue{}) {
+		return nil
+	}
+	if (c.Cluster == "") == (c.Address == "") {
+		all = append(all, "catalogue: set either cluster or address")
+	}
+	if _, _, err := net.SplitHostPort(c.Address); c.Address != "" && !isSocket(c.Address) && err != nil {
+		all = append(all, fmt.Sprintf("catalogue.address: %q has no port; use a value such as 10.0.0.50:3306, or the absolute path of a socket", c.Address))
+	}
+	if !IsTableName(c.Table) || !strings.Contains(c.Table, ".") {
+		all = append(all, fmt.Sprintf("catalogue.table: %q does not have the form DATABASE.TABLE; use a value such as cmdb.baton_catalogue", c.Table))
+	}
+	if c.User == "" {
+		all = append(all, "catalogue.user: is missing; set it to the account that may write the table")
+	}
+	return all
+}

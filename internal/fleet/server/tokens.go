@@ -1,0 +1,177 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/baton-db/baton/internal/fleet"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+const (
+	// recheckInterval is how long a cluster's answer about a valid token is used. A revoked token
+	// remains valid here for up to this long.
+	recheckInterval = 5 * time.Second
+	// refusalMemory is how long a refused token is not sent to the cluster again.
+	refusalMemory = time.Minute
+	// sessionLifetime is how long a browser session lasts, and how long a valid token is accepted while
+	// its cluster does not respond.
+	sessionLifetime = 12 * time.Hour
+	maxSessions     = 1000
+)
+
+var errNoTokenCluster = errors.New("this server accepts no tokens: start it with --token-cluster NAME")
+
+// clusterTokens accepts the tokens of one cluster of the fleet, which checks each of them. It keeps the
+// browser sessions in memory. It implements auth.TokenService.
+type clusterTokens struct {
+	// identify asks the cluster. It is nil if there is no such cluster.
+	identify func(ctx context.Context, secret string) (auth.Principal, error)
+	now      func() time.Time
+	// refusals limits the invalid tokens that reach the cluster. After ten in a minute, its agents would
+	// refuse all requests from this host.
+	refusals *rate.Limiter
+
+	// checkMu allows one request to the cluster at a time, so that refusals cannot be exceeded.
+	checkMu  sync.Mutex
+	mu       sync.Mutex
+	tokens   map[string]checkedToken // by secret
+	sessions map[string]session      // by secret
+}
+
+// checkedToken is the cluster's last answer about a token.
+type checkedToken struct {
+	who       auth.Principal // anonymous if the token was refused
+	answerAt  time.Time
+	recheckAt time.Time
+}
+
+type session struct {
+	user    string
+	role    auth.Role
+	token   string // the secret that the user logged in with; empty after single sign-on
+	expires time.Time
+}
+
+func newClusterTokens(identify func(context.Context, string) (auth.Principal, error), now func() time.Time) *clusterTokens {
+	return &clusterTokens{identify: identify, now: now, refusals: rate.NewLimiter(rate.Every(20*time.Second), 3),
+		tokens: map[string]checkedToken{}, sessions: map[string]session{}}
+}
+
+// Lookup returns the valid token or session that matches secret.
+func (t *clusterTokens) Lookup(ctx context.Context, secret string) (auth.Token, error) {
+	t.mu.Lock()
+	s, isSession := t.sessions[secret]
+	t.mu.Unlock()
+	switch {
+	case !isSession:
+		who, err := t.check(ctx, secret)
+		return auth.Token{Name: who.Name, Role: who.Role}, err
+	case t.now().After(s.expires):
+		return auth.Token{}, auth.ErrTokenExpired
+	case s.token != "":
+		if _, err := t.check(ctx, s.token); err != nil {
+			return auth.Token{}, err
+		}
+	}
+	return auth.Token{Session: s.user, Role: s.role}, nil
+}
+
+// check returns the owner of a token.
+func (t *clusterTokens) check(ctx context.Context, secret string) (auth.Principal, error) {
+	if t.identify == nil {
+		return auth.Principal{}, errNoTokenCluster
+	}
+	if !auth.IsGeneratedSecret(secret) {
+		return auth.Principal{}, auth.ErrUnknownToken
+	}
+	known, isDue := t.lastAnswer(secret)
+	var err error
+	if isDue {
+		known, err = t.askCluster(ctx, secret)
+	}
+	switch {
+	case known.who.Role != auth.Anonymous && t.now().Sub(known.answerAt) < sessionLifetime:
+		return known.who, nil
+	case err != nil:
+		return auth.Principal{}, fmt.Errorf("check the token: %w", err)
+	}
+	return auth.Principal{}, auth.ErrUnknownToken
+}
+
+// lastAnswer returns the last answer about a token, and whether the cluster must be asked again.
+func (t *clusterTokens) lastAnswer(secret string) (known checkedToken, isDue bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known = t.tokens[secret]
+	return known, !t.now().Before(known.recheckAt)
+}
+
+// askCluster returns the cluster's answer about a token. If there is none, it returns the last one.
+func (t *clusterTokens) askCluster(ctx context.Context, secret string) (checkedToken, error) {
+	t.checkMu.Lock()
+	defer t.checkMu.Unlock()
+	known, isDue := t.lastAnswer(secret)
+	if !isDue {
+		return known, nil
+	}
+	if known.who.Role == auth.Anonymous && t.refusals.TokensAt(t.now()) < 1 {
+		return known, errors.New("too many invalid tokens were sent to this server recently")
+	}
+	who, err := t.identify(ctx, secret)
+	switch now := t.now(); {
+	case err == nil:
+		known = checkedToken{who: who, answerAt: now, recheckAt: now.Add(recheckInterval)}
+	case errors.Is(err, fleet.ErrTokenRefused):
+		t.refusals.ReserveN(now, 1)
+		known, err = checkedToken{answerAt: now, recheckAt: now.Add(refusalMemory)}, nil
+	case known.who.Role == auth.Anonymous:
+		return known, err
+	default:
+		known.recheckAt = now.Add(recheckInterval)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.tokens, func(_ string, old checkedToken) bool { return t.now().Sub(old.answerAt) > sessionLifetime })
+	t.tokens[secret] = known
+	return known, err
+}
+
+// CreateSession starts a browser session. of is the name of the token that Lookup has just accepted,
+// or empty after single sign-on.
+func (t *clusterTokens) CreateSession(_ context.Context, user string, role auth.Role, of string) (string, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.now()
+	maps.DeleteFunc(t.sessions, func(_ string, s session) bool { return now.After(s.expires) })
+	if len(t.sessions) >= maxSessions {
+		return "", fmt.Errorf("the limit of %d sessions is reached", maxSessions)
+	}
+	s := session{user: user, role: role, expires: now.Add(sessionLifetime)}
+	for secret, known := range t.tokens { // A revoked token may have had the same name.
+		if of != "" && known.who.Name == of && known.answerAt.After(t.tokens[s.token].answerAt) {
+			s.token = secret
+		}
+	}
+	if of != "" && s.token == "" {
+		return "", auth.ErrUnknownToken
+	}
+	secret := rand.Text()
+	t.sessions[secret] = s
+	return secret, nil
+}
+
+// EndSession ends a browser session.
+func (t *clusterTokens) EndSession(_ context.Context, secret string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.sessions, secret)
+	return nil
+}

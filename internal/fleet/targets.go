@@ -1,0 +1,70 @@
+package fleet
+
+import (
+	"net/url"
+	"slices"
+
+	"github.com/baton-db/baton/internal/api"
+)
+
+// TargetGroup is one agent in the format of Prometheus's HTTP service discovery.
+type TargetGroup struct {
+	Targets []string          `json:"targets"`
+	Labels  map[string]string `json:"labels"`
+}
+
+// Targets returns the agents of the clusters that match a filter. It keeps the agents of a cluster
+// that does not respond, because Prometheus can only alert on a target that it still has. ok is false
+// while the list may be incomplete.
+func (m *Monitor) Targets(filter Filter) (groups []TargetGroup, ok bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	groups, seen := []TargetGroup{}, map[string]bool{}
+	for _, p := range m.polls {
+		known := Observation{Cluster: p.last.Cluster, Status: p.lastKnown}
+		if p.lastKnown.Cluster == "" {
+			known.Err = p.last.Err
+		}
+		if known.IsPending() {
+			return nil, false
+		}
+		if !m.filter.selects(known) || !filter.selects(known) {
+			continue
+		}
+		for _, g := range targetsOf(known.Cluster, known.Status) {
+			if !seen[g.Targets[0]] {
+				groups, seen[g.Targets[0]] = append(groups, g), true
+			}
+		}
+	}
+	return groups, m.wasListed
+}
+
+// targetsOf returns the agents that the cluster's entry lists, and those that the status adds. If the
+// entry uses other addresses than the agents publish, such as DNS names, only the entry counts, so that
+// no agent is scraped twice.
+func targetsOf(c *Cluster, st api.Status) (groups []TargetGroup) {
+	nodes := map[string]api.NodeStatus{}
+	var published []string
+	for _, n := range st.Nodes {
+		if address, err := normalizeAgent(n.AgentURL); err == nil && !isSocket(address) {
+			nodes[address], published = n, append(published, address)
+		}
+	}
+	addresses := slices.DeleteFunc(slices.Clone(c.Agents), isSocket)
+	if !slices.ContainsFunc(addresses, func(a string) bool { return !slices.Contains(published, a) }) {
+		addresses = published
+	}
+	for _, address := range addresses {
+		at, _ := url.Parse(address) // normalizeAgent has validated the address
+		labels := map[string]string{"__meta_baton_cluster": c.Name, "__meta_baton_scheme": at.Scheme, "__metrics_path__": at.Path + "/metrics"}
+		if n, ok := nodes[address]; ok {
+			labels["__meta_baton_node"], labels["__meta_baton_site"] = string(n.Name), n.Site
+		}
+		for name, value := range c.Labels {
+			labels["__meta_baton_label_"+name] = value
+		}
+		groups = append(groups, TargetGroup{Targets: []string{at.Host}, Labels: labels})
+	}
+	return groups
+}
