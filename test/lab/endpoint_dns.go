@@ -47,7 +47,7 @@ func (s dnsEndpoints) dynamicUpdateEndpoint() Endpoint {
 	return r
 }
 
-func (s dnsEndpoints) bindAddress() string    { return s.address(servicesHost) + ":5353" }
+func (l *Layout) bindAddress() string         { return l.address(servicesHost) + ":5353" }
 func (s dnsEndpoints) unboundAddress() string { return s.address(servicesHost) + ":53" }
 
 // tsigSecret returns the secret of the TSIG key that may update the zone. The value is arbitrary.

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -60,8 +61,17 @@ type Vendor struct {
 
 // Start starts a server, which stops when the test ends.
 func Start(t *testing.T, v Vendor) *Server {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return StartOn(t, listener, v)
+}
+
+// StartOn is like Start, but serves on the given listener, such as one in a network namespace.
+func StartOn(t *testing.T, listener net.Listener, v Vendor) *Server {
 	s := &Server{nonces: map[string]bool{}}
-	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return
@@ -80,8 +90,10 @@ func Start(t *testing.T, v Vendor) *Server {
 		}
 		w.WriteHeader(max(a.Status, http.StatusOK))
 		io.WriteString(w, a.Body)
-	}))
+	})
 
+	s.Server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	s.Start()
 	t.Cleanup(s.Close)
 	return s
 }
