@@ -72,7 +72,7 @@ type testReconciler struct {
 	states []endpoint.State
 }
 
-func startReconciler(t *testing.T, b endpoint.Endpoint) *testReconciler {
+func startReconciler(t *testing.T, b endpoint.Endpoint, changes ...func(*endpoint.Reconciler)) *testReconciler {
 	r := &testReconciler{}
 	r.Reconciler = &endpoint.Reconciler{Name: "board", Endpoint: b, Log: slog.New(slog.DiscardHandler),
 		Timing: endpoint.Timing{CallTimeout: time.Second, PollInterval: 8 * time.Second, RetryDelay: time.Second,
@@ -82,6 +82,9 @@ func startReconciler(t *testing.T, b endpoint.Endpoint) *testReconciler {
 			defer r.mu.Unlock()
 			r.states = append(r.states, s)
 		}}
+	for _, change := range changes {
+		change(r.Reconciler)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); r.Run(ctx) }()

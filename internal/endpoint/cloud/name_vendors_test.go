@@ -120,16 +120,32 @@ func route53RecordSets(s *fakeZone) map[string][]zoneEntry {
 	return sets
 }
 
+// route53SortKey returns the name with its labels reversed, by which Route 53 sorts record sets.
+func route53SortKey(name string) string {
+	labels := strings.Split(name, ".")
+	slices.Reverse(labels)
+	return strings.Join(labels, ".") + "."
+}
+
 func route53ListResponse(s *fakeZone, from string) string {
 	text := `<?xml version="1.0" encoding="UTF-8"?>` + "\n" +
 		`<ListResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ResourceRecordSets>`
-	sets := route53RecordSets(s)
-	for _, e := range append(s.entriesNamed(from), s.entries...) { // list the records of the name first, then the others
+	sets, listed := route53RecordSets(s), 0
+	sorted := slices.SortedStableFunc(slices.Values(s.entries), func(a, b zoneEntry) int {
+		return strings.Compare(route53SortKey(a.name), route53SortKey(b.name))
+	})
+	for _, e := range sorted {
 		key := e.name + " " + e.kind + " " + e.line
-		if set, ok := sets[key]; ok {
-			text += "<ResourceRecordSet>" + route53RecordSetXML(set) + "</ResourceRecordSet>"
-			delete(sets, key)
+		set, ok := sets[key]
+		if !ok || route53SortKey(e.name) < route53SortKey(from) {
+			continue
 		}
+		if listed++; listed > 100 {
+			return text + "</ResourceRecordSets><IsTruncated>true</IsTruncated><NextRecordName>" + e.name + ".</NextRecordName><NextRecordType>" +
+				e.kind + "</NextRecordType><MaxItems>100</MaxItems></ListResourceRecordSetsResponse>"
+		}
+		text += "<ResourceRecordSet>" + route53RecordSetXML(set) + "</ResourceRecordSet>"
+		delete(sets, key)
 	}
 	return text + "</ResourceRecordSets><IsTruncated>false</IsTruncated><MaxItems>100</MaxItems></ListResourceRecordSetsResponse>"
 }
