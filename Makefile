@@ -45,6 +45,7 @@
 #   make bench-keepalived    15 min  the same with keepalived instead of Baton
 #   make bench-service       6 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
 #   make bench-sites         5 min   failovers, recovery and commit latency with 20 ms between sites (RUNS=3)
+#   make bench-shared        1 min   many clusters on one cloud DNS account and on one etcd
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
@@ -94,7 +95,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
-	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-systemd bench-load bench-clients
 
 all: build
 
@@ -355,6 +356,10 @@ bench-sites:
 	scripts/setup.sh bench-sites $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	$(BIN) lab bench-sites --name bench --flavor $(FLAVOR) --runs $(or $(call user_value,RUNS),3)
+
+bench-shared:
+	$(GO) test ./internal/endpoint/cloud -count 1 -v -run TestQuota
+	$(GO) test ./internal/coord/store -run '^$$' -bench ManyClusters/electing -benchtime 1x
 
 bench-systemd:
 	scripts/setup.sh test-system

@@ -5,7 +5,7 @@
 # It changes nothing else. Services from newly installed packages are neither started nor enabled,
 # and existing services are not touched. MySQL and additional versions of MariaDB, HAProxy, FRR and
 # PowerDNS are unpacked into .cache instead of being installed (see install-server.sh). MySQL 8.0
-# and 8.4 are unpacked only if micromamba is available.
+# and 8.4, and Consul, are unpacked only if micromamba is available.
 #
 #   scripts/setup.sh build | test | test-system | test-browser
 #   scripts/setup.sh demo | bench | bench-clients | bench-service | bench-sites [mariadb | mysql]
@@ -239,7 +239,7 @@ unpack_mysql_8() {
 	local version series
 	for version in 8.0.33 8.4.2; do
 		series=mysql-${version%.*}
-		unpack_from_conda "$(readlink -m ".cache/$series")" "$version" && continue
+		unpack_from_conda "$series" "mysql $version" "mysqld --no-defaults" "mysql-server=$version" "mysql-client=$version" && continue
 		if [[ " ${BATON_REQUIRE:-} " == *" $series "* ]]; then
 			add_problem "cannot unpack MySQL $version from conda-forge: check that micromamba is in PATH"
 		else
@@ -248,19 +248,31 @@ unpack_mysql_8() {
 	done
 }
 
-# unpack_from_conda PREFIX VERSION: unpacks the MySQL server and clients. It takes a lock, because
-# several checkouts may share one .cache.
+# Unpacks Consul from conda-forge, unless it is installed.
+unpack_consul() {
+	[[ $target == test-system ]] && ! is_present consul || return 0
+	unpack_from_conda consul "consul 1.7.3" consul consul=1.7.3 ||
+		echo "setup: WARNING: cannot unpack Consul from conda-forge (this requires micromamba); its tests will be skipped" >&2
+}
+
+# unpack_from_conda DIRECTORY VERSION COMMAND PACKAGE...: unpacks the packages into .cache/DIRECTORY,
+# and checks that COMMAND --version runs. It takes a lock, because several checkouts may share one
+# .cache.
 unpack_from_conda() {
-	mkdir -p "${1%/*}"
+	local prefix version=$2 command
+	prefix=$(readlink -m ".cache/$1")
+	read -ra command <<<"$3"
+	shift 3
+	mkdir -p "${prefix%/*}"
 	(
 		flock 9
-		[[ $(cat "$1/VERSION" 2>/dev/null) == "mysql $2" ]] && exit
+		[[ $(cat "$prefix/VERSION" 2>/dev/null) == "$version" ]] && exit
 		command -v micromamba >/dev/null || exit 1
-		echo "setup: unpacking MySQL $2 from conda-forge"
-		rm -rf "$1"
-		micromamba create -y -q -p "$1" --override-channels -c conda-forge "mysql-server=$2" "mysql-client=$2" >&2 &&
-			"$1/bin/mysqld" --no-defaults --version && echo "mysql $2" >"$1/VERSION"
-	) 9>"$1.lock"
+		echo "setup: unpacking $version from conda-forge"
+		rm -rf "$prefix"
+		micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "$@" >&2 &&
+			"$prefix/bin/${command[0]}" "${command[@]:1}" --version && echo "$version" >"$prefix/VERSION"
+	) 9>"$prefix.lock"
 }
 
 # Unpacks the MariaDB of Debian 13 as a second version to test, unless that version is installed or
@@ -293,6 +305,7 @@ unpack_servers() {
 	unpack_mysql_8 >/dev/null 2>&1 &
 	unpack_mysql
 	wait
+	unpack_consul
 	unpack_mysql_8 # again, to report the result of the background run
 }
 

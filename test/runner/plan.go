@@ -52,6 +52,7 @@ var systemTests = map[string][]string{
 
 	"internal/endpoint/dns/resolver": {"TestCheck_ReportsResolverThatCachesTooLong"},
 	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondary"},
+	"internal/endpoint/kv/consul":    {"TestEndpoint_WorksWithRealConsul"},
 	"internal/endpoint/routing/bfd":  {"TestSession_InteroperatesWithFRRAndBIRD"},
 
 	"internal/ops/preflight": {"TestCheck_ListsLargeTablesWithoutPrimaryKey/mysql", "TestCheck_ReportsSettingsUnsuitableForPrimary/MySQL_.*",
