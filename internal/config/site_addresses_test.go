@@ -58,7 +58,7 @@ func TestAddressesOf_SelectsVIPsOfNodesSite(t *testing.T) {
 
 func TestValidate_SiteAddresses(t *testing.T) {
 	const oneSite = "baton.yaml:15: warning: %s: all name servers are in site a, so clients cannot find the new primary if that site is lost; add a name server in another site"
-	const bgp = "{name: %s, site: %s, bgp: {as: 65001, neighbors: [{address: 10.1.0.1, as: 65000}]}}"
+	const bgp = "{name: %s, site: %s, bgp: {as: 65001, neighbors: [{address: %s, as: 65000}]}}"
 	const loopbackVIPs = "addresses: [{address: 10.99.0.1, interface: lo, site: a}, {address: 10.99.0.2, interface: lo, site: b}]\ndns: {zone: shop.test}\n"
 	for name, tt := range map[string]struct {
 		text string
@@ -70,7 +70,7 @@ func TestValidate_SiteAddresses(t *testing.T) {
 			"baton.yaml:15: endpoints[0].aws_eip.to[0]: b1 is not in site cloud, which this endpoint is limited to; remove it, or remove the endpoint's site:"}},
 		"unknown sites": {"addresses: [{address: 10.1.0.50, interface: eth0, site: clod}]\n" +
 			"readers: {addresses: [{address: 10.1.0.60, interface: eth0, site: paris}]}\ndns: {zone: shop.test}\n" +
-			"endpoints: [{name: key, site: paris, consul: {key: shop}}]\n", []string{
+			strings.Replace(fmt.Sprintf(nameEndpoint, "10.1.0.53"), "name: db,", "name: db, site: paris,", 1), []string{
 			`baton.yaml:14: addresses[0].site: "clod" is not the site of any node; did you mean cloud?`,
 			`baton.yaml:15: readers.addresses[0].site: "paris" is not the site of any node; use a, b or cloud`,
 			`baton.yaml:17: endpoints[0].site: "paris" is not the site of any node; use a, b or cloud`}},
@@ -81,10 +81,10 @@ func TestValidate_SiteAddresses(t *testing.T) {
 		"name server outside all sites":   {dataCentreVIPs + fmt.Sprintf(nameEndpoint, "10.1.0.53, 192.0.2.53"), nil},
 		"name servers in one site":        {dataCentreVIPs + fmt.Sprintf(nameEndpoint, "10.1.0.53, 10.1.7.53"), []string{fmt.Sprintf(oneSite, "endpoints[0].dns.servers")}},
 		"zone delegated to only one site": {dataCentreVIPs + "dns: {zone: shop.test, name_servers: [a1.shop.test, A2.shop.test.]}\n", []string{fmt.Sprintf(oneSite, "dns.name_servers")}},
-		"one BGP speaker for each site":   {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "a") + ", " + fmt.Sprintf(bgp, "y", "b") + "]\n", nil},
-		"two BGP speakers in one site": {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "a") + ", " + fmt.Sprintf(bgp, "y", "a") + "]\n", []string{
+		"one BGP speaker for each site":   {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "a", "10.1.0.1") + ", " + fmt.Sprintf(bgp, "y", "b", "10.2.0.1") + "]\n", nil},
+		"two BGP speakers in one site": {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "a", "10.1.0.1") + ", " + fmt.Sprintf(bgp, "y", "a", "10.1.0.2") + "]\n", []string{
 			"baton.yaml:16: endpoints[1].bgp: a host can have only one BGP speaker, and endpoints[0].bgp already defines it; add the neighbours there"}},
-		"BGP speaker in a site without a VIP": {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "cloud") + "]\n", []string{
+		"BGP speaker in a site without a VIP": {loopbackVIPs + "endpoints: [" + fmt.Sprintf(bgp, "x", "cloud", "10.3.0.1") + "]\n", []string{
 			"baton.yaml:16: endpoints[0].bgp: announces the VIPs on lo of site cloud, but no such VIP is configured; " +
 				"add one to addresses:, such as {address: 10.99.0.50, interface: lo, site: cloud}"}},
 	} {
