@@ -16,11 +16,9 @@ server:
 endpoints:
   - name: public
     timeout: 5s
-    check: 30s
     aws_eip: {id: eipalloc-0123456789abcdef0, to: [db1=i-0aaaaaaaaaaaaaaaa, db2=i-0bbbbbbbbbbbbbbbb], region: eu-central-1}
   - name: inside
     timeout: 5s
-    check: 30s
     aws_route:
       destination: 10.99.0.1/32 # on the loopback interface of both hosts; disable the source/destination check
       tables: [rtb-0aaaaaaaaaaaaaaaa, rtb-0bbbbbbbbbbbbbbbb]
@@ -28,5 +26,4 @@ endpoints:
       region: eu-central-1
   - name: shop-db
     timeout: 5s
-    check: 30s
     route53: {name: db.shop.example.org, zone: Z0123456789ABCDEFGHIJ, resolvers: [10.77.0.2]}
