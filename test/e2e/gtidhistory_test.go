@@ -345,6 +345,10 @@ func (h gtidHistoryLab) testBinlogsPurged() {
 		return nil
 	}))
 	mustRunBaton(h.t, h.Lab, h.primary, "maintenance", h.replicaB, "off")
+	// The agent now restarts replication. The replica looks healthy until the primary has refused it.
+	h.waitNodeStatus(h.primary, h.replicaB, "needs a reclone", func(r api.NodeStatus) bool {
+		return strings.Contains(fmt.Sprint(r.Conditions), "has purged binary logs that this server needs")
+	})
 	h.recloneHeldNodes(h.primary, h.replicaB)
 	h.waitConditionCleared(h.primary, cluster.LogsPurged)
 }
