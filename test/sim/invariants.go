@@ -319,7 +319,8 @@ func (w *world) healthProblem() string {
 		}
 		f := w.store.facts[h.name].value
 		rep := &h.srv.replica
-		if f.HoldReason == "" && !(h.srv.up && rep.source == p && rep.connected && rep.lastError == "") {
+		hasValidSource := rep.source != nil && w.settings.IsValidSource(h.name, rep.source.name, p.name)
+		if f.HoldReason == "" && !(h.srv.up && hasValidSource && rep.connected && rep.lastError == "") {
 			return fmt.Sprintf("%s does not replicate from %s (%s); %s", h.name, p.name, rep.lastError, w.describeAgents())
 		}
 		if why := w.describeUnreportedWrite(h.srv, p.srv, f); why != "" {

@@ -62,6 +62,7 @@ func (w *world) startRandomCluster() {
 	}
 	w.settings = s
 	w.assignSites(w.result.Seed, shape)
+	cascade := w.assignCascadingReplica(w.result.Seed)
 	w.params.maxApplyTime = []time.Duration{ms, 5 * ms, 50 * ms, 150 * ms}[r.IntN(4)]
 	w.params.maxLinkDelay = []time.Duration{ms, 5 * ms, 20 * ms}[r.IntN(3)]
 	w.params.hasSpareWitness = r.IntN(3) == 0
@@ -71,7 +72,7 @@ func (w *world) startRandomCluster() {
 		w.params.faultPeriod, w.params.faultInterval = 3*time.Minute, w.randomDuration(10*time.Second, 40*time.Second)
 	}
 	w.result.Description = fmt.Sprintf("%s nodes%s, %s, %s, alone: %s; link delay up to %s, apply time up to %s, binlog truncation: %t, agents start servers: %t, adopted: %t, a fault about every %s",
-		shape, w.describeSites(), s.Durability, profile, s.OnEmptyAckSet, w.params.maxLinkDelay, w.params.maxApplyTime, w.params.truncateOnCrash, w.params.agentStartsServer,
+		shape, w.describeSites()+cascade, s.Durability, profile, s.OnEmptyAckSet, w.params.maxLinkDelay, w.params.maxApplyTime, w.params.truncateOnCrash, w.params.agentStartsServer,
 		w.params.adopted, w.params.faultInterval.Round(ms))
 	w.trace("", "%s", w.result.Description)
 	w.buildCluster()

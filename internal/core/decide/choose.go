@@ -57,6 +57,12 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 			p.Received, r.Promise = p.Executed, &p
 		}
 
+		if n.Follows != "" && n.Follows != old && r.Server.Replica.Source == n.Follows && !w.isInAnyAckSet(n.Name) {
+			// Ignore the data of a cascading replica. It has acknowledged nothing, and it may have
+			// received errant transactions of its source, which would look like the primary's.
+			r.Promise = nil
+		}
+
 		r.AgentUnresponsive = !w.isFactFresh(n.Name, now, w.maxCandidateFactAge(planned))
 		for _, f := range w.Record.Failed {
 			r.Failed = r.Failed || f == n.Name
