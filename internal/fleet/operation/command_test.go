@@ -1,0 +1,66 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
+)
+
+func runInSite(t *testing.T, text, site string) (lines []string, err error) {
+	n := api.NodeStatus{Name: "db1", Address: "fd00::11", Site: site}
+	err = Command{Text: text, Timeout: time.Minute}.run(t.Context(), "shop", n, func(line string) { lines = append(lines, line) })
+	return lines, err
+}
+
+func TestCommand_ReplacesPlaceholdersInAnyQuoting(t *testing.T) {
+	lines, err := runInSite(t, `node=own; echo {cluster} '{node}' "{address}" ${node}; echo {site} >&2; printf "$BATON_NODE"`, "北京-1")
+	if want := []string{"shop db1 fd00::11 own", "北京-1", "db1"}; err != nil || !slices.Equal(lines, want) {
+		t.Errorf("got %q, %v; want %q", lines, err, want)
+	}
+}
+
+func TestCommand_KeepsNamesAsText(t *testing.T) {
+	for _, site := range []string{"a; echo more", "$(echo more)", "`echo more`", "a'b", `a"b`, "two words", "*", "-oOption=1", "~", "{node}"} {
+		if lines, err := runInSite(t, "echo {site}", site); err == nil || len(lines) > 0 || !strings.Contains(err.Error(), `use "$BATON_SITE"`) {
+			t.Errorf("placeholder for %q: output %q, error %v", site, lines, err)
+		}
+		if lines, err := runInSite(t, `printf %s "$BATON_SITE"`, site); err != nil || !slices.Equal(lines, []string{site}) {
+			t.Errorf("variable for %q: output %q, error %v", site, lines, err)
+		}
+	}
+}
+
+func TestCommand_FailureHasLastOutputWithoutCredentials(t *testing.T) {
+	_, err := runInSite(t, "echo first; echo cannot log in with password=hunter2; exit 7", "a")
+	if err == nil || !strings.HasPrefix(err.Error(), "exit status 7; last output: cannot log in") || strings.Contains(err.Error(), "hunter2") {
+		t.Errorf("error: %v", err)
+	}
+}
+
+func TestCommand_InterruptionEndsItsChildProcesses(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	child := 0
+	err := Command{Text: "(trap '' TERM; exec sleep 600) > /dev/null 2>&1 & echo $!; wait", Timeout: time.Hour}.run(ctx, "shop", api.NodeStatus{}, func(line string) {
+		child, _ = strconv.Atoi(line)
+		cancel()
+	})
+	if !errors.Is(err, context.Canceled) || child == 0 {
+		t.Fatalf("error %v, child %d", err, child)
+	}
+	waiting, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	for _, err := proc.Identify(child); err == nil; _, err = proc.Identify(child) {
+		if !clock.Sleep(waiting, time.Millisecond) {
+			t.Fatalf("process %d is still running", child)
+		}
+	}
+}
