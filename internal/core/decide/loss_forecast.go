@@ -39,6 +39,7 @@ func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Inst
 			f.Command = o.survivors.recoverCommand()
 		} else {
 			f.Primary, f.Command = o.survivors.findFailoverCommand(o.DeferReason == cluster.NoReason, now)
+			f.Reasons = append(f.Reasons, o.survivors.whyNoPrimaryCouldCommit(now)...)
 		}
 	case w.wouldBlockCommits(next):
 		f.Command = o.survivors.unblockCommitsCommand(r.Winner, o.survivors.ackCandidates(r.Winner, now))
@@ -80,6 +81,22 @@ func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.I
 	}
 	f.Reasons = []cluster.ReadinessReason{reason}
 	return f
+}
+
+// whyNoPrimaryCouldCommit returns a reason if commits would block whichever surviving node became
+// the primary. A switchover before the loss would not help then.
+func (s survivingCluster) whyNoPrimaryCouldCommit(now cluster.Instant) (reasons []cluster.ReadinessReason) {
+	for _, name := range s.runningServers() {
+		if n, _ := s.Settings.Node(name); n.NeverPromote {
+			continue
+		}
+		q := cluster.AckQuorum{Primary: name, K: s.Record.CurrentAckQuorum().K, Members: s.Settings.SelectAckSet(name, s.ackCandidates(name, now))}
+		if !s.wouldBlockCommits(q) {
+			return nil
+		}
+		reasons = []cluster.ReadinessReason{blockedCommitsReason(q)}
+	}
+	return reasons
 }
 
 // hasAllAcknowledgedWrites reports whether the servers that would still run have every acknowledged

@@ -178,6 +178,9 @@ func (e Evacuation) describe(v view, _ progress) Plan {
 	plan.Survives = new(!fails && (plan.MovesTo != "" || !slices.Contains(f.Nodes, v.Primary)))
 	if *plan.Survives {
 		plan.Note = describeRemainder(v.Status, f.Nodes, cmp.Or(plan.MovesTo, v.Primary))
+		if f.AssumesStoreSurvives {
+			plan.Note += "; the external store is not checked"
+		}
 	}
 	return plan
 }
