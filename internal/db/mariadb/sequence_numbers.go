@@ -116,12 +116,15 @@ func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransa
 	poll := time.NewTicker(time.Millisecond)
 	defer poll.Stop()
 	for {
+		// A commit counts only if it ended before the position was read.
+		hasCommitted := false
 		select {
 		case err := <-ended:
 			ended <- err
 			if err != nil {
 				return "", err
 			}
+			hasCommitted = true
 		case <-poll.C:
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
@@ -137,7 +140,7 @@ func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransa
 			default:
 			}
 			return markerRefusal, nil
-		case len(ended) > 0:
+		case hasCommitted:
 			return "", errors.New("the transaction committed, but the binary log did not reach its sequence number")
 		}
 	}
