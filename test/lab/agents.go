@@ -223,7 +223,30 @@ func (a *Agents) checkAgreement(ctx context.Context) error {
 		len(a.Nodes()) > 2 && a.AgentBinary == "" && time.Since(since) < quorumLeaseTimeout {
 		return errors.New("the lease is still renewed through the store, not by a quorum of nodes")
 	}
+	if !st.Service && st.Acks.Durability == cluster.Lossless && st.Paused == nil {
+		if err := a.checkAckSetReportedConnected(ctx, st); err != nil {
+			return err
+		}
+	}
 	return a.vips.checkOnlyHolder(ctx, string(st.Primary))
+}
+
+// checkAckSetReportedConnected returns an error unless every agent knows that all members of the ack
+// set are connected with semi-sync. A replica reconnects after it has joined the ack set, and the
+// agents refuse some requests until they learn that it has finished.
+func (a *Agents) checkAckSetReportedConnected(ctx context.Context, st api.Status) error {
+	for _, asked := range a.Nodes() {
+		facts, err := a.Facts(ctx, asked)
+		if err != nil {
+			return err
+		}
+		for _, n := range st.Acks.Members {
+			if replica := facts[n].Server.Replica; !replica.Receiver || !replica.SemiSync {
+				return fmt.Errorf("%s does not know yet that %s is connected with semi-sync", asked, n)
+			}
+		}
+	}
+	return nil
 }
 
 // quorumLeaseTimeout is how long the lab waits for lease renewal to move from the store to a quorum

@@ -122,20 +122,20 @@ func (fs *Faults) AfterMovingStoreLeader(f Fault, host string) (Fault, error) {
 	return f, err
 }
 
+// moveStoreLeader makes the node the store leader. It retries, because the agents may be moving the
+// leadership at the same time.
 func (fs *Faults) moveStoreLeader(ctx context.Context, node string) error {
-	leader := ""
-	if fs.Store == StoreEmbedded {
-		var err error
-		if leader, err = fs.agents.storeLeader(ctx); err != nil {
-			return err
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
+	defer cancel()
+	return WaitUntil(ctx, "the store leadership has moved to "+node, func(ctx context.Context) (err error) {
+		leader := ""
+		if fs.Store == StoreEmbedded {
+			if leader, err = fs.agents.storeLeader(ctx); err != nil {
+				return err
+			}
 		}
-	}
-	if err := fs.store.withClient(ctx, leader, func(ctx context.Context, e *store.Etcd) error {
-		return e.MoveLeader(ctx, node)
-	}); err != nil {
-		return fmt.Errorf("move the store leadership to %s: %w", node, err)
-	}
-	return nil
+		return fs.store.withClient(ctx, leader, func(ctx context.Context, e *store.Etcd) error { return e.MoveLeader(ctx, node) })
+	})
 }
 
 // switchover requests a switchover. In a keepalived lab, it gracefully stops keepalived on the host
