@@ -358,7 +358,7 @@ bench-sites:
 	$(BIN) lab bench-sites --name bench --flavor $(FLAVOR) --runs $(or $(call user_value,RUNS),3)
 
 bench-shared:
-	$(GO) test ./internal/endpoint/cloud -count 1 -v -run TestQuota
+	$(GO) test ./internal/endpoint/cloud -count 1 -v -run 'TestQuota_.*'
 	$(GO) test ./internal/coord/store -run '^$$' -bench ManyClusters/electing -benchtime 1x
 
 bench-systemd:

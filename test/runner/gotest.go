@@ -36,9 +36,9 @@ func runTests(o testOptions, out io.Writer) error {
 		fmt.Fprintln(out, "no tests in", strings.Join(o.packages, " "))
 	}
 
-	var skips []skip
+	var outcomes []outcome
 	if !hasCCompiler() && slices.ContainsFunc(jobs, func(j job) bool { return j.race }) {
-		skips = append(skips, skip{Test: "the race detector", Reason: "no C compiler: install gcc and libc6-dev"})
+		outcomes = append(outcomes, outcome{Test: "the race detector", Reason: "no C compiler: install gcc and libc6-dev"})
 		for i := range jobs {
 			jobs[i].race = false
 		}
@@ -53,16 +53,16 @@ func runTests(o testOptions, out io.Writer) error {
 	)
 	out = &syncWriter{w: out}
 	runJobs(jobs, o.parallel, func(j job) {
-		skipped, err := j.run(o, out)
+		ofJob, err := j.run(o, out)
 		mu.Lock()
 		defer mu.Unlock()
-		skips = append(skips, skipped...)
+		outcomes = append(outcomes, ofJob...)
 		if err != nil {
 			failed = append(failed, j.pkg)
 		}
 	})
 
-	err = reportSkips(skips, out)
+	err = reportOutcomes(outcomes, out)
 	if len(failed) > 0 {
 		slices.Sort(failed)
 		err = errors.Join(err, fmt.Errorf("tests failed in %s", strings.Join(failed, ", ")))
@@ -153,8 +153,8 @@ func runJobs(jobs []job, parallel int, run func(job)) {
 	}
 }
 
-// run runs the job, prints its result, and returns the tests that were skipped.
-func (j job) run(o testOptions, out io.Writer) ([]skip, error) {
+// run runs the job, prints its result, and returns the tests that were skipped or have failed.
+func (j job) run(o testOptions, out io.Writer) ([]outcome, error) {
 	// make lint runs go vet with more checks than go test does.
 	args := []string{"test", "-json", "-vet=off", fmt.Sprintf("-race=%t", j.race), "./" + j.pkg}
 	cmd := goCommand(j.race, slices.Concat(args, j.tests.flags(), o.goFlags)...)
@@ -169,7 +169,7 @@ func (j job) run(o testOptions, out io.Writer) ([]skip, error) {
 		err = r.checkNamesMatched(j.tests.names)
 	}
 	r.finish(err)
-	return r.skips, err
+	return r.outcomes, err
 }
 
 // flags returns the flags of go test for the selection.

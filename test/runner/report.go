@@ -33,14 +33,14 @@ type report struct {
 
 	partialLine []byte
 	output      map[string][]string // unprinted lines by top-level test; "" is the package itself
-	lastLog     map[string]string   // latest log message by test
+	logs        map[string][]string // log messages by test
 	results     map[string]string   // "pass", "fail" or "skip" by test
-	skips       []skip
+	outcomes    []outcome
 }
 
 func newReport(pkg string, verbose bool, out io.Writer) *report {
 	return &report{pkg: pkg, verbose: verbose, out: out, start: time.Now(),
-		output: map[string][]string{}, lastLog: map[string]string{}, results: map[string]string{}}
+		output: map[string][]string{}, logs: map[string][]string{}, results: map[string]string{}}
 }
 
 func (r *report) Write(p []byte) (int, error) {
@@ -69,9 +69,7 @@ func (r *report) handle(e event) {
 			return
 		}
 		r.results[e.Test] = e.Action
-		if e.Action == "skip" {
-			r.skips = append(r.skips, skip{Test: r.pkg + " " + e.Test, Reason: r.lastLog[e.Test]})
-		}
+		r.addOutcome(e)
 		if e.Test == topLevel {
 			r.endTest(e)
 		}
@@ -85,15 +83,28 @@ var (
 
 func (r *report) addOutput(topLevel string, e event) {
 	if prefix := logPrefix.FindString(e.Output); prefix != "" {
-		r.lastLog[e.Test] = strings.TrimSpace(e.Output[len(prefix):])
-	} else if log, ok := r.lastLog[e.Test]; ok && !progressLine.MatchString(e.Output) && strings.HasSuffix(log, ":") {
-		r.lastLog[e.Test] += " " + strings.TrimSpace(e.Output) // the cause is on the next line
+		r.logs[e.Test] = append(r.logs[e.Test], strings.TrimSpace(e.Output[len(prefix):]))
+	} else if log := r.logs[e.Test]; len(log) > 0 && !progressLine.MatchString(e.Output) && strings.HasSuffix(log[len(log)-1], ":") {
+		log[len(log)-1] += " " + strings.TrimSpace(e.Output) // the cause is on the next line
 	}
 
 	if r.verbose {
 		fmt.Fprint(r.out, e.Output)
 	} else {
 		r.output[topLevel] = append(r.output[topLevel], e.Output)
+	}
+}
+
+// addOutcome records a skipped test with its last log message, or a failed test with its last few.
+func (r *report) addOutcome(e event) {
+	log := r.logs[e.Test]
+	delete(r.logs, e.Test)
+	last := func(n int) []string { return log[max(0, len(log)-n):] }
+	switch name := r.pkg + " " + e.Test; {
+	case e.Action == "skip":
+		r.outcomes = append(r.outcomes, outcome{Test: name, Reason: strings.Join(last(1), "")})
+	case e.Action == "fail" && len(log) > 0:
+		r.outcomes = append(r.outcomes, outcome{Test: name, Reason: "  " + strings.Join(last(3), "\n  "), Failed: true})
 	}
 }
 

@@ -43,7 +43,7 @@ func TestExits(t *testing.T)  { println("last output"); os.Exit(3) }
 func enterDirectory(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	t.Setenv(skipLogVar, "")
+	t.Setenv(outcomeLogVar, "")
 	t.Setenv(testsuite.BasicSuiteEnv, "")
 	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
@@ -108,7 +108,7 @@ func TestRun_ReportsFailuresAndSkipsOfAllPackages(t *testing.T) {
 		t.Errorf("got error %v, want the two failed packages", err)
 	}
 	assertMatches(t, out, `ok +example`, `undefinedName`, `wrong value`, `last output`,
-		`lacks a prerequisite: needs root\n +example TestSkipped`)
+		`lacks a prerequisite: needs root\n +example TestSkipped`, `(?s)Skipped .*\nFailed: failing TestFails\n +wrong value\n`)
 	if strings.Contains(out, "log of a passing test") {
 		t.Errorf("output contains the log of a passing test:\n%s", out)
 	}
@@ -121,7 +121,7 @@ prepare: ; mkfifo pipe
 broken: ; false
 writer: ; echo hello >pipe
 reader: ; cat pipe; echo niceness $$(nice)
-last: ; echo '[{"Test": "a TestX", "Reason": "needs root"}, {"Test": "b TestY", "Reason": "needs root"}]' >>$$` + skipLogVar + "\n"})
+last: ; echo '[{"Test": "a TestX", "Reason": "needs root"}, {"Test": "b TestY", "Reason": "needs root"}]' >>$$` + outcomeLogVar + "\n"})
 	t.Setenv("MAKEFLAGS", "")
 
 	out, err := runRunner("targets", "prepare", "broken writer | nice: reader", "last")

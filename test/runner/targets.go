@@ -22,12 +22,12 @@ type target struct {
 // runTargets runs the targets of all stages and prints a summary. It returns an error if a target
 // failed.
 func runTargets(makeProgram string, stages []string, out io.Writer) error {
-	skipLog, err := os.CreateTemp("", "baton-skips")
+	outcomeLog, err := os.CreateTemp("", "baton-outcomes")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(skipLog.Name())
-	if err := skipLog.Close(); err != nil {
+	defer os.Remove(outcomeLog.Name())
+	if err := outcomeLog.Close(); err != nil {
 		return err
 	}
 
@@ -45,15 +45,15 @@ func runTargets(makeProgram string, stages []string, out io.Writer) error {
 			all = append(all, targets...)
 			wg.Go(func() {
 				for _, t := range targets {
-					t.run(makeProgram, skipLog.Name(), out)
+					t.run(makeProgram, outcomeLog.Name(), out)
 				}
 			})
 		}
 		wg.Wait()
 	}
 
-	skips, err := readSkipLog(skipLog.Name())
-	printSkips(skips, out)
+	outcomes, err := readOutcomeLog(outcomeLog.Name())
+	printOutcomes(outcomes, out)
 	return errors.Join(err, printSummary(all, time.Since(start), out))
 }
 
@@ -66,14 +66,14 @@ func parseTargets(list string) []*target {
 	return targets
 }
 
-func (t *target) run(makeProgram, skipLog string, out io.Writer) {
+func (t *target) run(makeProgram, outcomeLog string, out io.Writer) {
 	args := []string{makeProgram, "--no-print-directory", "--silent", t.name}
 	if t.lowPriority {
 		// At the lowest priority, other busy processes would starve these targets.
 		args = append([]string{"nice", "-n", "4"}, args...)
 	}
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), skipLogVar+"="+skipLog)
+	cmd.Env = append(os.Environ(), outcomeLogVar+"="+outcomeLog)
 	cmd.Stdout, cmd.Stderr = out, out
 
 	fmt.Fprintf(out, "=== make %s\n", t.name)
