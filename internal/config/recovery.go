@@ -112,9 +112,9 @@ func (c *Config) settingsToRelax(lost []cluster.NodeName) (all []RelaxedSetting)
 		return nil
 	}
 	replicas, sites := -1, map[string]bool{}
-	for _, n := range c.Nodes {
-		if n.Role == cluster.DataRole && !slices.Contains(lost, n.Name) {
-			replicas, sites[n.Site] = replicas+1, true
+	for _, n := range c.Settings().NonCascadingDataNodes() { // a cascading replica never acknowledges
+		if !slices.Contains(lost, n) {
+			replicas, sites[c.SiteOf(n)] = replicas+1, true
 		}
 	}
 	relax := func(key, value string) {
