@@ -18,8 +18,14 @@ import (
 
 func newHAProxyEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	h := o.HAProxy
+	var lost []cluster.NodeName
+	for _, n := range o.config.LostNodes {
+		if n.Role == cluster.DataRole {
+			lost = append(lost, n.Name)
+		}
+	}
 	return haproxy.Open(o.Name, haproxy.Options{Sockets: h.Sockets, Backend: h.Backend, Server: h.Server,
-		Servers: h.ServerNames(), ShutdownSessions: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
+		Servers: h.ServerNames(), ShutdownSessions: h.Shutdown, Nodes: o.config.ServerAddresses(), LostNodes: lost}), nil
 }
 
 func newMySQLRouterEndpoint(o endpointParams) (endpoint.Endpoint, error) {

@@ -36,6 +36,9 @@ type Options struct {
 	ShutdownSessions bool
 	// Nodes maps each node to the address of its database server.
 	Nodes map[cluster.NodeName]netip.AddrPort
+	// LostNodes are the nodes that were declared lost. Their servers are kept in maintenance, because
+	// such a node may still accept writes. The backend need not have them.
+	LostNodes []cluster.NodeName
 }
 
 // Endpoint manages one backend in one or more HAProxy instances. It implements endpoint.Endpoint.
@@ -119,7 +122,7 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	}
 
 	var ready []cluster.NodeName
-	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
+	for _, n := range e.managedNodes(servers) {
 		s, err := e.findServer(servers, e.serverNameFor(n))
 		if err != nil {
 			return endpoint.Target{}, err
@@ -133,10 +136,24 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	case 0:
 		return endpoint.Target{}, nil
 	case 1:
+		if slices.Contains(e.o.LostNodes, ready[0]) {
+			return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to the lost node %s", e.o.Backend, ready[0])
+		}
 		return e.targetForNode(ready[0]), e.checkServerUp(servers[e.serverNameFor(ready[0])])
 	}
 
 	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
+}
+
+// managedNodes returns the nodes whose servers the endpoint sets in a backend with one server per node.
+func (e *Endpoint) managedNodes(servers map[string]serverState) []cluster.NodeName {
+	nodes := slices.Sorted(maps.Keys(e.o.Nodes))
+	for _, n := range e.o.LostNodes {
+		if _, exists := servers[e.serverNameFor(n)]; exists {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
 }
 
 func (e *Endpoint) targetForNode(n cluster.NodeName) endpoint.Target {
@@ -192,7 +209,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
 	var off, on []string // names of the servers to disable and to enable
-	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
+	for _, n := range e.managedNodes(servers) {
 		s, err := e.findServer(servers, e.serverNameFor(n))
 		switch {
 		case err != nil:
