@@ -32,13 +32,10 @@ type Options struct {
 	Config *config.Config
 	// ForceOpenGate also removes the firewall gate of a server that may accept writes.
 	ForceOpenGate bool
-	// ReadOnly reports whether a cluster's database server on this host is read-only. It returns
-	// ErrNoDatabase for a service cluster. Any other error means that the state is unknown.
+	// ReadOnly reports whether a cluster's database server on this host is read-only. An error
+	// means that the state is unknown.
 	ReadOnly func(ctx context.Context, cluster string) (bool, error)
 }
-
-// ErrNoDatabase reports that a cluster has no database server, so its gate protects no data.
-var ErrNoDatabase = errors.New("the cluster has no database server")
 
 // Resource is a network resource that an agent left behind.
 type Resource struct {
@@ -180,8 +177,6 @@ func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.Leftover
 	}
 	readOnly, err := c.ReadOnly(ctx, clusterOfTable(t.Name))
 	switch {
-	case errors.Is(err, ErrNoDatabase):
-		return ""
 	case err != nil:
 		return fmt.Sprintf("the server behind it may accept writes, and another server may be the primary by now (%v)", err)
 	case !readOnly:

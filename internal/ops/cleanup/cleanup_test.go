@@ -234,12 +234,9 @@ func TestClean_ChecksPerClusterWhetherServerIsWritable(t *testing.T) {
 		defer server.Close()
 	}
 	r := mustClean(t, cleanup.Options{ReadOnly: func(_ context.Context, cluster string) (bool, error) {
-		if cluster == "shop" {
-			return false, cleanup.ErrNoDatabase
-		}
-		return false, nil
+		return cluster == "shop", nil
 	}})
-	if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_blog" || r.ReadOnly {
+	if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_blog" || !r.ReadOnly {
 		t.Errorf("got %+v, want only the gate of the writable server kept", r)
 	}
 }
