@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/baton-db/baton/internal/platform/realtime"
 	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/lab/network"
 )
@@ -35,8 +36,7 @@ func (l *Lab) buildSiteRouter(ctx context.Context) error {
 	if err := os.MkdirAll(l.path(siteRouterName), 0o700); err != nil {
 		return fmt.Errorf("create the directory of the site router: %w", err)
 	}
-	// The relay has a high priority, because a real network does not slow down when the hosts are busy.
-	p, err := l.StartOnHost(siteRouterName, "relay", "nice", "-n", "-15", l.Binary, "lab", "relay", "--dir", l.Dir, "--name", l.Name)
+	p, err := l.StartOnHost(siteRouterName, "relay", l.Binary, "lab", "relay", "--dir", l.Dir, "--name", l.Name)
 	if err != nil {
 		return err
 	}
@@ -57,6 +57,10 @@ func (l *Lab) RunRelay(ctx context.Context, out io.Writer) error {
 		return err
 	}); err != nil {
 		return err
+	}
+	// A real network does not slow down when the hosts are busy.
+	if err := realtime.Enable().Scheduling; err != nil {
+		fmt.Fprintf(out, "the relay has normal priority, so the delay grows on a busy machine: %v\n", err)
 	}
 	fmt.Fprintln(out, relayReady)
 	return relay.Run(ctx, l.SiteRTT/2)
