@@ -38,6 +38,7 @@ type leaseRenewer struct {
 
 	mu             sync.Mutex
 	holder         node.LeaseHolder
+	votesWantedAt  cluster.Instant           // when a voter change last triggered a request to the voters
 	onRenewed      func(now cluster.Instant) // called when the store accepts a lease renewal
 	onLateRenewal  func(detail string)       // called when a lease renewal was late
 	publishedState atomic.Pointer[public.LeaseState]
@@ -207,11 +208,16 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 
 // prepareVoterChange prepares a change of the lease's voters. If the new voters have not granted
 // the lease yet, it returns false and triggers an immediate request to them.
+//
+// It triggers at most one request per interval. Every vote wakes the main loop, which calls this
+// function again, so this node's own vote would otherwise cause a busy loop until the others arrive.
 func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	value, ok = k.holder.PrepareVoterChange(to, record, clock.Now())
-	if !ok {
+	now := clock.Now()
+	value, ok = k.holder.PrepareVoterChange(to, record, now)
+	if !ok && (k.votesWantedAt == 0 || now.Sub(k.votesWantedAt) >= k.holder.VoteRequestInterval(now)) {
+		k.votesWantedAt = now
 		notifyNonBlocking(k.requestVotesNow)
 	}
 	return value, ok
