@@ -197,7 +197,8 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 			if last != nil {
 				l.lastPrimaryChange, l.lastPrimaryChangeReadAt = last, now
 			}
-			if better := a.storeLeaderPolicy(l).betterLeaders(l.Self); status.Leader == l.Self && len(better) > 0 {
+			policy := storeLeaderPolicy{record: l.Cache.Record, settings: l.Settings}
+			if better := policy.betterLeaders(l.Self); status.Leader == l.Self && len(better) > 0 {
 				go a.store.transferLeadership(ctx, better)
 			}
 		})

@@ -15,15 +15,12 @@ import (
 type storeLeaderPolicy struct {
 	record   cluster.Record
 	settings cluster.Settings
-	// followsSite keeps the leader in the primary's site, or else on a witness. A leader in the other
-	// data centre keeps its majority when only the link between the two fails. The primary then has no
-	// store, and cannot replace the replicas whose acknowledgements it is waiting for.
-	followsSite bool
 }
 
-func (a *Agent) storeLeaderPolicy(l *loop) storeLeaderPolicy {
-	return storeLeaderPolicy{record: l.Cache.Record, settings: l.Settings, followsSite: a.Config.HasSiteAddresses()}
-}
+// followsSite reports whether the leader belongs in the primary's site, or else on a witness. A leader
+// in the other data centre keeps its majority when only the link between the two fails. The primary
+// then has no store, and cannot replace the replicas whose acknowledgements it is waiting for.
+func (p storeLeaderPolicy) followsSite() bool { return len(p.settings.SiteNames(nil)) > 1 }
 
 // rank orders the nodes as leaders while the voters grant the lease; the lowest is best. Witnesses come
 // before data nodes, because their disks are otherwise idle.
@@ -32,7 +29,7 @@ func (p storeLeaderPolicy) rank(name cluster.NodeName) int {
 	switch {
 	case name == p.record.Primary:
 		return 3
-	case p.followsSite && p.settings.AreAtSameSite(p.record.Primary, name):
+	case p.followsSite() && p.settings.AreAtSameSite(p.record.Primary, name):
 		return 0
 	case n.Role == cluster.WitnessRole:
 		return 1
@@ -62,7 +59,7 @@ func (p storeLeaderPolicy) betterLeaders(leader cluster.NodeName) []cluster.Node
 		return nil
 	case usesVoters == (leader == p.record.Primary):
 		return p.successors(leader)
-	case usesVoters && p.followsSite:
+	case usesVoters && p.followsSite():
 		return slices.DeleteFunc(p.successors(leader), func(n cluster.NodeName) bool { return p.rank(n) >= p.rank(leader) })
 	}
 	return nil
