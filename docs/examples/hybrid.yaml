@@ -33,7 +33,6 @@ endpoints:
   - name: aws
     site: cloud # only the nodes in the cloud need an ID and call the API
     timeout: 5s
-    check: 30s
     aws_secondary_ip: {address: 10.3.0.50, to: [c1=eni-0aaaaaaaaaaaaaaaa], region: eu-central-1}
 automation:
   manual_sites: [cloud]

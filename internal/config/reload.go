@@ -149,7 +149,8 @@ func (c *Config) remapLineNumbers(new *Config, wanted map[string]configValue) ma
 	}
 
 	for _, x := range c.values() {
-		if line, ok := new.lines[wanted[x.namedPath].path]; ok {
+		// For a key with a hashedDefault, a line would change the settings hash although the value stays.
+		if line, ok := new.lines[wanted[x.namedPath].path]; ok && !c.changesHashIfWritten(x) {
 			lines[x.path] = line
 		}
 	}

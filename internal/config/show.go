@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -123,7 +124,7 @@ func (c *Config) replaceIndexesWithNames(path string) string {
 // YAML returns the effective configuration, including all defaults, in a form that Parse accepts.
 // Inline credentials are redacted.
 func (c *Config) YAML() ([]byte, error) {
-	b, err := yaml.Marshal(c.yamlTree())
+	b, err := yaml.Marshal(yamlTree(slices.DeleteFunc(c.values(), c.changesHashIfWritten)))
 	if err != nil {
 		return nil, fmt.Errorf("encode the configuration of %s as YAML: %w", c.Cluster, err)
 	}
@@ -143,18 +144,23 @@ func (c *Config) String() string {
 // strings. It contains no secrets.
 func (c *Config) MarshalJSON() ([]byte, error) {
 	var plain map[string]any
-	if err := c.yamlTree().Decode(&plain); err != nil {
+	if err := yamlTree(c.values()).Decode(&plain); err != nil {
 		return nil, fmt.Errorf("encode the configuration of %s as JSON: %w", c.Cluster, err)
 	}
 	return json.Marshal(plain)
 }
 
-// yamlTree returns the configuration as a YAML tree, without empty values and keys that do not
-// apply.
-func (c *Config) yamlTree() *yaml.Node {
+// changesHashIfWritten reports whether a file that states this default would have another settings
+// hash than one that omits it. See Key.hashedDefault.
+func (c *Config) changesHashIfWritten(x configValue) bool {
+	return c.hashedText(x) != formatValue(x.v)
+}
+
+// yamlTree returns the values that are not empty as a YAML tree.
+func yamlTree(values []configValue) *yaml.Node {
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	blocks := map[string]*yaml.Node{"": root}
-	for _, x := range c.values() {
+	for _, x := range values {
 		if leaf := x.yamlNode(); leaf != nil {
 			insertAtPath(blocks, x.path, leaf)
 		}
