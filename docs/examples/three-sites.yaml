@@ -1,10 +1,13 @@
 # Two data centres and a witness in the cloud. If a whole site is lost, Baton fails over to
 # the other site without losing acknowledged writes: the witness completes the quorum, and the
 # other site has received every acknowledged write. If the primary's own site still has an
-# eligible replica, Baton promotes that replica instead.
+# eligible replica, Baton promotes that replica instead (docs/sites.md).
 node: a1
 cluster: orders
-profile: wan
+# For round trips of up to 50 ms between the sites. `baton doctor` measures yours.
+profile: balanced
+timing:
+  lease: 1600ms
 sites: [a, b, cloud]
 nodes:
   - {name: a1, address: 10.1.0.11, site: a}
@@ -16,6 +19,19 @@ server:
   password_file: agent.password
   replication: {password_file: repl.password, tls: true, ca: replication-ca.crt}
   probe: {password_file: probe.password}
+# Each data centre has its own VIP. Clients connect to db.example.org, which points to the VIP of
+# the primary's site.
+addresses:
+  - {address: 10.1.0.50, interface: eth0, site: a}
+  - {address: 10.2.0.50, interface: eth0, site: b}
+endpoints:
+  - name: db
+    dns:
+      name: db.example.org
+      zone: example.org
+      servers: [10.1.0.53, 10.2.0.53] # in two sites, so that one is left if a site is lost
+      key: baton
+      secret_file: tsig.secret
 durability:
   mode: lossless
   # A commit returns once the other data centre has received it, which adds one round trip.

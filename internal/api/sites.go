@@ -37,7 +37,6 @@ func siteStatuses(s Snapshot) []SiteStatus {
 		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name),
 			Addresses: s.Addresses.inSite(s.Addresses.Writers, name), Readers: s.Addresses.inSite(s.Addresses.Readers, name)}
 		site.RoundTrip = s.longestRoundTrip([]cluster.NodeName{s.Record.Primary}, site.Nodes)
-		site.Addresses, site.Readers = s.Addresses.inSite(s.Addresses.Writers, name), s.Addresses.inSite(s.Addresses.Readers, name)
 		site.IfLost = ForecastLoss(s, site.Nodes)
 		all = append(all, site)
 	}

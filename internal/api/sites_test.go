@@ -54,7 +54,7 @@ func TestEstimateOutage_RecommendsProfileForRoundTrips(t *testing.T) {
 	s.Settings.Lease = wan.Lease
 	got := api.EstimateOutage(s, nil, api.ClientPath{Timing: wan})
 	if first := got.Advice[0]; !strings.HasPrefix(got.SiteTiming.Recommended, "profile: balanced") ||
-		first.Saves.Duration() != 8500*time.Millisecond || !strings.Contains(first.Text, got.SiteTiming.Recommended) {
+		first.Saves.Duration() != 8400*time.Millisecond || !strings.Contains(first.Text, got.SiteTiming.Recommended) {
 		t.Errorf("timing %+v, first advice %+v", got.SiteTiming, first)
 	}
 	if slices.ContainsFunc(got.Advice, func(a api.Advice) bool { return strings.Contains(a.Text, "profile fast") }) {

@@ -10,10 +10,11 @@ const (
 	// recommended only for such links: a long-distance link loses more packets, and one TCP
 	// retransmission takes at least 200 ms, which is longer than that profile waits for a peer.
 	lanRoundTrip = 2 * time.Millisecond
-	// siteLease is the shortest lease that is recommended for a long-distance link. An agent waits a
-	// fifth of the lease for a peer, which then covers one retransmission. The time that it saves
-	// makes up for the round trips of a failover, most of which a remote replica needs to reconnect.
-	siteLease = 1500 * time.Millisecond
+	// siteLease is the shortest lease that is recommended for a long-distance link. It is the shortest
+	// that outlasts an election of the store's leader in the profile balanced. An agent waits a fifth
+	// of the lease for a peer, which then covers one retransmission. The time that it saves makes up
+	// for the round trips of a failover, most of which a remote replica needs to reconnect.
+	siteLease = 1600 * time.Millisecond
 )
 
 // NetworkTiming holds the settings that depend on the round trip between the nodes.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -13,9 +14,8 @@ func TestAdvise_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
 		want      string
 	}{
 		{2 * time.Millisecond, false, "profile: fast"},
-		{3 * time.Millisecond, false, "profile: balanced with timing.lease: 1.5s"},
-		{46 * time.Millisecond, false, "profile: balanced with timing.lease: 1.5s"},
-		{50 * time.Millisecond, false, "profile: balanced"},
+		{3 * time.Millisecond, false, "profile: balanced with timing.lease: 1.6s"},
+		{50 * time.Millisecond, false, "profile: balanced with timing.lease: 1.6s"},
 		{51 * time.Millisecond, false, "profile: wan"},
 		{62 * time.Millisecond, true, "profile: balanced"},
 		{150 * time.Millisecond, true, "profile: wan"},
@@ -23,6 +23,19 @@ func TestAdvise_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
 	} {
 		if got := profileDefaults(ShortProfile, 0, tt.external).NetworkTiming().Advise(tt.roundTrip).Settings; got != tt.want {
 			t.Errorf("%s, external store %t: got %s, want %s", tt.roundTrip, tt.external, got, tt.want)
+		}
+	}
+}
+
+func TestAdvise_RecommendedTimingCausesNoFinding(t *testing.T) {
+	for _, roundTrip := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond} {
+		best, settings := fastestTiming(roundTrip, false)
+		c, found := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig+"timing: {lease: %s}\n", best.Profile, best.Timing.Lease))
+		if len(found) == 0 {
+			found = c.CheckRoundTrip(roundTrip)
+		}
+		if len(found) > 0 {
+			t.Errorf("%s at %s: %s", settings, roundTrip, found)
 		}
 	}
 }
@@ -39,7 +52,7 @@ func TestCheckRoundTrip_WarnsAboutTimingThatDoesNotSuitLink(t *testing.T) {
 		"balanced in a LAN": {profileDefaults(BalancedProfile, 0, false), 1, ""},
 		"wan at 80 ms":      {profileDefaults(WANProfile, 0, false), 80, ""},
 		"wan at 20 ms": {profileDefaults(WANProfile, 0, false), 20,
-			"the lease of 10s delays the replacement of a lost host by 8.5s more than necessary; use profile: balanced with timing.lease: 1.5s"},
+			"the lease of 10s delays the replacement of a lost host by 8.4s more than necessary; use profile: balanced with timing.lease: 1.6s"},
 		"fast at 30 ms": {profileDefaults(FastProfile, 0, false), 30,
 			"is 30ms, but store.heartbeat allows only 20ms, so the store can time out and cause needless failovers; use profile: balanced"},
 		"wan at 150 ms": {profileDefaults(WANProfile, 0, false), 150,
