@@ -22,12 +22,7 @@ import (
 // share. The other clusters are simulated: they make the calls of idle agents at the same rate.
 // Real agents have their own connections. In the large runs the simulated agents share connections,
 // so that they and the store fit on one small machine.
-//
-// In the runs named electing, a third of the clusters lose their primary at the same moment.
 func BenchmarkManyClusters(b *testing.B) {
-	for _, clusters := range []int{100, 1000} {
-		b.Run(fmt.Sprint("electing-", clusters), func(b *testing.B) { benchmarkSimultaneousElections(b, clusters) })
-	}
 	for _, size := range []struct {
 		clusters, clients int
 		beat              time.Duration
