@@ -135,6 +135,8 @@ func TestScripts(t *testing.T) {
 					c.SetSnapshot(apitest.WithFailingCheck(apitest.HealthyService(), "lb2", args[1]))
 				case "service-port-closed":
 					c.SetSnapshot(apitest.WithClosedPort(apitest.HealthyService(), "lb2"))
+				case "two-sites":
+					c.SetSnapshot(apitest.TwoDistantSites())
 				case "lagging":
 					c.SetSnapshot(apitest.LaggingCluster())
 				default:

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,14 +56,14 @@ func TestSiteAddresses_FollowPrimary(t *testing.T) {
 			waitForSiteReaders(t, l, map[netip.Addr]string{readerA: "db2", readerB: "db3"}, readerA, readerB, cloudNode)
 		}},
 		{"doctor counts the move to another site", func(t *testing.T) {
-			out := mustRunBaton(t, l, "db1", "doctor")
-			for _, want := range []string{"move to another site: cached DNS answers", "they cannot be reset from another site",
-				"none within a site; to another site: ", "only in site cloud"} {
-				if !strings.Contains(out, want) {
-					t.Errorf("the output lacks %q:\n%s", want, out)
-				}
-			}
+			waitForBatonOutput(t, l, "db1", []string{"doctor"}, "move to another site: cached DNS answers",
+				"they cannot be reset from another site", "none within a site; to another site: ", "only in site cloud")
 		}},
+		{"status forecasts the loss of each site", func(t *testing.T) {
+			waitForBatonOutput(t, l, "db3", []string{"status"}, "each commit waits ",
+				"writes stop until an operator runs `baton recover --lost-site a`", "no change: db1 keeps serving")
+		}},
+		{"doctor and config check recommend a timing", func(t *testing.T) { testTimingAdvice(t, l) }},
 		{"switchover to the second site", func(t *testing.T) {
 			switchOverToSite(t, l, "db3", vipB)
 			waitForSiteReaders(t, l, map[netip.Addr]string{readerA: "db1 db2", readerB: ""}, readerA, cloudNode)
@@ -108,6 +109,38 @@ func TestSiteAddresses_FollowActiveNodeOfService(t *testing.T) {
 		noError(t, l.Endpoints.WaitForTarget(testContext(t), l.Endpoints.All(), to))
 		waitForNoAddressProblems(t, l)
 	}
+}
+
+// testTimingAdvice checks that the agents and config check measure the round trips between the sites.
+func testTimingAdvice(t *testing.T, l *lab.Lab) {
+	waitForBatonOutput(t, l, "db3", []string{"doctor"}, "b to cloud", "the fastest timing for these round trips is profile: ")
+
+	original, err := os.ReadFile(l.ConfigFile("db1"))
+	noError(t, err)
+	slow := filepath.Join(filepath.Dir(l.ConfigFile("db1")), "wan.yaml")
+	noError(t, os.WriteFile(slow, []byte(strings.Replace(string(original), "profile: balanced", "profile: wan", 1)), 0o600))
+	waitForCondition(t, "config check recommends a shorter lease", func(ctx context.Context) error {
+		out, err := exec.CommandContext(ctx, "ip", "netns", "exec", l.Network.Namespace("db1"), testEnv.binary,
+			"--config", slow, "config", "check").CombinedOutput()
+		if !strings.Contains(string(out), "so the lease of 10s delays the replacement of a lost host") {
+			return fmt.Errorf("it printed %s (error: %v)", out, err)
+		}
+		return nil
+	})
+}
+
+// waitForBatonOutput repeats a baton command on a node until its output contains all the texts.
+func waitForBatonOutput(t *testing.T, l *lab.Lab, node string, args []string, texts ...string) {
+	t.Helper()
+	waitForCondition(t, fmt.Sprintf("baton %v prints %q", args, texts), func(context.Context) error {
+		out, err := runBaton(t, l, node, args...)
+		for _, want := range texts {
+			if err == nil && !strings.Contains(out, want) {
+				err = fmt.Errorf("the output lacks %q:\n%s", want, out)
+			}
+		}
+		return err
+	})
 }
 
 // startElasticIPAPI starts a fake EC2 API with one Elastic IP. The function attachedTo returns the
