@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/detect"
 )
@@ -44,5 +45,6 @@ func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
 		ConnectTimeout: 200 * time.Millisecond, Tickle: true, SlowestCheck: slowest,
+		Timing: config.NetworkTiming{Profile: config.FastProfile, Lease: 750 * time.Millisecond, MaxRoundTrip: 20 * time.Millisecond, LimitedBy: "store.heartbeat"},
 	}
 }
