@@ -212,11 +212,20 @@ func (w World) isObserveOnly(n cluster.NodeName) bool { return w.fact(n).Mode ==
 func (w World) nodesWithDifferentConfig(now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(w.Facts)) {
-		if w.isFactFresh(n, now, w.maxFactAge()) && w.fact(n).ConfigHash != w.ConfigHash {
+		if w.isFactFresh(n, now, w.maxFactAge()) && w.fact(n).ConfigHash != w.ConfigHash && !w.isFencedLostNode(n) {
 			names = append(names, n)
 		}
 	}
 	return names
+}
+
+// isFencedLostNode reports whether n is no longer a node, and has fenced itself because the cluster
+// was recovered without it. Such a node decides nothing, but still publishes its state in an external
+// store. Only its local cluster record has the start epoch of a generation.
+func (w World) isFencedLostNode(n cluster.NodeName) bool {
+	_, isMember := w.Settings.Node(n)
+	epoch := w.fact(n).Epoch
+	return !isMember && epoch != 0 && epoch == epoch.Generation().StartEpoch()
 }
 
 // nodesWithIncompatibleSettings returns the nodes whose settings differ so much from this node's that
