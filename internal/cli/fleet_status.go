@@ -70,7 +70,7 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 	fmt.Fprintln(w, "CLUSTER\tHEALTH\tSTATE\tFAILOVER\tPRIMARY\tSITE\tNODES\tLAG\tSERVER\tBATON\tLAST SWITCH")
 	var problems []string
 	for _, s := range r.Clusters {
-		nodes, server := "", strings.Join(s.ServerVersions, ",")
+		nodes, server := "", versionNumbers(s.ServerVersions)
 		if s.Nodes > 0 {
 			nodes = fmt.Sprintf("%d/%d", s.Online, s.Nodes)
 		}
@@ -119,6 +119,16 @@ func firstLines(lines []string, limit int) []string {
 		return lines
 	}
 	return append(lines[:limit-1:limit-1], fmt.Sprintf("(%d more lines)", len(lines)-limit+1))
+}
+
+// versionNumbers lists sorted server versions without their suffixes, such as -MariaDB-0+deb12u1-log,
+// which would make the table too wide.
+func versionNumbers(versions []string) string {
+	numbers := make([]string, len(versions))
+	for i, version := range versions {
+		numbers[i], _, _ = strings.Cut(version, "-")
+	}
+	return strings.Join(slices.Compact(numbers), ",")
 }
 
 // lastSwitchText returns the kind, the start time and the duration of the last failover or switchover.

@@ -206,7 +206,8 @@ func (s *fleetUI) showFleet(w http.ResponseWriter, r *http.Request, v *pageConte
 		}
 		for _, p := range c.Attention {
 			problem := fleetProblem{Problem: p}
-			if p.Reason != cluster.NoReason {
+			// The description of a pause is about a failover that it prevents, and the list shows every pause.
+			if p.Reason != cluster.NoReason && p.Reason != cluster.ClusterPaused {
 				problem.Description = reasons.Describe(p.Reason, c.Kind == fleet.KindService, v.Language).Summary
 			}
 			if p.Detail == api.Withheld {
