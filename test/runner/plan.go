@@ -44,7 +44,7 @@ var systemTests = map[string][]string{
 	"internal/agent/endpointmgr": {"TestBGP_RefusedSessionIsReportedAndRetried", "TestEndpointFailures_AreReportedAndRetried",
 		"TestProxies_AreConfiguredAndReportProblems"},
 	"internal/agent/notify": {"TestMail_DeliversToRealServer", "TestMail_SupportsLOGINAuth", "TestMail_ReportsServerErrors"},
-	"internal/api/public":   {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool"},
+	"internal/api/public":   {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool", "TestDashboard_FleetTableRanksClusters"},
 	"internal/cli":          {"TestKeepalived_MovesVIPWithPrimary"},
 
 	"internal/db/binlog/backfill": {"TestBackfill_RealServersReceiveMissingTransactions/mysql"},
@@ -54,6 +54,8 @@ var systemTests = map[string][]string{
 	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondary"},
 	"internal/endpoint/kv/consul":    {"TestEndpoint_WorksWithRealConsul"},
 	"internal/endpoint/routing/bfd":  {"TestSession_InteroperatesWithFRRAndBIRD"},
+
+	"internal/fleet/catalogue": {"TestSQL_KeepsTableCurrent/mysql"},
 
 	"internal/ops/preflight": {"TestCheck_ListsLargeTablesWithoutPrimaryKey/mysql", "TestCheck_ReportsSettingsUnsuitableForPrimary/MySQL_.*",
 		"TestCheckStart_ReportsMisconfiguredMySQL", "TestCheckStart_RejectsUnsupportedServers/Group_Replication", "TestCheckStart_RejectsWrongServerFlavor"},
