@@ -48,7 +48,7 @@ func TestFleetAdd_WritesAllAgentsAndKeepsTheFile(t *testing.T) {
 		t.Errorf("a failed command changed the file to:\n%s", after)
 	}
 	dropConnections(shop.Agent)
-	if got := healthList(fleetReport(t, "--fleet", file)); got != "crm=ok shop=ok" {
+	if got := healthList(readFleetStatus(t, "--fleet", file)); got != "crm=ok shop=ok" {
 		t.Errorf("with the first agent down: %s", got)
 	}
 }
@@ -58,11 +58,11 @@ func TestTokenAdd_RegistersOneTokenInManyClusters(t *testing.T) {
 	shop, crm := f.Add("shop", apitest.HealthyCluster()), f.Add("crm", apitest.HealthyCluster())
 	file := f.WriteFile()
 	token := writeFleetTestFile(t, filepath.Join(f.Dir, "fleet.token"), execBaton(t, "token", "add", "all", "--socket", shop.Socket).stdout)
-	if got := healthList(fleetReport(t, "--fleet", file)); got != "crm=unknown shop=ok" {
+	if got := healthList(readFleetStatus(t, "--fleet", file)); got != "crm=unknown shop=ok" {
 		t.Errorf("before the registration: %s", got)
 	}
 	wantContains(t, execBaton(t, "token", "add", "all", "--from-file", token, "--socket", crm.Socket).stdout, "all is registered")
-	if got := healthList(fleetReport(t, "--fleet", file)); got != "crm=ok shop=ok" {
+	if got := healthList(readFleetStatus(t, "--fleet", file)); got != "crm=ok shop=ok" {
 		t.Errorf("after the registration: %s", got)
 	}
 

@@ -37,8 +37,8 @@ func execBaton(t *testing.T, args ...string) fleetResult {
 	return fleetResult{exitCode(code), stdout.String(), stderr.String()}
 }
 
-// fleetReport returns the result of `baton fleet status -o json`.
-func fleetReport(t *testing.T, args ...string) (r fleet.Report) {
+// readFleetStatus returns the result of `baton fleet status -o json`.
+func readFleetStatus(t *testing.T, args ...string) (r fleet.Report) {
 	t.Helper()
 	result := execFleet(t, append([]string{"status", "-o", "json"}, args...)...)
 	if err := json.Unmarshal([]byte(result.stdout), &r); err != nil {

@@ -29,7 +29,11 @@ func pausedWithMarkup() api.Snapshot {
 
 func TestFleetStatus_ListsWorstClusterFirst(t *testing.T) {
 	f := fleettest.New(t)
-	f.Add("shop", apitest.HealthyCluster())
+	shop := apitest.HealthyCluster()
+	fact := shop.Facts["db2"]
+	fact.Value.Server.Version += "-MariaDB-log"
+	shop.Facts["db2"] = fact
+	f.Add("shop", shop)
 	f.Add("edge", apitest.HealthyService())
 	f.Add("crm", pausedWithMarkup())
 	f.Add("billing", apitest.BrokenCluster())
@@ -38,11 +42,11 @@ func TestFleetStatus_ListsWorstClusterFirst(t *testing.T) {
 	got := execFleet(t, "status", "--fleet", f.WriteFile())
 	table, _, _ := strings.Cut(got.stdout, "\n\n")
 	const want = `CLUSTER  HEALTH    STATE     FAILOVER      PRIMARY  SITE  NODES  LAG    SERVER   BATON   LAST SWITCH
-billing  critical  electing  not-possible  -        -     2/4    -      10.11.6  v0.1.0  failover 2026-03-01 02:58:07 UTC, 140ms
+billing  critical  electing  not-possible  -        -     2/4    -      10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
 search   unknown   unknown   -             -        -     -      -      -        -       -
-crm      warning   steady    not-possible  db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01 02:58:07 UTC, 140ms
-edge     ok        steady    ready         lb1      -     3/3    -      service  v0.1.0  failover 2026-03-01 02:58:07 UTC, 140ms
-shop     ok        steady    ready         db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01 02:58:07 UTC, 140ms`
+crm      warning   steady    not-possible  db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
+edge     ok        steady    ready         lb1      -     3/3    -      service  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
+shop     ok        steady    ready         db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms`
 	if table != want || got.code != exitFailed {
 		t.Errorf("exit code %d, table:\n%s", got.code, table)
 	}
@@ -80,7 +84,7 @@ func TestFleetStatus_FiltersKeepClustersThatCannotBeEvaluated(t *testing.T) {
 		"--label tier=silver --site c":     "down=unknown",
 		"--label tier=bronze":              "",
 	} {
-		if got := healthList(fleetReport(t, append(strings.Fields(args), "--fleet", file)...)); got != want {
+		if got := healthList(readFleetStatus(t, append(strings.Fields(args), "--fleet", file)...)); got != want {
 			t.Errorf("%s: got %q, want %q", args, got, want)
 		}
 	}
@@ -91,7 +95,7 @@ func TestFleetStatus_FiltersKeepClustersThatCannotBeEvaluated(t *testing.T) {
 	// Without a token, an agent of an earlier version reveals no addresses.
 	content, _ := os.ReadFile(file)
 	writeFleetTestFile(t, file, strings.Replace(string(content), "token_file: fleet.token", "", 1))
-	r := fleetReport(t, "--fleet", file, "--host", "10.77.3.1")
+	r := readFleetStatus(t, "--fleet", file, "--host", "10.77.3.1")
 	if got := healthList(r); got != "down=unknown old=warning crm=ok" {
 		t.Fatalf("without a token: %s", got)
 	}
@@ -122,7 +126,7 @@ func TestFleetStatus_NamesBadInputPerCluster(t *testing.T) {
 	s.Addresses.Readers = []netip.Addr{first.VIP()}
 	second.SetSnapshot(s)
 
-	r := fleetReport(t, "--fleet", f.WriteFile())
+	r := readFleetStatus(t, "--fleet", f.WriteFile())
 	if got := healthList(r); got != "vip-a=critical vip-b=critical expired=unknown no-ca=unknown twin=unknown twin=unknown wrong-ca=unknown wrong-name=unknown good=ok" {
 		t.Fatal(got)
 	}
@@ -143,7 +147,7 @@ func TestFleetStatus_PrefersAgentThatReachesTheStore(t *testing.T) {
 	frozen.Hang()
 	f.Add("minority", apitest.StoreUnreachable())
 
-	r := fleetReport(t, "--fleet", f.WriteFile())
+	r := readFleetStatus(t, "--fleet", f.WriteFile())
 	if got := healthList(r); got != "partitioned=critical minority=unknown frozen=ok" {
 		t.Fatal(got)
 	}
@@ -167,11 +171,11 @@ func TestFleetStatus_ReadsLocalSockets(t *testing.T) {
 	f.Add("shop", apitest.HealthyCluster())
 	f.Add("edge", apitest.HealthyService())
 	writeFleetTestFile(t, filepath.Join(f.Dir, "dead.sock"), "")
-	if got := healthList(fleetReport(t, "--sockets", f.Dir)); got != "dead=unknown edge=ok shop=ok" {
+	if got := healthList(readFleetStatus(t, "--sockets", f.Dir)); got != "dead=unknown edge=ok shop=ok" {
 		t.Error(got)
 	}
 	labels := writeFleetTestFile(t, filepath.Join(f.Dir, "labels.yaml"), "clusters: [{name: shop, labels: {tier: 1}}, {name: gone, labels: {tier: 1}}]")
-	if got := healthList(fleetReport(t, "--sockets", f.Dir, "--fleet", labels, "--label", "tier=1")); got != "gone=unknown shop=ok" {
+	if got := healthList(readFleetStatus(t, "--sockets", f.Dir, "--fleet", labels, "--label", "tier=1")); got != "gone=unknown shop=ok" {
 		t.Errorf("with labels from a file: %s", got)
 	}
 }
@@ -209,13 +213,13 @@ func TestFleetStatus_DiscoversClustersInSharedEtcd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := fleetReport(t, "--etcd", endpoint, "--ca", filepath.Join(f.Dir, "{cluster}-0.crt"), "--token-file", filepath.Join(f.Dir, "fleet.token"))
+	r := readFleetStatus(t, "--etcd", endpoint, "--ca", filepath.Join(f.Dir, "{cluster}-0.crt"), "--token-file", filepath.Join(f.Dir, "fleet.token"))
 	if got := healthList(r); got != "old=unknown shop=ok" {
 		t.Fatal(got)
 	}
 	wantContains(t, r.Clusters[0].Attention[0].Detail, "no agent has published its address")
 
-	r = fleetReport(t, "--etcd", endpoint+"-missing", "--agent-timeout", "50ms", "--label", "tier=gold")
+	r = readFleetStatus(t, "--etcd", endpoint+"-missing", "--agent-timeout", "50ms", "--label", "tier=gold")
 	if got := healthList(r); got != "(etcd)=unknown" {
 		t.Errorf("with an unreachable etcd: %s", got)
 	}
