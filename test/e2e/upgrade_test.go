@@ -57,6 +57,9 @@ func testUpgradeAndDowngrade(t *testing.T, l *lab.Lab, first string) {
 	}
 	defer c.Stop()
 
+	// The fleet commands must understand the agents of the first release.
+	fleetConsole{Lab: l}.waitUntilListed(t, primary, "--sockets", filepath.Dir(l.ControlSocket(primary)))
+
 	installAgentBinary(t, testEnv.binary, l.AgentBinary)
 	restart(others[0], primary, others[1])
 	waitForLeaseVoters(t, l, len(l.Nodes()))
