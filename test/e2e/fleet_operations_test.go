@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -129,6 +132,17 @@ func (f labFleet) waitForAllStatuses(t *testing.T, what string, nodes []string, 
 	}
 }
 
+// waitForMaintenance waits until all agents report that exactly the given nodes are in maintenance.
+func (f labFleet) waitForMaintenance(t *testing.T, nodes ...string) {
+	t.Helper()
+	f.waitForAllStatuses(t, fmt.Sprintf("%q are in maintenance", nodes), f.clusters[0].Nodes(), func(st api.Status) error {
+		if !slices.EqualFunc(st.Maintenance, nodes, func(m cluster.Maintenance, n string) bool { return string(m.Node) == n }) {
+			return fmt.Errorf("in maintenance: %v", st.Maintenance)
+		}
+		return nil
+	})
+}
+
 func (f labFleet) primaries(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -166,10 +180,18 @@ func assertOneSwitchover(t *testing.T, r operation.Result, from string) {
 	}
 }
 
-// TestFleetOperations_LoseNoWrites operates four database clusters that share three hosts. It does
-// not run in parallel with other labs, because twelve servers and agents occupy a small machine.
+// fleetSizeVar is the environment variable with which make bench-evacuation sets the number of clusters.
+const fleetSizeVar = "BATON_E2E_CLUSTERS"
+
+// TestFleetOperations_LoseNoWrites operates at least four database clusters that share three hosts.
+// It does not run in parallel with other labs, because twelve servers and agents occupy a small machine.
 func TestFleetOperations_LoseNoWrites(t *testing.T) {
-	clusters := []*lab.Lab{startLab(t, lab.Options{}), nil, nil, nil}
+	size, err := strconv.Atoi(cmp.Or(os.Getenv(fleetSizeVar), "4"))
+	if err != nil || size < 4 {
+		t.Fatalf("%s=%q is not a number of at least 4", fleetSizeVar, os.Getenv(fleetSizeVar))
+	}
+	clusters := make([]*lab.Lab, size)
+	clusters[0] = startLab(t, lab.Options{})
 	var starting errgroup.Group
 	for i := 1; i < len(clusters); i++ {
 		starting.Go(func() (err error) {
@@ -187,6 +209,7 @@ func TestFleetOperations_LoseNoWrites(t *testing.T) {
 	})
 	f := newLabFleet(t, clusters...)
 	_ = t.Run("pause", func(t *testing.T) { testFleetPause(t, f) }) &&
+		t.Run("two operators", func(t *testing.T) { testSimultaneousEvacuations(t, newLabFleet(t, clusters[0])) }) &&
 		t.Run("rolling restart", func(t *testing.T) { testRollingRestart(t, newLabFleet(t, clusters[:2]...)) }) &&
 		t.Run("evacuation of a host", func(t *testing.T) { testHostEvacuation(t, f) }) &&
 		t.Run("loss of a host", func(t *testing.T) { testHostLossIsReported(t, f) })
@@ -218,6 +241,30 @@ func testFleetPause(t *testing.T, f labFleet) {
 	mustRunBaton(t, manual, "db1", "resume")
 }
 
+// testSimultaneousEvacuations evacuates two hosts of three at the same moment. At most one evacuation
+// may succeed, and one that does not must leave no node in maintenance.
+func testSimultaneousEvacuations(t *testing.T, f labFleet) {
+	l := f.clusters[0]
+	hosts := replicaNames(l, currentPrimary(t, l))
+	args, exitCodes := make([][]string, len(hosts)), make([]int, len(hosts))
+	for i, host := range hosts {
+		args[i] = f.waitForPlan(t, "evacuate", "--host", l.HostAddress(host))
+	}
+	var operators sync.WaitGroup
+	for i := range hosts {
+		operators.Go(func() { _, exitCodes[i] = f.run(t, args[i]...) })
+	}
+	operators.Wait()
+	if exitCodes[0] == 0 && exitCodes[1] == 0 {
+		t.Fatal("both evacuations succeeded")
+	}
+	if i := slices.Index(exitCodes, 0); i >= 0 {
+		f.waitForMaintenance(t, hosts[i])
+		f.mustRun(t, 0, f.waitForPlan(t, "return", "--host", l.HostAddress(hosts[i]))...)
+	}
+	f.waitForMaintenance(t)
+}
+
 // testRollingRestart kills the first run while a server is stopped. The same command line must
 // finish the work.
 func testRollingRestart(t *testing.T, f labFleet) {
@@ -231,12 +278,7 @@ func testRollingRestart(t *testing.T, f labFleet) {
 		if _, code := f.run(t, args...); code != -1 {
 			t.Fatalf("the first run was not killed: exit code %d", code)
 		}
-		noError(t, waitStatus(testContext(t), canary, "all nodes know the maintenance", canary.Nodes(), func(st api.Status) error {
-			if len(st.Maintenance) != 1 || string(st.Maintenance[0].Node) != interruptAt {
-				return fmt.Errorf("in maintenance: %v", st.Maintenance)
-			}
-			return nil
-		}))
+		newLabFleet(t, canary).waitForMaintenance(t, interruptAt)
 		for name, r := range f.mustRun(t, 0, args...) {
 			assertOneSwitchover(t, r, before[name])
 		}
@@ -276,12 +318,7 @@ func testHostEvacuation(t *testing.T, f labFleet) {
 				t.Errorf("%s is not evacuated: %+v", name, r)
 			}
 		}
-		f.waitForAllStatuses(t, "the maintenance is known", hosts.Nodes(), func(st api.Status) error {
-			if len(st.Maintenance) != 1 {
-				return fmt.Errorf("in maintenance: %v", st.Maintenance)
-			}
-			return nil
-		})
+		f.waitForMaintenance(t, host)
 		for _, r := range f.mustRun(t, 3, "evacuate", "--host", hosts.HostAddress(others[0]), "--yes") {
 			if r.State != operation.StateRefused || r.Changed || !strings.Contains(r.Problem, "would not survive") {
 				t.Errorf("the evacuation of a second host of three was not refused: %+v", r)

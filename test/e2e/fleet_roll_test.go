@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/internal/fleet/operation"
@@ -71,12 +70,7 @@ func TestFleetOperations_WorkOnServiceCluster(t *testing.T) {
 
 	active = currentPrimary(t, l)
 	assertOneSwitchover(t, f.mustRun(t, 0, f.waitForPlan(t, "evacuate", "--host", l.HostAddress(active))...)[l.ClusterName()], active)
-	f.waitForAllStatuses(t, "the maintenance is known", l.Nodes(), func(st api.Status) error {
-		if len(st.Maintenance) != 1 {
-			return fmt.Errorf("in maintenance: %v", st.Maintenance)
-		}
-		return nil
-	})
+	f.waitForMaintenance(t, active)
 	if r := f.mustRun(t, 0, f.waitForPlan(t, "return", "--host", l.HostAddress(active))...)[l.ClusterName()]; r.State != operation.StateDone || len(r.Maintenance) > 0 {
 		t.Errorf("the node has not returned: %+v", r)
 	}
