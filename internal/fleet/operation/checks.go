@@ -7,6 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/fleet"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
@@ -171,6 +172,12 @@ func noCandidate(st api.Status, excluded []cluster.NodeName) step {
 		reasons = []string{preview.Refused}
 	}
 	return waitStep("%s", withReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
+}
+
+// canSelectNodes reports whether the status shows which nodes are at a place. An agent of an earlier
+// version reports no addresses.
+func canSelectNodes(st api.Status, place fleet.Filter) bool {
+	return place.CanEvaluate(fleet.Observation{Status: st})
 }
 
 func agentTooOld(st api.Status) step {

@@ -59,7 +59,7 @@ func (e Evacuation) next(v view, p progress) step {
 	hasBegun := slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return hasMarker(m.Why, marker) })
 	mustMove := slices.Contains(selected, st.Primary)
 	switch {
-	case e.Place.Host != "" && nodeNamed(st, st.Node).Address == "":
+	case !canSelectNodes(st, e.Place):
 		return agentTooOld(st)
 	case len(selected) == 0:
 		return step{}

@@ -80,6 +80,9 @@ func (r Roll) forecastsNeeded(st api.Status, p progress) (sets [][]cluster.NodeN
 
 func (r Roll) next(v view, p progress) step {
 	st, pending := v.Status, r.pendingNodes(v.Status, p)
+	if !canSelectNodes(st, r.Place) {
+		return agentTooOld(st)
+	}
 	if len(pending) == 0 && p.command.node == "" {
 		// An earlier run may have stopped while its last node was catching up.
 		s, _ := awaitNodes(st, r.MaxLag, func(n api.NodeStatus) bool { return r.selects(n) })

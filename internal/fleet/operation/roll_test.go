@@ -161,6 +161,14 @@ func TestRoll_AcceptsDelayedReplicaAndLimitsNodesToHost(t *testing.T) {
 	f.assertChanges(t, rollChanges("shop")[:3]...)
 }
 
+func TestRoll_RefusesHostIfAgentReportsNoAddresses(t *testing.T) {
+	f, goal := newThreeNodeFleet("shop"), newRoll(1)
+	f.clusters[0].isOldAgent = true
+	goal.Place = fleet.Filter{Host: addressOf("db2")}
+	assertResults(t, f.execute(t, goal, Options{}), "shop refused: upgrade Baton")
+	f.assertChanges(t)
+}
+
 func TestRoll_WaitsWhileReplicaCatchesUpAndStopsIfItDoesNot(t *testing.T) {
 	for isCatchingUp, want := range map[bool]string{true: "shop done", false: "shop timed-out: db2 lags by"} {
 		f := newThreeNodeFleet("shop")
