@@ -37,7 +37,7 @@
 #   make test-examples       10 min  the Ansible role, the cloud-init example and the migration from keepalived
 #   make test-load           hours   the load tests at production size (ONLY=SaturatedHost)
 #   make test-all            hours   every test and every fault REPEAT=10 times, on all server versions
-#   make sim                 25 min  simulate clusters under random faults (SEEDS=1000 FROM=0)
+#   make sim                 30 min  simulate clusters under random faults (SEEDS=1000 FROM=0)
 #   make sim-mutants         20 min  check that the simulator detects every injected bug
 #
 # Benchmarks (FLAVOR=mysql, RUNS=3)
@@ -325,6 +325,8 @@ FROM  ?= 0
 sim:
 	$(GO) run ./test/sim/run -seeds $(SEEDS) -from $(FROM)
 	$(GO) run ./test/sim/run -service -seeds $(SEEDS) -from $(FROM)
+	$(GO) run ./test/sim/run -recovery -seeds $(SEEDS) -from $(FROM)
+	$(GO) run ./test/sim/run -recovery -service -seeds $(SEEDS) -from $(FROM)
 
 sim-mutants:
 	BATON_MUTANTS=1 $(RUN_TESTS) -v ./test/sim/mutants -- -count 1 -timeout 2h

@@ -114,6 +114,9 @@ func (h *host) startAgent() {
 		}
 	}
 
+	if w.recovery != nil {
+		a.watchGenerations()
+	}
 	a.runEvery(s.PollInterval()/2, a.pollStoreIfIdle)
 	a.runEvery(s.HeartbeatInterval, a.sendHeartbeats)
 	a.sendHeartbeats()
@@ -237,11 +240,11 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 	}
 	a.swapping = true
 	for _, q := range out.Refused {
-		a.w.store.call(a, opPutRequest, a.w.settings.GracePeriod()/2, func() (cluster.Revision, error) {
-			if _, there := a.w.store.requests[q.ID]; !there {
+		a.h.store.call(a, opPutRequest, a.w.settings.GracePeriod()/2, func() (cluster.Revision, error) {
+			if _, there := a.h.store.requests[q.ID]; !there {
 				return 0, errRevisionConflict
 			}
-			return a.w.store.putRequest(q)
+			return a.h.store.putRequest(q)
 		}, func(cluster.Revision, error) {})
 	}
 
@@ -261,8 +264,8 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 		}
 		key = &value
 	}
-	a.w.store.call(a, opSwapRecord, a.w.settings.GracePeriod()/2,
-		a.w.store.swapRecord(a.h, tickResult.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.DoneRequests), func(rev cluster.Revision, err error) {
+	a.h.store.call(a, opSwapRecord, a.w.settings.GracePeriod()/2,
+		a.h.store.swapRecord(a.h, tickResult.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.DoneRequests), func(rev cluster.Revision, err error) {
 			a.swapping = false
 			switch {
 			case err == nil:
@@ -290,7 +293,7 @@ func (a *agent) writeFact() {
 	}
 	f := *a.facts.next
 	a.facts.next, a.facts.busy = nil, true
-	a.w.store.call(a, opPutFact, 2*a.w.settings.StoreTimeout, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
+	a.h.store.call(a, opPutFact, 2*a.w.settings.StoreTimeout, a.h.store.putFact(f), func(rev cluster.Revision, err error) {
 		a.facts.busy = false
 		if err == nil {
 			a.n.Cache.UpdateFact(f.Node, f, rev, a.h.clock())
@@ -311,7 +314,7 @@ func (a *agent) writeView() {
 	}
 	v := *a.views.next
 	a.views.next, a.views.busy = nil, true
-	a.w.store.call(a, opPutView, 2*a.w.settings.StoreTimeout, a.w.store.putView(v), func(_ cluster.Revision, err error) {
+	a.h.store.call(a, opPutView, 2*a.w.settings.StoreTimeout, a.h.store.putView(v), func(_ cluster.Revision, err error) {
 		a.views.busy = false
 		if err == nil {
 			a.writeView()
@@ -350,7 +353,7 @@ func (a *agent) renewLease() {
 		return
 	}
 	sent := a.h.clock()
-	a.w.store.call(a, opRenewLease, a.w.settings.StoreTimeout, a.w.store.renewLease(a.h, r, sent),
+	a.h.store.call(a, opRenewLease, a.w.settings.StoreTimeout, a.h.store.renewLease(a.h, r, sent),
 		func(rev cluster.Revision, err error) {
 			if err != nil {
 				a.tick()
@@ -380,7 +383,7 @@ func (a *agent) pollStoreIfIdle() {
 // readLeaseKey reads the lease key from the store.
 func (a *agent) readLeaseKey() {
 	var seen storeEntry[cluster.Lease]
-	a.w.store.call(a, opRead, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
+	a.h.store.call(a, opRead, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.h.store.lease; return 0, nil },
 		func(_ cluster.Revision, err error) {
 			if err != nil {
 				a.storeLiveness.RecordFailure()

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -13,6 +14,8 @@ type clientWrite struct {
 	ackedBy cluster.NodeName
 	ackedAt int64
 	size    txnCost
+	// mayBeLost is true if the guarantees allow baton recover to lose this write.
+	mayBeLost bool
 }
 
 // client is a simulated client that writes continuously, usually to the host that has the VIP.
@@ -33,7 +36,11 @@ func (c *client) pickTarget() *host {
 	if !c.w.scripted && c.w.withProbability(0.1) { // some clients connect directly to a server, bypassing the VIP
 		return c.w.nodes[c.w.rng.IntN(len(c.w.nodes))]
 	}
-	for _, h := range c.w.nodes {
+	nodes := c.w.nodes
+	if r := c.w.recovery; r != nil && c.w.withProbability(0.5) { // both sites have clients
+		nodes = slices.Concat(r.minority, r.majority)
+	}
+	for _, h := range nodes {
 		if _, announced := h.vipStatus(); announced && c.w.net.isConnected(c.hostIndex, h.i) {
 			return h
 		}
@@ -77,6 +84,8 @@ func (c *client) writeNext() {
 // acknowledge records that the commit response for a write was sent to the client.
 func (w *world) acknowledge(v *clientWrite, h *host) {
 	v.acked, v.ackedBy, v.ackedAt = true, h.name, w.now
+	v.mayBeLost, h.lastAckAt = w.mayLoseInRecovery(h), w.now
+	w.checkStrictAck(v, h)
 	w.result.AckedWrites++
 	w.longestOutage = max(w.longestOutage, w.now-w.chaos.lastAckAt)
 	w.chaos.lastAckAt = w.now

@@ -14,7 +14,11 @@ type host struct {
 	w      *world
 	i      int
 	name   cluster.NodeName
+	site   string
 	isData bool
+	// store is the store that the host's agent uses. It differs from the world's store if the cluster
+	// was recovered without this host.
+	store *store
 
 	up        bool
 	clockRate float64 // speed of the host's clock relative to simulated time
@@ -32,6 +36,8 @@ type host struct {
 	agentStarts      int                                  // number of agent starts
 	settingsOverride *cluster.Settings                    // settings for the next agent; nil means the world's settings
 	persistedEpoch   cluster.Epoch                        // newest epoch stored on disk
+	supersededBy     cluster.Generation                   // higher generation stored on disk; 0 if there is none
+	lastAckAt        int64                                // when the server last acknowledged a write to a client
 	grants           map[cluster.NodeName]cluster.Instant // expiry time of each voter's lease grant to this host
 	peerPortBlocks   int                                  // number of active faults that block the agent's peer port
 	hasOldAgent      bool                                 // the agent is an old version without peer connections
@@ -63,7 +69,7 @@ type vipState struct {
 }
 
 func newHost(w *world, i int, n cluster.Node) *host {
-	h := &host{w: w, i: i, name: n.Name, isData: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
+	h := &host{w: w, i: i, name: n.Name, site: n.Site, isData: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
 	h.clockRate = 1 + (w.rng.Float64()-0.5)*0.98*w.settings.Drift
 	h.bootAt = -int64(w.randomDuration(time.Minute, time.Hour))
 	switch {
@@ -185,7 +191,9 @@ func (h *host) extendLease(until cluster.Instant) {
 	if h.gate.until = until; h.gate.mode != reconcile.GateClientsPaused {
 		h.gate.mode = reconcile.GateOpenLeased
 	}
-	h.w.checkGrant(h, until)
+	if !h.isLost() { // the check reads the current store
+		h.w.checkGrant(h, until)
+	}
 	if bound, _ := h.vipStatus(); bound {
 		h.vip.until = h.vipExpiry(until)
 	}
@@ -231,7 +239,7 @@ func (h *host) start() {
 	}
 	h.w.trace(string(h.name), "host booted")
 	h.up, h.bootAt, h.grants = true, h.w.now, nil // the monotonic clock restarts from zero
-	delete(h.w.store.lastRenewalSent, h.name)
+	delete(h.store.lastRenewalSent, h.name)
 	h.startAgent()
 	if h.isData {
 		h.w.scheduleAfter(h.w.randomDuration(200*time.Millisecond, 2*time.Second), h.startServer)
@@ -262,5 +270,5 @@ func (h *host) killAgent() {
 		h.agent = nil
 		h.w.trace(string(h.name), "agent killed")
 	}
-	h.w.store.watches[h.i].broken = true
+	h.store.watches[h.i].broken = true
 }

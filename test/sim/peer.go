@@ -11,7 +11,7 @@ import (
 
 // hasPeerLink reports whether the agents of two hosts can communicate directly.
 func (w *world) hasPeerLink(a, b *host) bool {
-	return a.agent != nil && b.agent != nil && a.peerPortBlocks == 0 && b.peerPortBlocks == 0 && !a.hasOldAgent && !b.hasOldAgent && w.params.hasPeerLinks
+	return a.agent != nil && b.agent != nil && a.store == b.store && a.peerPortBlocks == 0 && b.peerPortBlocks == 0 && !a.hasOldAgent && !b.hasOldAgent && w.params.hasPeerLinks
 }
 
 // sendToPeer sends a message directly to the agent of another host. The message may be lost, or may
@@ -36,7 +36,7 @@ func (a *agent) sendToPeer(o *host, handle func(*agent)) {
 		return
 	}
 	w.scheduleAfter(late, func() {
-		if o.up && o.agent != nil && o.peerPortBlocks == 0 && !o.hasOldAgent {
+		if o.up && o.agent != nil && o.store == a.h.store && o.peerPortBlocks == 0 && !o.hasOldAgent {
 			o.agent.deliver(func() { handle(o.agent) })
 		}
 	})

@@ -14,6 +14,7 @@ type Summary struct {
 	Runs, Steps, Switches, RenewalsWithoutStore, VoterRenewals, AckedWrites, LostWrites, Backfilled, Recloned, Rewound, Forced int
 
 	Service     bool // the runs simulated service clusters
+	Recovery    bool // the runs simulated baton recover
 	Readiness   ReadinessProbes
 	VirtualTime time.Duration
 	Coverage    map[Fault]map[cluster.Phase]int
@@ -23,7 +24,7 @@ type Summary struct {
 // Add adds the result of one run to the summary.
 func (s *Summary) Add(r Result) {
 	s.Runs++
-	s.Service = r.Service
+	s.Service, s.Recovery = r.Service, r.Recovery
 	s.Steps += r.Steps
 	s.Switches += r.Switches
 	s.RenewalsWithoutStore += r.RenewalsWithoutStore
@@ -93,6 +94,13 @@ func (s *Summary) String(took time.Duration) string {
 
 // faults returns all faults that the runs may inject.
 func (s *Summary) faults() []Fault {
+	if s.Recovery {
+		var all []Fault
+		for _, c := range recoveryCases {
+			all = append(all, c.name)
+		}
+		return all
+	}
 	if !s.Service {
 		return slices.Concat(randomFaults[:], []Fault{ServerStop, SiteCrash, TimingChange}, allLeaseFaults, allRoutineOps, allLoads)
 	}
@@ -106,8 +114,8 @@ func (s *Summary) faults() []Fault {
 // FormatFailure reruns a failed seed with tracing, and returns the violation together with the last
 // lines of the trace.
 func FormatFailure(r Result, lines int) string {
-	again := Run(Options{Seed: r.Seed, Service: r.Service, Trace: true})
+	again := Run(Options{Seed: r.Seed, Service: r.Service, Recovery: r.Recovery, Trace: true})
 	t := again.Trace[max(0, len(again.Trace)-lines):]
-	return fmt.Sprintf("seed %d: %s\n%s\nBROKEN by seed %d: %s\nfull trace: go run ./test/sim/run -service=%t -seed %d -trace\n",
-		r.Seed, again.Description, strings.Join(t, "\n"), r.Seed, again.Violation, r.Service, r.Seed)
+	return fmt.Sprintf("seed %d: %s\n%s\nBROKEN by seed %d: %s\nfull trace: go run ./test/sim/run -service=%t -recovery=%t -seed %d -trace\n",
+		r.Seed, again.Description, strings.Join(t, "\n"), r.Seed, again.Violation, r.Service, r.Recovery, r.Seed)
 }

@@ -180,7 +180,7 @@ func (b *routineOps) checkJoinWait(r cluster.Record) {
 	w := b.w
 	p := w.hostByName(r.Primary)
 	if r.Joining == "" || r.Phase != cluster.PhaseSteady || len(r.CurrentAckQuorum().Members) > 0 ||
-		w.settings.OnEmptyAckSet == cluster.EmptyAckSetWait || p == nil || !w.isHostHealthy(p) || w.hasRecentLargeTransaction() {
+		w.settings.WaitsOnEmptyAckSet() || p == nil || !w.isHostHealthy(p) || w.hasRecentLargeTransaction() {
 		return
 	}
 	most := 2*w.settings.AckLeaveTimeout + 2*time.Second

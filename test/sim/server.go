@@ -174,7 +174,7 @@ func (s *server) resetLogCache() {
 // isOnAckSetMember reports whether an ack set member other than the two excluded ones has the
 // transaction.
 func (w *world) isOnAckSetMember(t txn, but *server, nor *host) bool {
-	members := w.store.record.value.CurrentAckQuorum().Members
+	members := but.h.store.record.value.CurrentAckQuorum().Members
 	if len(members) == 0 {
 		return false // without an ack set, a commit is durable before the client gets its response
 	}
@@ -284,7 +284,11 @@ func (s *server) setReadOnly(on bool, wait time.Duration, done func(error)) {
 	if !on {
 		s.readOnly = false
 		s.trace("writable")
-		s.w.checkNoAckedWriteLost(s)
+		if r := s.w.recovery; r != nil && r.generation != 0 {
+			s.w.checkRecoveredWrites(s)
+		} else {
+			s.w.checkNoAckedWriteLost(s)
+		}
 		done(nil)
 		return
 	}
@@ -366,6 +370,9 @@ func (s *server) fact() (cluster.ServerFact, string) {
 		f.Replica.Started, f.Replica.Receiver, f.Replica.Applier = r.started, r.connected, r.applierRunning && r.lastError == ""
 		f.Replica.Received, f.Replica.Error = s.receivedGTIDs(), r.lastError
 		f.Replica.Backlog = s.backlog()
+		if _, isNode := s.h.baseSettings().Node(r.source.name); !isNode { // the cluster was recovered without the source
+			f.Replica.Source, f.Replica.Foreign, f.Replica.ExternalSource = "", string(r.source.name), string(r.source.name)
+		}
 		if s.applierBroken {
 			f.Replica.Applier, f.Replica.Broken, f.Replica.Error = false, true, errDuplicateEntry.Error()
 		}

@@ -22,6 +22,8 @@ type Options struct {
 	Seed uint64
 	// Service simulates a service cluster instead of a database cluster.
 	Service bool
+	// Recovery simulates the loss of the majority site and baton recover, instead of random faults.
+	Recovery bool
 	// Trace enables a human-readable log of all significant events.
 	Trace bool
 }
@@ -30,6 +32,7 @@ type Options struct {
 type Result struct {
 	Seed                 uint64
 	Service              bool
+	Recovery             bool
 	Description          string // one-line description of the cluster and its settings
 	Steps                int    // delivered events that ran Decide and Reconcile
 	Events               int
@@ -72,6 +75,7 @@ type world struct {
 	reportedLost     map[*clientWrite]bool // lost writes that were reported before their binlog was discarded
 	chaos            faultInjector
 	routineOps       *routineOps      // nil if the run has no routine operations
+	recovery         *recovery        // nil unless the run loses its majority site
 	scripted         bool             // no random faults; only a script injects faults
 	recordReasons    []cluster.Reason // reasons for all record changes, in order
 	longestOutage    int64            // longest time between two acknowledged client writes
@@ -92,6 +96,10 @@ type world struct {
 // then checks the readiness verdict.
 func Run(o Options) Result {
 	w := newWorld(o)
+	if o.Recovery {
+		w.runRecovery(o)
+		return w.result
+	}
 	if o.Service {
 		w.runService(o.Seed)
 		return w.result
@@ -118,7 +126,7 @@ func (w *world) runAndCheckReadiness() {
 
 func newWorld(o Options) *world {
 	w := &world{reportedLost: map[*clientWrite]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
-	w.result = Result{Seed: o.Seed, Service: o.Service, Coverage: map[Fault]map[cluster.Phase]int{}}
+	w.result = Result{Seed: o.Seed, Service: o.Service, Recovery: o.Recovery, Coverage: map[Fault]map[cluster.Phase]int{}}
 	return w
 }
 
@@ -160,7 +168,11 @@ func (w *world) runNextEvent() {
 	w.now = max(w.now, e.at)
 	w.result.Events++
 	e.do()
-	w.checkInvariants()
+	if w.hasTwoGenerations() {
+		w.checkOneWriterAcrossGenerations()
+	} else {
+		w.checkInvariants()
+	}
 }
 
 // event is a function scheduled to run at a point in virtual time.

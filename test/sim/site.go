@@ -36,6 +36,7 @@ func (w *world) assignSites(seed uint64, shape string) {
 	for i, site := range strings.Fields(at) {
 		s.Nodes[i].Site = site
 	}
+	s.StrictAcrossSites = s.RequiresRemoteAck() && rand.New(rand.NewPCG(seed, 0x5791c7)).IntN(3) == 0
 }
 
 // describeSites returns the sites of the nodes as text, or "" if no sites are configured.
@@ -49,7 +50,7 @@ func (w *world) describeSites() string {
 	if len(at) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" in %s (across sites: %t)", strings.Join(at, " "), w.settings.RequiresRemoteAck())
+	return fmt.Sprintf(" in %s (across sites: %t, strict: %t)", strings.Join(at, " "), w.settings.RequiresRemoteAck(), w.settings.StrictAcrossSites)
 }
 
 // hostsInSiteOf returns all hosts in the same site as node n.

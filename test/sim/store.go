@@ -37,6 +37,8 @@ type storeEntry[T any] struct {
 // available while its leader can reach a quorum. A host that cannot reach the leader cannot use the
 // store.
 type store struct {
+	generation cluster.Generation // 0 unless baton recover has started this store
+
 	w       *world
 	rev     cluster.Revision
 	members []*host
@@ -80,17 +82,25 @@ type watchEvent struct {
 	requests          map[string]storeEntry[cluster.Request]
 }
 
+// newStore starts the first store of a run.
 func newStore(w *world) *store {
+	if external := w.params.externalStoreHosts; external > 0 {
+		return startStore(w, w.nodes[len(w.nodes)-external:], w.nodes)
+	}
+	return startStore(w, w.nodes, w.nodes)
+}
+
+// startStore starts an empty store on the members, and makes the given hosts use it.
+func startStore(w *world, members, users []*host) *store {
 	s := &store{w: w, rev: 1, facts: map[cluster.NodeName]storeEntry[cluster.Fact]{},
 		views:    map[cluster.NodeName]storeEntry[cluster.View]{},
 		requests: map[string]storeEntry[cluster.Request]{}, watches: make([]storeWatch, len(w.nodes)),
 		lastContact: make([]int64, len(w.nodes)), accessBlocks: make([]int, len(w.nodes)),
 		lastRenewalSent: map[cluster.NodeName]cluster.Instant{}}
-	s.members = w.nodes
-	if external := w.params.externalStoreHosts; external > 0 {
-		s.members = w.nodes[len(w.nodes)-external:]
+	s.members, s.leader = members, members[0].i
+	for _, h := range users {
+		h.store = s
 	}
-	s.leader = s.members[0].i
 	for i := range s.watches {
 		s.watches[i].broken = true
 	}
@@ -100,7 +110,7 @@ func newStore(w *world) *store {
 
 // maintain periodically elects a leader if needed and restores broken watches.
 func (s *store) maintain() {
-	if !s.isAvailable() {
+	if !s.isAvailable() && s == s.w.store {
 		s.w.chaos.lastStoreFaultAt = s.w.now
 		s.w.checkServesWithoutStore()
 	}
@@ -158,7 +168,7 @@ func (s *store) isAvailable() bool {
 
 // isReachableFrom reports whether the store is available and host i can reach its leader.
 func (s *store) isReachableFrom(i int) bool {
-	return s.isAvailable() && s.w.nodes[i].up && s.accessBlocks[i] == 0 && s.w.net.isConnected(i, s.leader)
+	return s.isAvailable() && s.w.nodes[i].store == s && s.w.nodes[i].up && s.accessBlocks[i] == 0 && s.w.net.isConnected(i, s.leader)
 }
 
 // snapshot returns a copy of the entire content of the store.
@@ -258,7 +268,7 @@ func (s *store) commitDelay() time.Duration {
 		}
 	}
 	slices.Sort(all)
-	if most := len(s.members)/2 - 1; most < len(all) {
+	if most := len(s.members)/2 - 1; most >= 0 && most < len(all) {
 		return all[most]
 	}
 	return time.Millisecond
@@ -305,7 +315,11 @@ func (s *store) swapRecord(h *host, prev cluster.Revision, lease *cluster.Revisi
 		}
 		s.broadcast(n)
 		s.w.recordReasons = append(s.w.recordReasons, why)
-		s.w.checkRecordChange(before, next)
+		if s == s.w.store {
+			s.w.checkRecordChange(before, next)
+		} else {
+			s.w.trace("OLD", "epoch %d %s, primary %s: %s, %s", next.Epoch, next.Phase, next.Primary, next.Reason, next.Detail)
+		}
 		return e.rev, nil
 	}
 }

@@ -42,7 +42,7 @@ func All() []Mutant {
 	// older epoch. This edit disables it.
 	notAcknowledged := []Edit{{"!known.Contains(f.ackedButUnappliedGTIDs(r))", "false"}}
 
-	return append(serviceMutants(), []Mutant{
+	return append(append(serviceMutants(), recoveryMutants()...), []Mutant{
 		{"lag ignores received but unapplied transactions", "node/measure.go",
 			"n.PrimaryHistory.MeasureLag(replica.Executed, replica.at)", "n.PrimaryHistory.MeasureLag(replica.Transactions(), replica.at)", 0, nil},
 		{"node measures lag from its stale published position", "node/measure.go",

@@ -80,7 +80,7 @@ func detectMutant(t *testing.T, core string, m Mutant) string {
 	}
 	for seed := m.Seed; seed < m.Seed+maxSeeds; seed += 10 {
 		if found := runSimulator(t, binary, "-from", strconv.FormatUint(seed, 10), "-seeds", "10", "-lines", "1",
-			"-service="+strconv.FormatBool(m.IsForService())); found != "" {
+			"-service="+strconv.FormatBool(m.IsForService()), "-recovery="+strconv.FormatBool(m.IsForRecovery())); found != "" {
 			return found
 		}
 	}

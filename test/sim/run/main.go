@@ -5,6 +5,7 @@
 //	go run ./test/sim/run -seeds 1000
 //	go run ./test/sim/run -seed 1104 -trace
 //	go run ./test/sim/run -service -seeds 1000
+//	go run ./test/sim/run -recovery -seeds 100
 //	go run ./test/sim/run -story "store outage" -seeds 20
 package main
 
@@ -26,6 +27,7 @@ func main() {
 	from := flag.Uint64("from", 0, "first seed to run")
 	seed := flag.Int64("seed", -1, "run only this seed")
 	service := flag.Bool("service", false, "simulate service clusters instead of database clusters")
+	recovery := flag.Bool("recovery", false, "simulate the loss of the majority site and baton recover, instead of random faults")
 	trace := flag.Bool("trace", false, "print the full trace of each seed")
 	lines := flag.Int("lines", 60, "number of trace lines to print for a failed seed")
 	story := flag.String("story", "", "run only this scripted story, once per seed; use ? to list the stories")
@@ -50,7 +52,7 @@ func main() {
 	if *story != "" {
 		failed = runStory(*story, *from, *seeds, *trace)
 	} else {
-		failed = runSeeds(*from, *seeds, *service, *trace, *lines)
+		failed = runSeeds(sim.Options{Seed: *from, Service: *service, Recovery: *recovery, Trace: *trace}, *seeds, *lines)
 	}
 
 	if *profile != "" {
@@ -95,12 +97,13 @@ func runStory(name string, from, seeds uint64, trace bool) (failed bool) {
 	return failed
 }
 
-func runSeeds(from, seeds uint64, service, trace bool, lines int) (failed bool) {
+// runSeeds runs consecutive seeds, starting at o.Seed, and reports whether any run failed.
+func runSeeds(o sim.Options, seeds uint64, lines int) (failed bool) {
 	var sum sim.Summary
-	for s := from; s < from+seeds; s++ {
-		r := sim.Run(sim.Options{Seed: s, Service: service, Trace: trace})
+	for end := o.Seed + seeds; o.Seed < end; o.Seed++ {
+		r := sim.Run(o)
 		sum.Add(r)
-		if trace {
+		if o.Trace {
 			fmt.Println(strings.Join(r.Trace, "\n"))
 		} else if r.Violation != "" {
 			fmt.Println(sim.FormatFailure(r, lines))

@@ -1,0 +1,45 @@
+package mutants
+
+import "strings"
+
+// recoveryPrefix begins the name of every mutant that the runs with baton recover detect.
+const recoveryPrefix = "recovery: "
+
+// IsForRecovery reports whether the mutant must be tested with the runs that lose their majority site.
+func (m Mutant) IsForRecovery() bool {
+	return strings.HasPrefix(strings.TrimPrefix(m.Name, servicePrefix), recoveryPrefix)
+}
+
+// recoveryMutants returns the mutants of the rules for generations, and of strict mode.
+func recoveryMutants() []Mutant {
+	// The seed selects the case in which the mutant does its damage.
+	mutant := func(seed uint64, name, file, old, replacement string) Mutant {
+		return Mutant{Name: recoveryPrefix + name, File: file, Old: old, New: replacement, Seed: seed}
+	}
+	forService := func(m Mutant) Mutant { m.Name = servicePrefix + m.Name; return m }
+	return []Mutant{
+		mutant(3, "majority site elects a primary in isolation", "node/restartrule.go",
+			"return n.Settings.IsAtMajoritySite(n.Self) &&", "return false &&"),
+		mutant(4, "confirmation never expires", "node/restartrule.go",
+			" || now.Sub(n.confirmation.at) > confirmationLifetime", ""),
+		mutant(1, "lease votes do not confirm a node", "node/restartrule.go",
+			"if s.Lease.IsValid(r.Epoch, s.Now) || inheritsLease ||", "if inheritsLease && false ||").withEdit("max(c.at, s.Vote.GrantedAt)", "c.at"),
+		forService(mutant(3, "restarted active node takes the lease in isolation", "reconcile/reconcile.go",
+			"if in.AwaitsOtherSite && plan.Lease != 0 {", "if false {")),
+		mutant(1, "lost node ignores a higher generation", "node/generation.go",
+			"if g <= n.Cache.NewestEpoch.Generation() {", "if g <= n.Cache.NewestEpoch.Generation() || n.Cache.Record.HasPrimary() {"),
+		mutant(2, "primary ignores a higher generation in an endpoint", "node/generation.go",
+			"if r.Primary != n.Self || observed", "if r.Primary == n.Self || observed"),
+		mutant(5, "two recovered sites get the same generation", "cluster/generation.go",
+			"Generation(max(rank, 0))", "Generation(min(rank, 0))"),
+		mutant(8, "local replica acknowledges in strict mode", "decide/ackset.go",
+			"		if w.isForbiddenInAckSet(n) {\n", "		if false {\n"),
+		mutant(8, "commits continue without a replica in strict mode", "cluster/sites.go",
+			"EmptyAckSetWait || s.IsStrictAcrossSites()", "EmptyAckSetWait"),
+	}
+}
+
+func (m Mutant) withEdit(old, replacement string) Mutant {
+	m.ExtraEdits = append(m.ExtraEdits, Edit{old, replacement})
+	return m
+}
