@@ -253,7 +253,8 @@ catalogue: {table: "a b"}
 	for args, want := range map[string]string{
 		"--cluster shpo": "the fleet has no cluster shpo", "--host db1": "is not an IP address", "--label gold": "is not a label", "--site=": "--site is empty",
 		"--server https://127.0.0.1:1": "does not take --server", "--agent-timeout 0s": "must be positive", "--fleet " + f.Dir + "/none": "baton fleet add",
-		"--fleet " + writeFleetTestFile(t, f.Dir+"/empty", "# nothing\n"): "the fleet has no clusters",
+		"--fleet " + writeFleetTestFile(t, f.Dir+"/empty", "# nothing\n"):               "the fleet has no clusters",
+		"--fleet " + writeFleetTestFile(t, f.Dir+"/tab", "clusters:\n\t- name: shop\n"): "tab:2: the line is indented with a tab",
 	} {
 		got := execFleet(t, append([]string{"status", "--fleet", file}, strings.Fields(args)...)...)
 		if wantContains(t, got.stderr, want); got.code != exitUsage {

@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -31,6 +32,19 @@ func firstInvalidUTF8Line(content []byte) int {
 		i += size
 	}
 	return 0
+}
+
+// ExplainYAMLSyntaxError returns the line, the cause and the remedy of a syntax error that the YAML
+// decoder has found in content.
+func ExplainYAMLSyntaxError(content []byte, err error) (line int, problem, remedy string) {
+	line = 1 // the decoder omits the line number for line 1
+	if m := yamlErrorPrefix.FindStringSubmatch(err.Error()); m != nil && m[1] != "" {
+		line, _ = strconv.Atoi(m[1])
+	}
+	if at, problem, remedy := findHiddenSyntaxError(content, line); at > 0 {
+		return at, problem, remedy
+	}
+	return line, "invalid YAML: " + yamlErrorPrefix.ReplaceAllString(err.Error(), ""), "correct this line or the previous one; indent with spaces"
 }
 
 // findHiddenSyntaxError looks for causes of a YAML error that are easy to overlook: tabs, Unicode

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -201,15 +200,7 @@ func (l *loader) parseDocument(content []byte) *yaml.Node {
 	case errors.Is(err, io.EOF):
 		return whole(0, "the file is empty", "create one with `baton init`")
 	case err != nil:
-		line := 1 // the decoder omits the line number for line 1
-		if m := yamlErrorPrefix.FindStringSubmatch(err.Error()); m != nil && m[1] != "" {
-			line, _ = strconv.Atoi(m[1])
-		}
-		if at, problem, remedy := findHiddenSyntaxError(content, line); at > 0 {
-			return whole(at, problem, remedy)
-		}
-		return whole(line, "invalid YAML: "+yamlErrorPrefix.ReplaceAllString(err.Error(), ""),
-			"correct this line or the previous one; indent with spaces")
+		return whole(ExplainYAMLSyntaxError(content, err))
 	case dec.Decode(&more) == nil:
 		return whole(more.Line, "a second YAML document starts here", "use one file per cluster")
 	}

@@ -64,7 +64,8 @@ func parseFile(path string, content []byte) (File, error) {
 			problems = append(problems, describeYAMLError(path, text))
 		}
 	} else if err != nil && !errors.Is(err, io.EOF) {
-		return File{}, errors.New(describeYAMLError(path, strings.TrimPrefix(err.Error(), "yaml: ")))
+		line, problem, remedy := config.ExplainYAMLSyntaxError(content, err)
+		return File{}, fmt.Errorf("%s:%d: %s; %s", path, line, problem, remedy)
 	}
 	if !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF) {
 		problems = append(problems, path+": the file has several YAML documents; remove the line ---")
