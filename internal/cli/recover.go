@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -33,7 +34,7 @@ reaches the lost nodes. The command shows which writes may be lost, and asks you
 the name of the site or the list of nodes; a script passes that text with --confirm.
 
 The command is refused while a majority, a lost node or a VIP responds, and until the lost
-nodes have been silent for 15 times timing.pace (30 s by default, at most a minute).
+nodes have been silent for 35 s (a minute with profile: wan).
 
 Once confirmed, the recovery continues even if this command or an agent is interrupted. Run
 the command again to wait for it. Lost nodes that return are fenced; bring each one back
@@ -75,6 +76,9 @@ func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryR
 		first = q
 	}
 	plan, err := c.Recover(ctx, first)
+	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Status == http.StatusNotFound {
+		return exitErrorf(exitRefused, "the agent is too old for a recovery: upgrade the agents of all surviving nodes")
+	}
 	if err != nil {
 		return err
 	}

@@ -49,10 +49,12 @@ func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
 	var forwarded cluster.Generation
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
 		m.mu.Lock()
-		superseded := m.superseded
+		superseded, isUnfinished := m.superseded, m.journal != nil
 		m.mu.Unlock()
 		_, isLost := m.opts.ActiveConfig().LostNodeByName(n)
 		switch {
+		case isUnfinished:
+			// No primary serves here yet, and the recovery may still be abandoned or cancelled.
 		case superseded.Generation == 0 && isLost:
 			_, _ = m.NotifyLostNode(ctx, n) // the next notice follows after one interval
 		case superseded.Generation > forwarded && !slices.Contains(superseded.Members, n):

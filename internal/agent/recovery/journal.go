@@ -106,6 +106,10 @@ func (m *Manager) commitAndRestart(j *journal) error {
 		return found.Err()
 	}
 	j.Suffix = ".before-recovery-" + m.opts.Wall().UTC().Format("20060102T150405.000")
+	// An operator cancels an unfinished recovery by restoring this copy and the old store.
+	if err := atomicfile.WriteJSON(c.StoredSettingsFile()+j.Suffix, config.StoredSettings{Shared: c.Shared}); err != nil {
+		return fmt.Errorf("save a copy of the cluster settings: %w", err)
+	}
 	if err := atomicfile.WriteJSON(m.journalFile(), j); err != nil {
 		return fmt.Errorf("save the journal of the recovery: %w", err)
 	}

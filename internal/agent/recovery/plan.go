@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/node"
 )
 
 // resolveLostNodes returns the sorted names of the nodes that a request declares lost. nodes
@@ -45,10 +46,11 @@ func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.N
 }
 
 // minimumSilence returns how long the lost nodes must have been silent. It is long enough that a
-// short network outage is not mistaken for a loss, and that a primary has stopped if it still
-// reaches its lease voters but no longer an external store (docs/dev/safety.md, rule 5).
+// short network outage is not mistaken for a loss, that the restart rule applies to the lost nodes,
+// and that a primary has stopped if it still reaches its lease voters but no longer an external
+// store (docs/dev/safety.md, rule 5).
 func minimumSilence(s cluster.Settings) time.Duration {
-	return max(min(15*s.GracePeriod(), time.Minute), max(10*time.Second, 2*s.Lease)+s.Lease)
+	return max(min(15*s.GracePeriod(), time.Minute), node.MinSilenceBeforeRecovery, 3*s.Lease)
 }
 
 // situation is everything that the plan of a recovery depends on.
@@ -122,14 +124,16 @@ func (s situation) refusals() (all []string) {
 
 	hasCandidate := false
 	for _, n := range s.survivingDataNodes() {
-		node, _ := s.settings.Node(n)
-		hasCandidate = hasCandidate || !node.NeverPromote
+		member, _ := s.settings.Node(n)
+		hasCandidate = hasCandidate || !member.NeverPromote
 		switch f := s.inspections[n].Fact; {
 		case f.ServingEpoch != 0:
 			refuse("%s is the primary and serves clients, so the cluster needs no recovery", n)
 		case s.settings.Service:
 		case f.Server.State != cluster.ServerUp:
 			refuse("the server of %s does not respond, and the election must compare its data: start it", n)
+		case !f.Server.ReadOnly: // the bootstrap would adopt it without an election, and leave its replication running
+			refuse("the server of %s is writable although it is not the primary: run SET GLOBAL read_only = ON there", n)
 		case f.HoldReason != "":
 			refuse("%s is on hold and cannot take part in the election, because %s: power it off and list it in --lost, or restore a backup", n, f.HoldReason)
 		}

@@ -97,6 +97,7 @@ type Manager struct {
 	isRestarting bool     // the journal is for the next agent
 	waitingFor   string   // what the unfinished part waits for
 	superseded   notice   // zero unless a higher generation exists
+	isUnsaved    bool     // superseded is not on the disk yet
 	lastErrant   gtid.Set // the errant transactions according to the previous notice
 	contacts     map[cluster.NodeName]contact
 }
@@ -126,7 +127,8 @@ func (m *Manager) AttachPeerLink(link PeerLink) {
 		return m.inspect(ctx, s), nil
 	}))
 	link.Handle(beginPath, peer.JSONHandler(m.handleBegin))
-	link.Handle(readmitPath, peer.JSONHandler(m.handleReadmit))
+	// If two sides were recovered, each lists the other as lost.
+	link.HandleIncludingLostNodes(readmitPath, peer.JSONHandler(m.handleReadmit))
 	link.HandleIncludingLostNodes(noticePath, peer.JSONHandler(m.handleNotice))
 }
 

@@ -87,21 +87,37 @@ func (m *Manager) Supersede(g cluster.Generation, source string) {
 func (m *Manager) supersede(n notice, source string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if known := m.superseded; m.isRestarting || n.Generation < known.Generation || n.Generation == known.Generation && len(n.Members) <= len(known.Members) {
+	if m.isRestarting {
 		return nil
 	}
-	m.opts.Agent.Supersede(n.Generation) // fence even if the disk is full
-	m.opts.Log.Error("this node was declared lost, and the cluster continues without it: fencing it", "generation", n.Generation, "source", source)
-	n.Position, n.IsForwarded = gtid.Set{}, true
-	m.superseded = n
-	return atomicfile.WriteJSON(m.supersededFile(), n)
+	if known := m.superseded; n.Generation > known.Generation || n.Generation == known.Generation && len(n.Members) > len(known.Members) {
+		m.opts.Agent.Supersede(n.Generation) // fence even if the disk is full
+		m.opts.Log.Error("this node was declared lost, and the cluster continues without it: fencing it", "generation", n.Generation, "source", source)
+		n.Position, n.IsForwarded = gtid.Set{}, true
+		m.superseded, m.isUnsaved = n, true
+	}
+	if !m.isUnsaved {
+		return nil
+	}
+	err := atomicfile.WriteJSON(m.supersededFile(), m.superseded)
+	m.isUnsaved = err != nil
+	return err
+}
+
+// checkNotRemoved returns an error for a lost node that was removed after this agent started. The
+// peer link still accepts its certificate.
+func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
+	if !slices.Contains(namesOf(m.opts.ActiveConfig().AllNodes()), n) {
+		return fmt.Errorf("%s was removed from the cluster", n)
+	}
+	return nil
 }
 
 // handleNotice fences this node if the notice is from a higher generation.
 func (m *Manager) handleNotice(ctx context.Context, from cluster.NodeName, n notice) (noticeResponse, error) {
 	c, own := m.opts.ActiveConfig(), m.ownNotice()
-	if !slices.Contains(namesOf(c.AllNodes()), from) {
-		return noticeResponse{}, fmt.Errorf("%s was removed from the cluster", from)
+	if err := m.checkNotRemoved(from); err != nil {
+		return noticeResponse{}, err
 	}
 	snap, _ := m.opts.Snapshot()
 	isJoining := m.opts.SavedEpoch == 0 && (snap.Rev == 0 || snap.Record.Epoch.Generation() >= n.Generation)
@@ -141,7 +157,13 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 }
 
 // handleReadmit makes this superseded node restart with the settings of the recovered cluster.
-func (m *Manager) handleReadmit(ctx context.Context, _ cluster.NodeName, s config.Shared) (struct{}, error) {
+func (m *Manager) handleReadmit(ctx context.Context, from cluster.NodeName, s config.Shared) (struct{}, error) {
+	if err := m.checkNotRemoved(from); err != nil {
+		return struct{}{}, err
+	}
+	if m.SupersededBy() == 0 {
+		return struct{}{}, nil // the request was repeated
+	}
 	next, found := config.LoadWithSettings(m.opts.Config.File, s)
 	err := found.Err()
 	if err == nil {
@@ -152,7 +174,7 @@ func (m *Manager) handleReadmit(ctx context.Context, _ cluster.NodeName, s confi
 	switch {
 	case err != nil:
 		return struct{}{}, fmt.Errorf("the agent could not start with the cluster's settings: %w", err)
-	case m.isRestarting || m.superseded.Generation == 0:
+	case m.isRestarting:
 		return struct{}{}, nil // the request was repeated
 	case m.superseded.Generation != s.Recovery.Generation:
 		return struct{}{}, fmt.Errorf("generation %d has replaced the cluster of this node, not generation %d", m.superseded.Generation, s.Recovery.Generation)

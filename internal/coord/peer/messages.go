@@ -51,7 +51,7 @@ func (l *Link) serveMessages(ctx context.Context, conn *tls.Conn) {
 	state := conn.ConnectionState()
 	from, err := l.authenticateCaller(&state)
 	if err != nil {
-		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", conn.RemoteAddr(), "err", err)
+		l.logRejectedCaller(conn.RemoteAddr().String(), err)
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()

@@ -191,7 +191,7 @@ func (l *Link) handle(path string, h Handler, acceptsLostNodes bool) {
 func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLostNodes bool) (request []byte, from cluster.NodeName, ok bool) {
 	from, err := l.authenticateCaller(r.TLS)
 	if err != nil && !(acceptsLostNodes && errors.Is(err, errLostNode)) {
-		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", r.RemoteAddr, "err", err)
+		l.logRejectedCaller(r.RemoteAddr, err)
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return nil, "", false
 	}
@@ -204,6 +204,14 @@ func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLost
 		return nil, "", false
 	}
 	return request, from, true
+}
+
+// logRejectedCaller warns about an unknown caller. A lost node is expected to send its heartbeats
+// until it is readmitted, so it causes no warning.
+func (l *Link) logRejectedCaller(address string, err error) {
+	if !errors.Is(err, errLostNode) {
+		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", address, "err", err)
+	}
 }
 
 // errLostNode means that a caller has the valid certificate of a lost node.

@@ -13,9 +13,12 @@ import (
 // another site in the meantime. So its nodes need evidence that their cluster is still the current
 // one.
 
-// confirmationLifetime is how long such evidence stays valid. It must be shorter than the time for
-// which baton recover requires the lost nodes to be silent.
+// confirmationLifetime is how long such evidence stays valid.
 const confirmationLifetime = 30 * time.Second
+
+// MinSilenceBeforeRecovery is the shortest time for which `baton recover` requires the lost nodes to
+// be silent. The evidence that they had at the last contact has then expired.
+const MinSilenceBeforeRecovery = confirmationLifetime + 5*time.Second
 
 // siteConfirmation tracks the evidence that this node's cluster has not been replaced.
 type siteConfirmation struct {
