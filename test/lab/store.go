@@ -46,7 +46,18 @@ func (l *Layout) storeTLS() pki.Files {
 
 // startMember starts a member of the external store unless it is running. It does not wait for the
 // member, because the agents wait for it.
-func (s *Store) startMember(host string) error {
+func (s *Store) startMember(host string) error { return s.startMemberWith(host) }
+
+// RestoreFromMember restarts a member of the external store as the only member of its cluster, as an
+// operator does after the store has lost its quorum.
+func (s *Store) RestoreFromMember(ctx context.Context, host string) error {
+	if err := s.stop(ctx, storeProcessName(host), 30*time.Second); err != nil {
+		return err
+	}
+	return s.startMemberWith(host, "--force-new-cluster")
+}
+
+func (s *Store) startMemberWith(host string, extraFlags ...string) error {
 	if _, err := s.runningProcess(storeProcessName(host)); err == nil {
 		return nil
 	}
@@ -57,7 +68,7 @@ func (s *Store) startMember(host string) error {
 		initial = append(initial, fmt.Sprintf("%s=https://%s:%d", h, s.address(h), externalPeerPort))
 	}
 	ca, cert, key := s.path("tls", "ca.crt"), s.path("tls", host+".crt"), s.path("tls", host+".key")
-	_, err := s.start(host, storeProcessName(host), "etcd.log", []string{
+	_, err := s.start(host, storeProcessName(host), "etcd.log", append([]string{
 		"etcd", "--name", host, "--data-dir", s.path(host, "etcd"),
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
@@ -65,7 +76,7 @@ func (s *Store) startMember(host string) error {
 		"--client-cert-auth", "--trusted-ca-file", ca, "--cert-file", cert, "--key-file", key,
 		"--peer-client-cert-auth", "--peer-trusted-ca-file", ca, "--peer-cert-file", cert, "--peer-key-file", key,
 		"--heartbeat-interval", "20", "--election-timeout", "200", "--logger", "zap",
-	})
+	}, extraFlags...))
 	return err
 }
 
