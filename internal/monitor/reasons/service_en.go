@@ -134,4 +134,5 @@ var serviceTexts = map[cluster.Reason]translation{
 		batonAction: "Baton keeps binding and announcing the VIPs and updating the other endpoints, each independently and with backoff."},
 	cluster.StoreSlow: {
 		remedy: "Put data_dir on a dedicated disk. Check for a failing disk, a full write cache or a frozen file system."},
+	cluster.Superseded: {remedy: "Run `baton node readmit NODE` on a node of the recovered cluster."},
 }

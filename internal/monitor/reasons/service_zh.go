@@ -160,4 +160,5 @@ var serviceTextsZH = map[cluster.Reason]translation{
 		batonAction: "继续绑定并通告虚拟 IP，继续设置其他接入点；各自独立进行，间隔逐渐加长。"},
 	cluster.StoreSlow: {
 		remedy: "把 `data_dir` 放到单独的磁盘上；检查磁盘是否即将损坏、写缓存是否已满、文件系统是否被冻结。"},
+	cluster.Superseded: {remedy: "在恢复后的集群的某个节点上执行 `baton node readmit NODE`。"},
 }
