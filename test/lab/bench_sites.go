@@ -32,14 +32,19 @@ type SitesBenchResult struct {
 	Machine        Machine `json:"machine"`
 }
 
+// benchSiteLease is the lease that `baton doctor` recommends for DefaultSiteRTT.
+const benchSiteLease = "1600ms"
+
 // BenchSites measures failovers and commits in a temporary lab with three sites, and `baton recover`
-// in temporary 2+1 labs. All labs have default settings without the failover rate limits. After an
-// error it returns the results so far.
+// in temporary 2+1 labs. All labs have default settings without the failover rate limits. If o has
+// no profile, they use the recommended timing. After an error it returns the results so far.
 func BenchSites(ctx context.Context, o Options, runs int, progress io.Writer) (SitesBenchResult, error) {
-	if o.Profile == "" {
-		o.Profile = string(config.BalancedProfile)
-	}
 	o.Defaults, o.ExtraConfig = true, configSection{"automation": UnlimitedFailovers()}
+	timing := o.Profile
+	if o.Profile == "" {
+		o.Profile, o.ExtraConfig["timing"] = string(config.BalancedProfile), configSection{"lease": benchSiteLease}
+		timing = o.Profile + " with timing.lease: " + benchSiteLease
+	}
 	two, three := o.withSitesOf(TwoSites()), o.withSitesOf(ThreeSites())
 	if o.SiteRTT != 0 {
 		two.SiteRTT, three.SiteRTT = o.SiteRTT, o.SiteRTT
@@ -48,7 +53,7 @@ func BenchSites(ctx context.Context, o Options, runs int, progress io.Writer) (S
 	if err != nil {
 		return SitesBenchResult{}, fmt.Errorf("%w: %w", ErrInvalidOptions, err)
 	}
-	r := SitesBenchResult{Flavor: three.Flavor, Profile: o.Profile, RTTMS: milliseconds(three.SiteRTT), TTLMS: milliseconds(dnsTTL),
+	r := SitesBenchResult{Flavor: three.Flavor, Profile: timing, RTTMS: milliseconds(three.SiteRTT), TTLMS: milliseconds(dnsTTL),
 		Machine: LocalMachine()}
 	err = WithLab(ctx, three, progress, func(l *Lab) error { return l.benchThreeSites(ctx, runs, &r, progress) })
 	if err == nil {

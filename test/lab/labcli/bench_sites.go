@@ -40,7 +40,7 @@ The clients are outside all sites and connect through a DNS name, unless a row s
 	}
 	addFlavorFlag(cmd, o)
 	cmd.Flags().IntVar(&runs, "runs", 3, "`number` of runs of each fault")
-	cmd.Flags().StringVar(&o.Profile, "profile", "", "timing profile: short, fast, balanced or wan (default: balanced)")
+	cmd.Flags().StringVar(&o.Profile, "profile", "", "timing profile: short, fast, balanced or wan (default: balanced with the lease that baton doctor recommends for 20 ms)")
 	cmd.Flags().DurationVar(&o.SiteRTT, "site-rtt", 0, "round-trip `time` between sites (default: "+lab.DefaultSiteRTT.String()+")")
 	return cmd
 }
