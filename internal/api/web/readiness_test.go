@@ -30,6 +30,8 @@ func TestBanner_ShowsFailoverReadiness(t *testing.T) {
 						t.Errorf("the page lacks %q:\n%s", want, page)
 					}
 				}
+				// The loss of site b would not affect the primary, so it has its own promise.
+				page, _, _ = strings.Cut(page, `data-site="b"`)
 				if got := strings.Contains(page, "No acknowledged write would be lost."); got != tt.promises {
 					t.Errorf("the page promises no loss: %t, want %t", got, tt.promises)
 				}
