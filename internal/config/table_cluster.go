@@ -131,7 +131,7 @@ func miscellaneousKeys() []Key {
 			withDoc("After this many automatic failovers within an hour, a primary that still serves clients, even poorly, is not replaced. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
 		newKey("automation.manual_sites", StringList).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("[cloud]").
 			withUniqueValues("list each site only once").
-			withDoc("The sites to which only an operator may move the primary role, with `baton switchover --to` or `baton failover --to`. Once the primary is at such a site, failover within that site is automatic."),
+			withDoc("The sites to which only an operator may move the primary role, with `baton switchover --to NODE` or `baton failover --to NODE`. Once the primary is at such a site, failover within that site is automatic."),
 		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().asReloadable().
 			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
 		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",
