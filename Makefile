@@ -361,7 +361,7 @@ bench-sites:
 
 bench-shared:
 	$(GO) test ./internal/endpoint/cloud -count 1 -v -run 'TestQuota_.*'
-	$(GO) test ./internal/coord/store -run '^$$' -bench ManyClusters/electing -benchtime 1x
+	$(GO) test ./internal/coord/store -run '^$$' -bench SimultaneousElections -benchtime 1x
 
 bench-systemd:
 	scripts/setup.sh test-system
