@@ -47,7 +47,7 @@ var importRules = map[string][]string{
 	"api/web": slices.Concat(readModel, []string{"api", "fleet"}),
 
 	// The fleet client reads an external etcd only to find the clusters. It uses the API for the rest.
-	"fleet": slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile"}),
+	"fleet": slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile", "platform/proc"}),
 
 	"ops":          lowerLayers,
 	"ops/advise":   {"core"},

@@ -49,13 +49,14 @@ again for the unfinished node, so it must be safe to repeat.`,
 		if goal.Owner, err = operation.CurrentOwner(); err != nil {
 			return err
 		}
-		goal.HasEnded = func(other operation.Owner) bool { return r.takeOver || goal.Owner.KnowsEnded(other) }
+		if goal.Command.StateDir, err = userStateDir(); err != nil {
+			return err
+		}
+		goal.HasEnded = func(other operation.Owner) bool {
+			return r.takeOver || goal.Owner.KnowsEnded(other) && !goal.Command.IsRunningFor(other)
+		}
 		if !goal.HasCriterion() {
-			dir, err := userStateDir()
-			if err != nil {
-				return err
-			}
-			o.options.Journal = &operation.Journal{Dir: dir, Command: goal.Command.Text, StartOver: r.startOver}
+			o.options.Journal = &operation.Journal{Dir: goal.Command.StateDir, Command: goal.Command.Text, StartOver: r.startOver}
 		}
 		return o.selectAndRun(ctx, all, filter, goal)
 	})

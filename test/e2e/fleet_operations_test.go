@@ -266,19 +266,27 @@ func testSimultaneousEvacuations(t *testing.T, f labFleet) {
 }
 
 // testRollingRestart kills the first run while a server is stopped. The same command line must
-// finish the work.
+// be refused while the command of that run continues, and finish the work afterwards.
 func testRollingRestart(t *testing.T, f labFleet) {
 	before, canary := f.primaries(t), f.clusters[1]
 	interruptAt := replicaNames(canary, before[canary.ClusterName()])[1]
 	command := fmt.Sprintf(`echo {cluster} {node} >> log && %s &&
-		if [ {node} = %s ] && mkdir killed 2> /dev/null; then kill -KILL $PPID; exit; fi && %s`,
+		if [ {node} = %s ] && mkdir killed 2> /dev/null; then kill -KILL $PPID; while [ -e hold ]; do sleep 0.1; done; exit; fi && %s`,
 		f.serverCommand("stop"), interruptAt, f.serverCommand("start"))
-	args := f.waitForPlan(t, "roll", "--run", command, "--canary", canary.ClusterName())
+	roll := []string{"roll", "--run", command, "--canary", canary.ClusterName()}
+	args := f.waitForPlan(t, roll...)
+	hold := filepath.Join(f.dir, "hold")
+	noError(t, os.WriteFile(hold, nil, 0o600))
 	f.underLoad(t, func() {
 		if _, code := f.run(t, args...); code != -1 {
 			t.Fatalf("the first run was not killed: exit code %d", code)
 		}
 		newLabFleet(t, canary).waitForMaintenance(t, interruptAt)
+		if r := f.mustRun(t, 3, args...)[canary.ClusterName()]; !strings.Contains(r.Problem, "another roll is working on "+interruptAt) {
+			t.Fatalf("a second copy of the command was not refused: %+v", r)
+		}
+		noError(t, os.Remove(hold))
+		f.waitForPlan(t, roll...)
 		for name, r := range f.mustRun(t, 0, args...) {
 			assertOneSwitchover(t, r, before[name])
 		}

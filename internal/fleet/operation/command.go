@@ -20,6 +20,8 @@ import (
 type Command struct {
 	Text    string
 	Timeout time.Duration
+	// StateDir is the directory in which running commands are recorded.
+	StateDir string
 }
 
 var (
@@ -103,7 +105,7 @@ func (c Command) run(ctx context.Context, clusterName string, n api.NodeStatus, 
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = commandGracePeriod
-	err = cmd.Run()
+	err = c.runRecorded(cmd)
 	output.flush()
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // a process that the command started may keep the output open

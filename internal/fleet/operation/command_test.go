@@ -16,7 +16,7 @@ import (
 
 func runInSite(t *testing.T, text, site string) (lines []string, err error) {
 	n := api.NodeStatus{Name: "db1", Address: "fd00::11", Site: site}
-	err = Command{Text: text, Timeout: time.Minute}.run(t.Context(), "shop", n, func(line string) { lines = append(lines, line) })
+	err = Command{Text: text, Timeout: time.Minute, StateDir: t.TempDir()}.run(t.Context(), "shop", n, func(line string) { lines = append(lines, line) })
 	return lines, err
 }
 
@@ -49,7 +49,7 @@ func TestCommand_InterruptionEndsItsChildProcesses(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	child := 0
-	err := Command{Text: "(trap '' TERM; exec sleep 600) > /dev/null 2>&1 & echo $!; wait", Timeout: time.Hour}.run(ctx, "shop", api.NodeStatus{}, func(line string) {
+	err := Command{Text: "(trap '' TERM; exec sleep 600) > /dev/null 2>&1 & echo $!; wait", Timeout: time.Hour, StateDir: t.TempDir()}.run(ctx, "shop", api.NodeStatus{}, func(line string) {
 		child, _ = strconv.Atoi(line)
 		cancel()
 	})

@@ -144,7 +144,7 @@ func (r Roll) checkPreconditions(v view, pending []cluster.NodeName) (step, bool
 		case !isRollEntry(m.Why) || !slices.Contains(pending, m.Node):
 			return conflict("%s", describeMaintenance(m)), true
 		case isRunning && owner != r.Owner && !r.HasEnded(owner):
-			return conflict("another roll is working on %s (%s); if that roll no longer runs, add --take-over", m.Node, owner), true
+			return conflict("another roll is working on %s (%s); if neither that roll nor its command still runs, add --take-over", m.Node, owner), true
 		}
 	}
 	for _, name := range pending {

@@ -1,0 +1,61 @@
+package operation
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/baton-db/baton/internal/platform/proc"
+)
+
+// A command outlives a roll that is killed, and is left to finish, because ending an upgrade halfway
+// could damage the server. While it runs, a file identifies its process, so that the next roll on
+// this machine does not start a second copy.
+
+func commandRecordPrefix(rollPID int) string { return fmt.Sprintf("command-%d-", rollPID) }
+
+// runRecorded is like cmd.Run, and records the process in StateDir while it runs.
+func (c Command) runRecorded(cmd *exec.Cmd) error {
+	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
+		return fmt.Errorf("record the command (XDG_STATE_HOME selects the directory): %w", err)
+	}
+	record, err := os.CreateTemp(c.StateDir, commandRecordPrefix(os.Getpid()))
+	if err != nil {
+		return fmt.Errorf("record the command (XDG_STATE_HOME selects the directory): %w", err)
+	}
+	defer os.Remove(record.Name())
+	defer record.Close()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	var recordErr error
+	if id, err := proc.Identify(cmd.Process.Pid); err == nil { // fails if the command has ended already
+		recordErr = json.NewEncoder(record).Encode(id)
+	}
+	if err := cmd.Wait(); recordErr == nil || err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return err
+	}
+	return fmt.Errorf("record the command: %w", recordErr)
+}
+
+// IsRunningFor reports whether a command that a roll on this machine has started is still running.
+func (c Command) IsRunningFor(roll Owner) bool {
+	entries, _ := os.ReadDir(c.StateDir) // no command has run if the directory is missing
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), commandRecordPrefix(roll.PID)) {
+			continue
+		}
+		var recorded proc.ID
+		if text, err := os.ReadFile(filepath.Join(c.StateDir, entry.Name())); err != nil || json.Unmarshal(text, &recorded) != nil {
+			continue
+		}
+		if current, err := proc.Identify(recorded.PID); err == nil && current == recorded {
+			return true
+		}
+	}
+	return false
+}
