@@ -46,6 +46,7 @@
 #   make bench-service       6 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
 #   make bench-sites         5 min   failovers, recovery and commit latency with 20 ms between sites (RUNS=3)
 #   make bench-shared        1 min   many clusters on one cloud DNS account and on one etcd
+#   make bench-evacuation    1 min   evacuate a host and lose a host, with several clusters on it (CLUSTERS=4, up to 8)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
@@ -95,7 +96,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
-	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-evacuation bench-systemd bench-load bench-clients
 
 all: build
 
@@ -362,6 +363,11 @@ bench-sites:
 bench-shared:
 	$(GO) test ./internal/endpoint/cloud -count 1 -v -run 'TestQuota_.*'
 	$(GO) test ./internal/coord/store -run '^$$' -bench SimultaneousElections -benchtime 1x
+
+bench-evacuation:
+	scripts/setup.sh test
+	$(MAKE) --no-print-directory build
+	$(WITH_BINARY) BATON_E2E_CLUSTERS=$(CLUSTERS) $(RUN_TESTS) -v -run TestFleetOperations_LoseNoWrites $(E2E) -- -count 1
 
 bench-systemd:
 	scripts/setup.sh test-system
