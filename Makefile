@@ -47,6 +47,7 @@
 #   make bench-sites         5 min   failovers, recovery and commit latency with 20 ms between sites (RUNS=3)
 #   make bench-shared        1 min   many clusters on one cloud DNS account and on one etcd
 #   make bench-evacuation    1 min   evacuate a host and lose a host, with several clusters on it (CLUSTERS=4, up to 8)
+#   make bench-fleet         2 min   time and memory of baton fleet status with 100 to 1,000 simulated clusters (RUNS=3)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
@@ -96,7 +97,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
-	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-evacuation bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-evacuation bench-fleet bench-systemd bench-load bench-clients
 
 all: build
 
@@ -267,6 +268,7 @@ test-browser: build
 	scripts/setup.sh test-browser
 	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
 	$(RUN_TESTS) -v -run TestSSO_WorksWithRealBrowserAndProvider ./internal/api/web -- -count 1
+	$(RUN_TESTS) -v -run TestFleetPage_WorksInRealBrowser ./internal/cli -- -count 1
 	$(WITH_BINARY) $(RUN_TESTS) -v -run TestWebUI_WorksInRealBrowser $(E2E) -- -count 1
 
 test-examples:
@@ -368,6 +370,9 @@ bench-evacuation:
 	scripts/setup.sh test
 	$(MAKE) --no-print-directory build
 	$(WITH_BINARY) BATON_E2E_CLUSTERS=$(CLUSTERS) $(RUN_TESTS) -v -run TestFleetOperations_LoseNoWrites $(E2E) -- -count 1
+
+bench-fleet: build
+	$(WITH_BINARY) $(GO) test ./internal/fleet -run '^$$' -bench FleetStatus -benchtime $(or $(call user_value,RUNS),3)x
 
 bench-systemd:
 	scripts/setup.sh test-system
