@@ -32,8 +32,8 @@ func recoveryMutants() []Mutant {
 			"if r.Primary != n.Self || observed", "if r.Primary == n.Self || observed"),
 		mutant(5, "two recovered sites get the same generation", "cluster/generation.go",
 			"Generation(max(rank, 0))", "Generation(min(rank, 0))"),
-		mutant(8, "local replica acknowledges in strict mode", "decide/ackset.go",
-			"		if w.isForbiddenInAckSet(n) {\n", "		if false {\n"),
+		mutant(8, "local replica acknowledges in strict mode", "decide/remoteacks.go",
+			"return slices.Contains(w.Settings.ForbiddenAckMembers(q), n)", "return false").withEdit("if w.Settings.IsStrictAcrossSites() {", "if false {"),
 		mutant(8, "commits continue without a replica in strict mode", "cluster/sites.go",
 			"EmptyAckSetWait || s.IsStrictAcrossSites()", "EmptyAckSetWait"),
 	}
