@@ -23,11 +23,13 @@ func KillLabProcesses(ctx context.Context, lab, namespace string) error {
 		if err != nil || len(left) == 0 {
 			return err
 		}
-		// Signal all processes before waiting, so that none of them can react to the exit of
-		// another.
-		for _, p := range left {
-			if err := p.Signal(unix.SIGKILL); err != nil {
-				return err
+		// Stop all processes before killing any, so that none of them can react to the exit of
+		// another. An agent would start its server again, and the next search could miss that server.
+		for _, signal := range []unix.Signal{unix.SIGSTOP, unix.SIGKILL} {
+			for _, p := range left {
+				if err := p.Signal(signal); err != nil {
+					return err
+				}
 			}
 		}
 		for _, p := range left {
