@@ -155,7 +155,7 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	requireBatonFails(t, l, survivor, 3, "the agent of db1 still answers", recoverA...)
 
 	// db2 gets a transaction that never reaches site b.
-	noError(t, l.Servers.Exec(ctx, "db2", "INSERT INTO extra.orders VALUES (4711)", "FLUSH BINARY LOGS"))
+	noError(t, execOnReadOnlyServer(t, l, "db2", "INSERT INTO extra.orders VALUES (4711)", "FLUSH BINARY LOGS"))
 	mustInjectFault(t, l, "site", "a")
 	mustInjectFault(t, l, "site-isolated", "a")
 	requireBatonFails(t, l, survivor, 2, "the sites are a, b", "recover", "--lost-site", "c", "--dry-run")
