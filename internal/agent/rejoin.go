@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
@@ -57,7 +58,11 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		detail = "its data was not changed"
 	case reconcile.StepReclone:
 		e.CloseSession() // the server is about to be restarted with other data
-		detail, err = e.cloner.Run(ctx, s)
+		// An election promise may still block the donor, to which a MySQL server connects by itself.
+		// Replication is stopped, so the server acknowledges nothing.
+		if err = e.Gate.UnblockReplicationSources(ctx, s.Node); err == nil || errors.Is(err, executor.ErrNoGate) {
+			detail, err = e.cloner.Run(ctx, s)
+		}
 	case reconcile.StepRewind:
 		detail, err = e.errantData.Rewind(ctx, e.WithDBSession)
 	}
