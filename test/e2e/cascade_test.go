@@ -69,7 +69,7 @@ func testManualSiteWithCascadingReplica(t *testing.T, flavorName string) {
 	waitUntilPrimary(t, l, "db3")
 	_, err = l.Faults.Heal(ctx)
 	noError(t, err)
-	mustRunBaton(t, l, "db3", "maintenance", "db2", "off")
+	retryBatonUntilSuccess(t, l, "db3", "maintenance", "db2", "off")
 	waitForCascadingReplica(t, l, "db4", "db3")
 
 	t.Log("the cascading replica stays with its source after a switchover")
@@ -79,7 +79,7 @@ func testManualSiteWithCascadingReplica(t *testing.T, flavorName string) {
 	requireClientsCanWrite(t, clients)
 
 	journal := clients.Stop()
-	mustRunBaton(t, l, "db2", "config", "set", "nodes[db4].follows=")
+	retryBatonUntilSuccess(t, l, "db2", "config", "set", "nodes[db4].follows=")
 	noError(t, l.RestoreSteadyState(ctx))
 	v, err := l.Load.Evaluate(ctx, journal, lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)

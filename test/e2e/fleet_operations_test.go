@@ -83,20 +83,13 @@ func (f labFleet) mustRun(t *testing.T, wantCode int, args ...string) map[string
 func (f labFleet) waitForPlan(t *testing.T, args ...string) []string {
 	t.Helper()
 	args = append(args, "--yes", "--pause", "0s", "--max-lag", "1m", "--timeout", "2m")
-	waitUntilNoError(t, "the plan accepts all clusters", func() error {
+	waitForCondition(t, "the plan accepts all clusters", func(context.Context) error {
 		if output, code := f.run(t, append(slices.Clone(args), "--dry-run")...); code != 0 {
 			return errors.New(output)
 		}
 		return nil
 	})
 	return slices.Clip(args)
-}
-
-func waitUntilNoError(t *testing.T, what string, check func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
-	defer cancel()
-	noError(t, lab.WaitUntil(ctx, what, func(context.Context) error { return check() }))
 }
 
 // underLoad calls do while clients write to every cluster. It checks that no acknowledged write is
@@ -367,7 +360,7 @@ func testHostLossIsReported(t *testing.T, f labFleet) {
 			return nil
 		})
 	})
-	waitUntilNoError(t, "the history has every failover", func() error {
+	waitForCondition(t, "the history has every failover", func(context.Context) error {
 		output, _ := f.run(t, "history", "-o", "json")
 		type outage struct {
 			Cluster string

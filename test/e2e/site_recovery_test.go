@@ -97,17 +97,6 @@ func waitUntilSuperseded(t *testing.T, l *lab.Lab, nodes ...string) {
 	}))
 }
 
-func waitForOutput(t *testing.T, l *lab.Lab, node, want string, args ...string) {
-	t.Helper()
-	waitForCondition(t, fmt.Sprintf("baton %v on %s shows %q", args, node, want), func(context.Context) error {
-		out, err := runBaton(t, l, node, args...)
-		if err == nil && !strings.Contains(out, want) {
-			err = errors.New(out)
-		}
-		return err
-	})
-}
-
 func healSiteFault(t *testing.T, l *lab.Lab, fault, site string) {
 	t.Helper()
 	noError(t, l.Faults.HealOne(testContext(t), lab.ActiveFault{Fault: fault, Target: site}))
@@ -144,8 +133,8 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	const survivor = "db3"
 	mustRunBaton(t, l, "db1", "token", "add", "monitor", "--role", "viewer")
 	mustRunBaton(t, l, "db1", "config", "set", "automation.max_per_hour=7")
-	waitForOutput(t, l, survivor, "monitor", "token")
-	waitForOutput(t, l, survivor, "EPOCH", "history")
+	waitForBatonOutput(t, l, survivor, []string{"token"}, "monitor")
+	waitForBatonOutput(t, l, survivor, []string{"history"}, "EPOCH")
 	noError(t, l.Servers.Exec(ctx, "db1", "CREATE DATABASE extra", "CREATE TABLE extra.orders (id INT PRIMARY KEY)"))
 	clients, err := l.Load.Start(ctx, load.Options{})
 	noError(t, err)
@@ -175,10 +164,10 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	}
 	requireClientsCanWrite(t, clients)
 	t.Logf("from the confirmation until all clients write: %s", clients.Now()-confirmedAt)
-	waitForOutput(t, l, survivor, "monitor", "token")
-	waitForOutput(t, l, survivor, "recover without a", "actions")
-	waitForOutput(t, l, survivor, "max_per_hour", "config", "history")
-	waitForOutput(t, l, survivor, "db1", "history")
+	waitForBatonOutput(t, l, survivor, []string{"token"}, "monitor")
+	waitForBatonOutput(t, l, survivor, []string{"actions"}, "recover without a")
+	waitForBatonOutput(t, l, survivor, []string{"config", "history"}, "max_per_hour")
+	waitForBatonOutput(t, l, survivor, []string{"history"}, "db1")
 	waitForConditionDetail(t, l, survivor, cluster.NodesLost, "durability.across_sites is true instead of strict")
 
 	healSiteFault(t, l, "site", "a")
@@ -191,12 +180,12 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	healSiteFault(t, l, "site-isolated", "a")
 	waitUntilSuperseded(t, l, "db1", "db2")
 	waitForConditionDetail(t, l, survivor, cluster.NodesLost, "db2 has returned and is fenced")
-	waitForOutput(t, l, "db2", "extra.orders", "lost", "-o", "json")
+	waitForBatonOutput(t, l, "db2", []string{"lost", "-o", "json"}, "extra.orders")
 
 	mustRunBaton(t, l, survivor, "node", "readmit", "db1", repair)
 	mustRunBaton(t, l, survivor, "node", "readmit", "db2", repair)
 	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
-	waitForOutput(t, l, survivor, "all lost nodes are back", "config", "history")
+	waitForBatonOutput(t, l, survivor, []string{"config", "history"}, "all lost nodes are back")
 	returnHome(t, l, "db1")
 	_, err = waitCondition(ctx, l, survivor, cluster.NodesLost, false)
 	noError(t, err)
@@ -227,7 +216,7 @@ func TestRecover_SharedEndpointFencesLivePrimary(t *testing.T) {
 	}
 
 	healSiteFault(t, l, "site-link", "a")
-	waitForOutput(t, l, "db1", "extra.orders", "lost", "-o", "json")
+	waitForBatonOutput(t, l, "db1", []string{"lost", "-o", "json"}, "extra.orders")
 	requireBatonFails(t, l, "db3", 1, "db1 is a member again, but does not replicate", "node", "readmit", "db1")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db1", "--rewind")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db2", "--reclone")
@@ -341,8 +330,8 @@ func TestRecover_ResumesAfterAgentCrashes(t *testing.T) {
 	restartAfterCrash("db2", "")
 	restartAfterCrash("db3", "")
 
-	waitForOutput(t, l, "db3", "The cluster is recovered", "recover", "--lost-site", "a")
-	waitForOutput(t, l, "db3", "monitor", "token")
+	waitForBatonOutput(t, l, "db3", []string{"recover", "--lost-site", "a"}, "The cluster is recovered")
+	waitForBatonOutput(t, l, "db3", []string{"token"}, "monitor")
 	requireClientsCanWrite(t, clients)
 	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)
@@ -367,7 +356,7 @@ func TestRecover_KeepsExternalStore(t *testing.T) {
 	mustInjectFault(t, l, "site", "a")
 	recoverWithoutSite(t, l, "db3", "a")
 	requireClientsCanWrite(t, clients)
-	waitForOutput(t, l, "db3", "monitor", "token")
+	waitForBatonOutput(t, l, "db3", []string{"token"}, "monitor")
 
 	healSiteFault(t, l, "site", "a")
 	waitUntilSuperseded(t, l, "db1", "db2")
@@ -409,7 +398,7 @@ func TestRecover_FollowsRestoredExternalStore(t *testing.T) {
 	removeFormerMembers("db3")
 	recoverWithoutSite(t, l, "db3", "a")
 	requireClientsCanWrite(t, clients)
-	waitForOutput(t, l, "db3", "monitor", "token")
+	waitForBatonOutput(t, l, "db3", []string{"token"}, "monitor")
 
 	healSiteFault(t, l, "site", "a")
 	waitUntilSuperseded(t, l, "db1", "db2")

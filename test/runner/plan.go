@@ -42,7 +42,7 @@ var corePackages = []string{"internal/core/...", "test/scenario", "test/sim/..."
 // test-system, and all other tests of the package run in make test.
 var systemTests = map[string][]string{
 	"internal/agent/endpointmgr": {"TestBGP_RefusedSessionIsReportedAndRetried", "TestEndpointFailures_AreReportedAndRetried",
-		"TestProxies_AreConfiguredAndReportProblems"},
+		"TestProxies_AreConfiguredAndReportProblems", "TestHAProxy_StopsRoutingToLostNode"},
 	"internal/agent/notify": {"TestMail_DeliversToRealServer", "TestMail_SupportsLOGINAuth", "TestMail_ReportsServerErrors"},
 	"internal/api/public":   {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool", "TestDashboard_FleetTableRanksClusters"},
 	"internal/cli":          {"TestKeepalived_MovesVIPWithPrimary"},
