@@ -94,7 +94,8 @@ var basicTests = map[string][]string{
 var (
 	// packagesWithoutGoroutines cannot have data races, and the detector would make them several
 	// times slower.
-	packagesWithoutGoroutines = []string{"internal", "internal/core/...", "packaging", "test/scenario", "test/sim/..."}
+	packagesWithoutGoroutines = []string{"internal", "internal/config", "internal/config/generate", "internal/core/...",
+		"internal/monitor/reasons", "internal/ops/importer", "packaging", "test/scenario", "test/sim/..."}
 
 	otherRaceExceptions = []string{
 		// GoBGP writes package variables whenever a speaker starts. An agent has one speaker, but
