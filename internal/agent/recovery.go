@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/ops/preflight"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -72,6 +73,14 @@ func (a recoveryAgent) Supersede(g cluster.Generation) {
 
 func (a recoveryAgent) StopReplication(ctx context.Context) error {
 	return membershipAgent(a).StopReplication(ctx)
+}
+
+func (a recoveryAgent) ApplyRelayLog(ctx context.Context, received gtid.Set) error {
+	h, err := a.localDatabase()
+	if err != nil {
+		return err
+	}
+	return h.executor.WithDBSession(ctx, func(s db.Session) error { return s.WaitApplied(ctx, received, nil) })
 }
 
 func (a recoveryAgent) SetErrant(errant gtid.Set) {

@@ -143,7 +143,17 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	recoverA := []string{"recover", "--lost-site", "a", "--confirm", "a"}
 	requireBatonFails(t, l, survivor, 3, "the agent of db1 still answers", recoverA...)
 
-	// db2 gets a transaction that never reaches site b.
+	// db2 gets a transaction that never reaches site b. It stops receiving first, so that it has no others.
+	mustRunBaton(t, l, "db2", "maintenance", "db2", "on")
+	execOn(t, l, "db2", "STOP REPLICA IO_THREAD")
+	waitForCondition(t, "db2 has applied its relay log", func(ctx context.Context) error {
+		status, err := l.Replication.Status(ctx, "db2")
+		if err == nil && status["Exec_Source_Log_Pos"] != status["Read_Source_Log_Pos"] && !strings.Contains(status["Replica_SQL_Running_State"], "read all relay log") {
+			err = fmt.Errorf("its status is %v", status)
+		}
+		return err
+	})
+	requireClientsCanWrite(t, clients) // site b now has all that db2 has received
 	noError(t, execOnReadOnlyServer(t, l, "db2", "INSERT INTO extra.orders VALUES (4711)", "FLUSH BINARY LOGS"))
 	mustInjectFault(t, l, "site", "a")
 	mustInjectFault(t, l, "site-isolated", "a")
@@ -221,6 +231,31 @@ func TestRecover_SharedEndpointFencesLivePrimary(t *testing.T) {
 	mustRunBaton(t, l, "db3", "node", "readmit", "db1", "--rewind")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db2", "--reclone")
 	returnHome(t, l, "db1")
+}
+
+// TestRecover_ReportsAndRewindsUnappliedTransactions loses the majority site while its replica has an
+// acknowledged write only in its relay log.
+func TestRecover_ReportsAndRewindsUnappliedTransactions(t *testing.T) {
+	t.Parallel()
+	skipUnlessExtendedRun(t)
+	l, ctx := startRecoveryLab(t, lab.TwoSites()), testContext(t)
+	execOn(t, l, "db1", "CREATE DATABASE extra", "CREATE TABLE extra.orders (id INT PRIMARY KEY)")
+	waitSteady(t, l)
+	mustInjectFault(t, l, "site-link", "a")
+	waitForOnlyAckMember(t, l, "db2")
+	release, err := holdSessionLock(ctx, l, "db2", "LOCK TABLES extra.orders READ")
+	noError(t, err)
+	defer release()
+	execOn(t, l, "db1", "INSERT INTO extra.orders VALUES (4711)")
+	mustInjectFault(t, l, "site", "a")
+	recoverWithoutSite(t, l, "db3", "a")
+
+	healSiteFault(t, l, "site", "a")
+	healSiteFault(t, l, "site-link", "a")
+	waitUntilSuperseded(t, l, "db1", "db2")
+	waitForBatonOutput(t, l, "db2", []string{"lost", "-o", "json"}, "extra.orders")
+	mustRunBaton(t, l, "db3", "node", "readmit", "db2", "--rewind")
+	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
 }
 
 // TestRecover_TwoSidesLeaveOneWritable recovers both halves of a cluster, each with a data node and a

@@ -84,6 +84,31 @@ func TestThreeSites_SurviveLossOfSitesAndLinks(t *testing.T) {
 	})
 }
 
+// TestThreeSites_ReplicaRewindsUnappliedTransactions loses the primary's site while its replica has
+// unacknowledged writes only in its relay log. The replica must return without a reclone.
+func TestThreeSites_ReplicaRewindsUnappliedTransactions(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	t.Parallel()
+	o := lab.ThreeSites()
+	o.Defaults = true
+	l, ctx := startRecoveryLab(t, o), testContext(t)
+	clients, err := l.Load.Start(ctx, load.Options{})
+	noError(t, err)
+	defer clients.Stop()
+	requireClientsCanWrite(t, clients)
+	release, err := holdSessionLock(ctx, l, "db2", "FLUSH TABLES WITH READ LOCK")
+	noError(t, err)
+	defer release()
+
+	mustInjectFault(t, l, "site-link", "a")
+	waitForNewPrimary(t, l, "db1")
+	mustInjectFault(t, l, "site", "a")
+	healSiteFault(t, l, "site", "a")
+	healSiteFault(t, l, "site-link", "a")
+	waitForBatonOutput(t, l, "db2", []string{"lost", "-o", "json"}, "app.")
+	waitSteady(t, l)
+}
+
 // TestTwoSites_SurviveLossOfMinoritySiteAndLink uses the 2+1 layout. Only the site with two nodes can
 // continue alone.
 func TestTwoSites_SurviveLossOfMinoritySiteAndLink(t *testing.T) {

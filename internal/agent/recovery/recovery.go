@@ -47,6 +47,8 @@ type Agent interface {
 	Supersede(g cluster.Generation)
 	// StopReplication makes the local server stop receiving and acknowledging transactions.
 	StopReplication(ctx context.Context) error
+	// ApplyRelayLog starts the applier of the local server, and waits until it has applied received.
+	ApplyRelayLog(ctx context.Context, received gtid.Set) error
 	// SetErrant reports the transactions that only the server of this superseded node has.
 	SetErrant(errant gtid.Set)
 	// ReportLostNodes raises the condition of an incomplete cluster. An empty detail clears it.
@@ -92,14 +94,15 @@ type Manager struct {
 
 	lastHeartbeat sync.Map // node name to the cluster.Instant of its latest heartbeat
 
-	mu           sync.Mutex
-	journal      *journal // nil unless this node has an unfinished part
-	isRestarting bool     // the journal is for the next agent
-	waitingFor   string   // what the unfinished part waits for
-	superseded   notice   // zero unless a higher generation exists
-	isUnsaved    bool     // superseded is not on the disk yet
-	lastErrant   gtid.Set // the errant transactions according to the previous notice
-	contacts     map[cluster.NodeName]contact
+	mu            sync.Mutex
+	journal       *journal // nil unless this node has an unfinished part
+	isRestarting  bool     // the journal is for the next agent
+	waitingFor    string   // what the unfinished part waits for
+	superseded    notice   // zero unless a higher generation exists
+	isUnsaved     bool     // superseded is not on the disk yet
+	lastErrant    gtid.Set // the errant transactions according to the previous notice
+	applyFailedOn string   // the server incarnation whose relay log could not be applied
+	contacts      map[cluster.NodeName]contact
 }
 
 // New returns a Manager with the state that earlier agents have saved.

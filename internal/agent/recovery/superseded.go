@@ -145,6 +145,9 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 		}
 		return
 	}
+	if !m.applyRelayLog(ctx, own.Server) {
+		return
+	}
 	// The two positions are read at different times, so only a repeated result counts.
 	errant := own.Server.Executed.Subtract(primary)
 	m.mu.Lock()
@@ -154,6 +157,29 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 	if isStable {
 		m.opts.Agent.SetErrant(errant)
 	}
+}
+
+// applyRelayLog starts the applier of a restarted server, because only transactions in the binary log
+// can be reported and rewound. It reports whether the server has applied all that it can.
+func (m *Manager) applyRelayLog(ctx context.Context, srv cluster.ServerFact) (isDone bool) {
+	m.mu.Lock()
+	hasFailed := m.applyFailedOn == srv.Incarnation
+	m.mu.Unlock()
+	if hasFailed || srv.Replica.Delay > 0 || srv.Executed.Contains(srv.Replica.Received) {
+		return true
+	}
+	if srv.Replica.Applier {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.opts.Config.Timing.Beat) // the applier continues afterwards
+	defer cancel()
+	if err := m.opts.Agent.ApplyRelayLog(ctx, srv.Replica.Received); err != nil && ctx.Err() == nil {
+		m.opts.Log.Warn("failed to apply the relay log of this lost node", "err", err)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.applyFailedOn = srv.Incarnation
+	}
+	return false
 }
 
 // handleReadmit makes this superseded node restart with the settings of the recovered cluster.

@@ -390,6 +390,10 @@ func finishRejoin(w World, now cluster.Instant) Outcome {
 	}
 	res := *w.fact(j.Node).RejoinResult
 	undone := res.Failed == "" && j.Method == cluster.RejoinRewind
+	if errant := w.fact(j.Node).Errant; undone && !errant.IsZero() {
+		// A stopped applier had kept these in the relay log, or someone has written to the server again.
+		res.Failed = fmt.Sprintf("it has further errant transactions (%s). Review them with `baton lost` on %[2]s, then run `baton rejoin %[2]s` again", errant, j.Node)
+	}
 	if res.Failed == "" && !w.isHealthyReplica(j.Node, now) && j.Node != w.Record.Primary {
 		why := w.Record.RecloneReason(w.fact(j.Node).Server)
 		if why == "" {

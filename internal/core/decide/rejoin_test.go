@@ -198,6 +198,11 @@ func TestRejoin_EndsOnReplicationOrFailure(t *testing.T) {
 		got.Failed != "the copy broke off" {
 		t.Errorf("want the node's failure, got %+v", got)
 	}
+	rewinds := editRecord(func(r *cluster.Record) { r.Rejoin.Method = cluster.RejoinRewind })
+	if got := ended(newWorld(withDivergence("db3"), withRejoin("db3"), rewinds, withResult(""))); got == nil ||
+		!strings.Contains(got.Failed, "further errant transactions") {
+		t.Errorf("want a failure because the node is held again after its rewind, got %+v", got)
+	}
 }
 
 // A restarted agent forgets that the rejoin had finished. If the rejoin stayed in the record, it

@@ -302,6 +302,9 @@ func planReplication(in Input, plan *Plan) {
 			// Stop replication. Otherwise this node may keep receiving transactions through another
 			// replica, and so always be ahead of the primary's known position.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
+		} else if r.Phase == cluster.PhaseSteady && hasStoppedWithBacklog(srv) {
+			// These transactions may be errant. Only those in the binary log can be reported and rewound.
+			plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 		}
 	case !acknowledge && r.Required.Union(p.Transactions()).HasUnknownOriginBeyond(p.Executed):
 		// The primary's unapplied transactions may include some that this server wrote and then
@@ -338,6 +341,13 @@ func planReplication(in Input, plan *Plan) {
 	default:
 		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: source, On: acknowledge || !lost.IsZero()})
 	}
+}
+
+// hasStoppedWithBacklog reports whether a replica has received transactions that it is not applying,
+// as after a restart of its server.
+func hasStoppedWithBacklog(srv cluster.ServerFact) bool {
+	rep := srv.Replica
+	return !rep.Started && !rep.Applier && rep.Delay == 0 && !srv.Executed.Contains(rep.Received)
 }
 
 // isStoppedForMaintenance reports whether the operator has stopped replication on this node during
