@@ -13,30 +13,13 @@ import (
 // query and the scan, the missing file must not be taken for the end of the relay log.
 func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 	t.Parallel()
-	source := dbtest.Start(t, dbtest.Options{})
-	replica := dbtest.Start(t, dbtest.Options{ID: 2, Args: []string{"--max-relay-log-size=4096"}})
-	accounts := db.Accounts{Agent: db.Account{User: "baton", Password: "a"}, Probe: db.Account{User: "baton_probe", Password: "p"},
-		Replication: db.Account{User: "r", Password: "r"}, ClientHosts: []string{"127.0.0.1"}}
-	for _, s := range []*dbtest.Server{source, replica} {
-		s.ExecUnlogged(t, append(LeastPrivilegeSQL(accounts), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)")...)
-	}
-	for id := range 100 {
-		source.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", id))
-	}
-	last := source.QueryValue(t, "SELECT @@gtid_binlog_pos")
-	replica.Exec(t, fmt.Sprintf("CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %d, MASTER_USER = 'r', MASTER_PASSWORD = 'r', "+
-		"MASTER_SSL = 0, MASTER_USE_GTID = slave_pos", source.Host, source.Port), "START SLAVE IO_THREAD")
-
-	server, err := Open(db.Config{Socket: replica.Socket, Agent: accounts.Agent, Writer: accounts.Probe,
-		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
+	replica, server, last := startReplicaWithRelayLog(t, "--max-relay-log-size=4096")
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	check(err)
-	defer server.Close()
 	conn, err := server.DialWithAgentAccount(t.Context())
 	check(err)
 	defer conn.Close()
@@ -45,7 +28,6 @@ func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 		check(err)
 		return r
 	}
-	dbtest.WaitUntil(t, func() bool { return status().receivedGTIDs == last }, func() string { return fmt.Sprintf("status %+v", status()) })
 	replica.Exec(t, "STOP SLAVE")
 	replica.Exec(t, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, RELAY_LOG_FILE = '%s', RELAY_LOG_POS = 4", status().relayFile))
 	outdated := status()
@@ -73,4 +55,68 @@ func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 	replica.Exec(t, "START SLAVE SQL_THREAD")
 	replica.WaitForValue(t, last, "SELECT @@gtid_slave_pos")
 	checkReceived("after the whole relay log")
+}
+
+// MariaDB 10.11 crashes if its parallel applier starts in the middle of a relay log, and the name of
+// the source's binary log was lost in a crash.
+func TestWaitApplied_AppliesRelayLogInParallelAfterCrash(t *testing.T) {
+	t.Parallel()
+	replica, server, last := startReplicaWithRelayLog(t, "--slave-parallel-threads=4", "--skip-slave-start")
+	replica.ExecUnlogged(t, "INSERT INTO app.t VALUES (50)") // stops the applier in the middle
+	replica.Exec(t, "START SLAVE SQL_THREAD")
+	replica.WaitForValue(t, "51", "SELECT COUNT(*) FROM app.t")
+	replica.Kill(t)
+	replica.StartProcess(t)
+	replica.ExecUnlogged(t, "DELETE FROM app.t WHERE id = 50")
+
+	session, err := server.Session(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+	held, err := session.StopReceiver(t.Context())
+	if err == nil {
+		err = session.WaitApplied(t.Context(), held.Received, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	replica.WaitForValue(t, last, "SELECT @@gtid_slave_pos")
+}
+
+// startReplicaWithRelayLog starts a replica that has received 100 transactions and applied none. It
+// also returns the GTID of the last one.
+func startReplicaWithRelayLog(t *testing.T, args ...string) (replica *dbtest.Server, server *Server, last string) {
+	t.Helper()
+	source := dbtest.Start(t, dbtest.Options{})
+	replica = dbtest.Start(t, dbtest.Options{ID: 2, Args: args})
+	accounts := db.Accounts{Agent: db.Account{User: "baton", Password: "a"}, Probe: db.Account{User: "baton_probe", Password: "p"},
+		Replication: db.Account{User: "r", Password: "r"}, ClientHosts: []string{"127.0.0.1"}}
+	for _, s := range []*dbtest.Server{source, replica} {
+		s.ExecUnlogged(t, append(LeastPrivilegeSQL(accounts), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)")...)
+	}
+	for id := range 100 {
+		source.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", id))
+	}
+	last = source.QueryValue(t, "SELECT @@gtid_binlog_pos")
+	replica.Exec(t, fmt.Sprintf("CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %d, MASTER_USER = 'r', MASTER_PASSWORD = 'r', "+
+		"MASTER_SSL = 0, MASTER_USE_GTID = slave_pos", source.Host, source.Port), "START SLAVE IO_THREAD")
+
+	server, err := Open(db.Config{Socket: replica.Socket, Agent: accounts.Agent, Writer: accounts.Probe,
+		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Close() })
+	conn, err := server.DialWithAgentAccount(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var r replicaStatus
+	dbtest.WaitUntil(t, func() bool {
+		r, err = queryReplicaStatus(t.Context(), conn)
+		return err == nil && r.receivedGTIDs == last
+	}, func() string { return fmt.Sprintf("status %+v, error %v", r, err) })
+	return replica, server, last
 }
