@@ -14,7 +14,7 @@
 #   make check PKG=./DIR     seconds lint and race tests of one package
 #   make quick               30 s    compile everything and test the decision logic; needs only Go
 #   make test                10 min  lint, unit tests, simulator, failovers and a switchover on MariaDB
-#   make test-system         45 min  other server versions, third-party programs, systemd, all other lab tests
+#   make test-system         48 min  other server versions, third-party programs, systemd, all other lab tests
 #
 # Parts of make test (run `scripts/setup.sh test` first)
 #   make lint                1 min   gofmt, go vet, staticcheck and shellcheck
@@ -26,7 +26,7 @@
 #   make test-third-party    3 min   package tests that need MySQL, proxies, DNS servers or routing software
 #   make build-arm64         1 min   check that the programs compile for arm64
 #   make systemd-images      3 min   create the Debian images for test-systemd (only the first time)
-#   make test-e2e            29 min  all other lab tests
+#   make test-e2e            32 min  all other lab tests
 #   make test-systemd        12 min  the package on Debian hosts with systemd
 #   make test-mariadb-new    3 min   database tests and failovers on MariaDB 11.8
 #   make test-mysql-8        2 min   database tests on MySQL 8.0 and 8.4
@@ -242,7 +242,7 @@ test-mariadb-new: export BATON_MARIADBD := $(MARIADB_NEW)
 test-mariadb-new: build
 ifneq ($(MARIADB_NEW),)
 	status=0; \
-	$(RUN_TESTS) -part integration $(DB_PACKAGES) ./internal/db/mariadb -- -count 1 || status=1; \
+	$(RUN_TESTS) -part integration -p 2 $(DB_PACKAGES) ./internal/db/mariadb -- -count 1 || status=1; \
 	$(WITH_BINARY) $(RUN_TESTS) -run '$(E2E_MARIADB_NEW)' $(E2E) -- -count 1 || status=1; \
 	exit $$status
 endif

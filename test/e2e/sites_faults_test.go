@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,7 +86,7 @@ func TestThreeSites_SurviveLossOfSitesAndLinks(t *testing.T) {
 }
 
 // TestThreeSites_ReplicaRewindsUnappliedTransactions loses the primary's site while its replica has
-// unacknowledged writes only in its relay log. The replica must return without a reclone.
+// unacknowledged writes only in its relay log. A rewind must be enough to bring it back.
 func TestThreeSites_ReplicaRewindsUnappliedTransactions(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	t.Parallel()
@@ -101,11 +102,17 @@ func TestThreeSites_ReplicaRewindsUnappliedTransactions(t *testing.T) {
 	defer release()
 
 	mustInjectFault(t, l, "site-link", "a")
-	waitForNewPrimary(t, l, "db1")
+	noError(t, waitStatus(ctx, l, "site b has taken over", []string{"db3"}, func(st api.Status) error {
+		if st.Phase != cluster.PhaseSteady || st.Primary == "db1" {
+			return errors.New(st.Headline())
+		}
+		return nil
+	}))
 	mustInjectFault(t, l, "site", "a")
 	healSiteFault(t, l, "site", "a")
 	healSiteFault(t, l, "site-link", "a")
 	waitForBatonOutput(t, l, "db2", []string{"lost", "-o", "json"}, "app.")
+	retryBatonUntilSuccess(t, l, "db2", "rejoin", "db2", "--rewind", "--yes")
 	waitSteady(t, l)
 }
 
