@@ -78,7 +78,7 @@ func conditionReasons() []Entry {
 		{cluster.NoRemoteAck, Critical, "Commits wait, because no replica in another site acknowledges.",
 			"durability.across_sites is strict, and no replica in another site is in the ack set or has acknowledged within one lease duration.",
 			"Baton keeps the primary, but confirms no commit until such a replica acknowledges again. Replicas in the primary's site never acknowledge instead.",
-			"Restore the other site or the link to it. To continue without it, first make sure that nobody runs `baton recover` there. Then run `baton config set durability.across_sites=true --without NODE`, and name every node that does not respond."},
+			"Restore the other site or the link to it. To continue without it, first make sure that no operator runs `baton recover` there. Then run `baton config set durability.across_sites=true --without NODE`, and name every node that does not respond."},
 		{cluster.Superseded, Critical, "The cluster was recovered without this node.",
 			"A surviving node or a shared endpoint has shown a higher generation than this node's. Only `baton recover` starts a generation.",
 			"Baton fences this node, also after a restart. The node grants no lease and takes part in no election.",
