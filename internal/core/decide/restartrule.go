@@ -13,5 +13,5 @@ func awaitOtherSite(w World) Outcome {
 	others := slices.DeleteFunc(w.Settings.NodeNames(), func(n cluster.NodeName) bool { return w.Settings.AreAtSameSite(w.Self, n) })
 	return noChange(cluster.AwaitingOtherSite, fmt.Sprintf(
 		"this site has had an outage and has no contact with %s, where the cluster may have been recovered: restore the link, "+
-			"or run `baton failover --force` if nobody has run `baton recover` there", formatNames(others)))
+			"or run `baton failover --force` if no operator has run `baton recover` there", formatNames(others)))
 }

@@ -49,7 +49,7 @@ func waitReasons() []Entry {
 		{cluster.AwaitingOtherSite, Critical, "The site with the majority has had an outage and reaches no other site.",
 			"This site is a majority of the nodes by itself. All its agents have restarted or have seen no valid lease for 30 s, and no node of another site has reported since.",
 			"Baton elects no primary, because an operator may have recovered the cluster at another site in the meantime. The election continues as soon as a node of another site reports.",
-			"Restore the link to the other site. If that site is down and you are certain that nobody has run `baton recover` there, run `baton failover --force`."},
+			"Restore the link to the other site. If that site is down and you are certain that no operator has run `baton recover` there, run `baton failover --force`."},
 		{cluster.AwaitingPromises, Critical, "An election needs promises from more nodes.",
 			"The detail says which nodes acknowledged in which epoch, and whose election promise is missing and why.",
 			"Waits, because without those nodes it cannot know whether an acknowledged write would be lost. No server is writable in the meantime.",
