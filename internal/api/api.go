@@ -260,20 +260,6 @@ const (
 	RequestChanged EventKind = "request"
 )
 
-// Error is the response body of a failed API request.
-type Error struct {
-	Status  int    `json:"status"` // HTTP status code
-	Message string `json:"message"`
-	Hint    string `json:"mend,omitempty"` // how to fix the problem
-}
-
-func (e *Error) Error() string {
-	if e.Hint == "" {
-		return e.Message
-	}
-	return e.Message + ": " + e.Hint
-}
-
 // OpenAPI is the description of the API in the OpenAPI format.
 //
 //go:embed openapi.json
