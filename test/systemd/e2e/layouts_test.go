@@ -71,6 +71,14 @@ func assertRefusesWithoutChanges(t *testing.T, h *systemd.Hosts, host, command s
 	return out
 }
 
+// closeOnePort makes a node drop the packets to one of Baton's ports. It returns the message that the
+// other nodes must print beside their own problems, and a function that opens the port.
+func closeOnePort(t *testing.T, h *systemd.Hosts, node string) (message string, open func()) {
+	t.Helper()
+	runOn(t, h, node, `nft 'add table inet closed; add chain inet closed input { type filter hook input priority 0; }; add rule inet closed input tcp dport 7481 drop'`)
+	return "node " + node + ": this host cannot reach TCP port 7481", func() { runOn(t, h, node, "nft delete table inet closed") }
+}
+
 func assertContainsAll(t *testing.T, out string, want ...string) {
 	t.Helper()
 	for _, text := range want {
@@ -117,10 +125,11 @@ func switchOverTo(t *testing.T, h *systemd.Hosts, node string) {
 func TestLayouts_MariaDB(t *testing.T) {
 	h := newLayoutHosts(t, "mariadb", map[string]string{"db1": "redhat-mariadb", "db2": "mariadb-rpm", "db3": "mariadb-tarball"})
 
+	closedPort, openPort := closeOnePort(t, h, "db1")
 	runOn(t, h, "db2", `install -d -o mysql /var/lib/other; mariadb-install-db --no-defaults --user=mysql --datadir=/var/lib/other
 		systemd-run --unit other -p User=mysql -p Type=notify /usr/sbin/mariadbd --no-defaults --datadir=/var/lib/other --port=3307 --socket=/var/lib/other/s.sock`)
 	for _, command := range []string{"baton setup --dry-run db2", "baton config check --config db2/baton.yaml"} {
-		assertRefusesWithoutChanges(t, h, "db2", command, "/var/lib/mysql/mysql.sock (PID", "port 3307, other.service)", "baton setup --server-socket SOCKET")
+		assertRefusesWithoutChanges(t, h, "db2", command, "/var/lib/mysql/mysql.sock (PID", "port 3307, other.service)", "baton setup --server-socket SOCKET", closedPort)
 	}
 	assertRefusesWithoutChanges(t, h, "db2", "baton setup db2 --server-socket /var/lib/other/s.sock", "it listens on port 3307, not 3306")
 	runOn(t, h, "db2", "baton setup db2 --dry-run --server-socket /var/lib/mysql/mysql.sock; systemctl stop other")
@@ -129,8 +138,9 @@ func TestLayouts_MariaDB(t *testing.T) {
 		printf '[Service]\nExecStart=\nExecStart=/usr/local/mysql/bin/mariadbd --no-defaults --basedir=/usr --datadir=/var/lib/mysql --socket=/tmp/mysql.sock\n' \
 			>/etc/systemd/system/database.service.d/options.conf
 		systemctl daemon-reload; systemctl restart database`)
-	assertRefusesWithoutChanges(t, h, "db3", "baton setup --dry-run db3", "because it reads no option file; create /etc/my.cnf")
-	assertRefusesWithoutChanges(t, h, "db3", "baton config check --config db3/baton.yaml", "create /etc/my.cnf", "socket: /tmp/mysql.sock")
+	assertRefusesWithoutChanges(t, h, "db3", "baton setup --dry-run db3", "because it reads no option file; create /etc/my.cnf", closedPort)
+	assertRefusesWithoutChanges(t, h, "db3", "baton config check --config db3/baton.yaml", "create /etc/my.cnf", "socket: /tmp/mysql.sock", closedPort)
+	openPort()
 	runOn(t, h, "db3", "mv my.cnf /etc/; rm -r /etc/systemd/system/database.service.d; systemctl daemon-reload; systemctl restart database")
 
 	rpm := []string{"server: {socket: /var/lib/mysql/mysql.sock}", "options to /etc/my.cnf.d/zz-baton.cnf\n"}
@@ -155,9 +165,11 @@ func TestLayouts_MySQL(t *testing.T) {
 	assertRefusesWithoutChanges(t, h, "db1", "baton setup --dry-run db1", "grep 'temporary password' /var/log/mysqld.log")
 	const credentials = `printf '[client]\nuser=root\npassword="%s"\n' `
 	runOn(t, h, "db1", `sed -n 's/.*temporary password.*root@localhost: //p' /var/log/mysqld.log >temporary; `+credentials+`"$(cat temporary)" >.my.cnf`)
+	closedPort, openPort := closeOnePort(t, h, "db2")
 	for _, command := range []string{"baton setup --dry-run db1", "baton config check --config db1/baton.yaml"} {
-		assertRefusesWithoutChanges(t, h, "db1", command, "password has expired: set a new one with `/usr/bin/mysql --socket=/var/lib/mysql/mysql.sock")
+		assertRefusesWithoutChanges(t, h, "db1", command, "password has expired: set a new one with `/usr/bin/mysql --socket=/var/lib/mysql/mysql.sock", closedPort)
 	}
+	openPort()
 	runOn(t, h, "db1", `mysql --connect-expired-password -e "ALTER USER USER() IDENTIFIED BY 'chosen'"; `+credentials+"chosen >.my.cnf")
 	for _, n := range []string{"db2", "db3", "db4"} { // a clone also copies root's password
 		runOn(t, h, n, `mariadb -e "ALTER USER USER() IDENTIFIED BY 'chosen'"; `+credentials+"chosen >.my.cnf")
