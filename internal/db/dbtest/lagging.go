@@ -16,6 +16,10 @@ func testLaggingReplica(t *testing.T, d Driver) {
 	old.promote()
 	next.replicateFrom(old, false)
 	lagging.replicateFrom(old, true)
+	// MariaDB updates gtid_slave_pos only after it has executed a DDL statement, and the lock below
+	// must not block that update. A later row shows that the DDL of promote is completely applied.
+	old.Exec(t, "INSERT INTO app.t VALUES (0)")
+	lagging.waitForRow(0)
 
 	sessions := lagging.openAsRoot()
 	defer sessions.Close()
@@ -54,5 +58,5 @@ func testLaggingReplica(t *testing.T, d Driver) {
 	if _, err := lock.ExecContext(testContext(t), "UNLOCK TABLES"); err != nil {
 		t.Fatal(err)
 	}
-	lagging.WaitForValue(t, "1,2,3,4", "SELECT GROUP_CONCAT(v ORDER BY v) FROM app.t")
+	lagging.WaitForValue(t, "0,1,2,3,4", "SELECT GROUP_CONCAT(v ORDER BY v) FROM app.t")
 }

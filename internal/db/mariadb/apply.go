@@ -91,11 +91,11 @@ func (s *session) applyRelayLog(ctx context.Context, r replicaStatus) error {
 	if err != nil {
 		return err
 	}
-	pos, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_slave_pos")
+	slavePos, binlogPos, err := s.readGTIDPositions(ctx)
 	if err != nil {
 		return err
 	}
-	at, found := scan.firstUnappliedPosition(pos)
+	at, found := scan.firstUnappliedPosition(slavePos, binlogPos)
 	if !found {
 		return fmt.Errorf("search the relay log starting at %s: %w", r.relayFile, db.ErrNotReceived)
 	}

@@ -55,12 +55,20 @@ func TestRelayScan_CountsOnlyCompleteTransactions(t *testing.T) {
 		"0-1-4": {"relay.000002", 2}, "0-1-5": {"relay.000002", 5}, "0-1-6": {"relay.000002", 7},
 		"1-1-99": {"relay.000002", 2},
 	} {
-		if at, ok := c.firstUnappliedPosition(applied); !ok || at != want {
+		if at, ok := c.firstUnappliedPosition(applied, applied); !ok || at != want {
 			t.Errorf("firstUnapplied(%s) returned the wrong position %v", applied, at)
 		}
 	}
 
-	if at, ok := c.firstUnappliedPosition("0-2-7"); ok {
+	// Only the same GTID in the binary log shows that a transaction was applied. A write on the
+	// replica (server 9) does not.
+	for logged, want := range map[string]logPosition{"0-1-6": {"relay.000002", 7}, "0-9-6": {"relay.000002", 5}, "0-9-8": {"relay.000002", 5}} {
+		if at, ok := c.firstUnappliedPosition("0-1-5", logged); !ok || at != want {
+			t.Errorf("with gtid_binlog_pos %s, the position is %v, want %v", logged, at, want)
+		}
+	}
+
+	if at, ok := c.firstUnappliedPosition("0-2-7", "0-2-7"); ok {
 		t.Errorf("firstUnapplied returned %v although all transactions are applied", at)
 	}
 }

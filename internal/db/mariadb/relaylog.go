@@ -226,14 +226,17 @@ func (c *relayScan) addEvent(e map[string]string) {
 	}
 }
 
-// firstUnappliedPosition returns the position of the first complete transaction after the GTID
-// position pos. The server's own position in relay-log.info can be older than the data after a
-// crash.
-func (c relayScan) firstUnappliedPosition(pos string) (logPosition, bool) {
-	applied := newestGTIDByDomain(pos)
+// firstUnappliedPosition returns the position of the first complete transaction that the server
+// has not applied, given its gtid_slave_pos and gtid_binlog_pos. The server's own position in
+// relay-log.info can be older than the data after a crash.
+//
+// The applier writes a DDL statement to the binary log before it updates gtid_slave_pos. If the
+// server crashed between the two, only gtid_binlog_pos shows that the statement was applied.
+func (c relayScan) firstUnappliedPosition(slavePos, binlogPos string) (logPosition, bool) {
+	applied, logged := newestGTIDByDomain(slavePos), newestGTIDByDomain(binlogPos)
 	for _, f := range c.transactions {
 		for domain, p := range newestGTIDByDomain(f.id) {
-			if p.seq > applied[domain].seq {
+			if p.seq > applied[domain].seq && p != logged[domain] {
 				return f.start, true
 			}
 		}

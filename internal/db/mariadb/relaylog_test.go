@@ -69,6 +69,41 @@ func TestWaitApplied_AppliesRelayLogInParallelAfterCrash(t *testing.T) {
 	replica.StartProcess(t)
 	replica.ExecUnlogged(t, "DELETE FROM app.t WHERE id = 50")
 
+	applyReceivedTransactions(t, server)
+	replica.WaitForValue(t, last, "SELECT @@gtid_slave_pos")
+}
+
+// A replica that crashes after a DDL statement, but before it has updated gtid_slave_pos, must not
+// execute that statement again. The applier would stop with error 1950.
+func TestWaitApplied_DoesNotRepeatDDLAfterCrash(t *testing.T) {
+	t.Parallel()
+	source, replica, server := startSourceAndReplica(t, "--skip-slave-start")
+	replica.Exec(t, "START SLAVE SQL_THREAD")
+	source.Exec(t, "INSERT INTO app.t VALUES (1)")
+	beforeDDL := source.QueryValue(t, "SELECT @@gtid_binlog_pos")
+	replica.WaitForValue(t, beforeDDL, "SELECT @@gtid_slave_pos")
+
+	replica.ExecUnlogged(t, "CREATE USER backup@'127.0.0.1' IDENTIFIED BY 'b'", "GRANT SELECT, LOCK TABLES ON *.* TO backup@'127.0.0.1'")
+	if _, err := replica.Client(t, "backup", "b").ExecContext(t.Context(), "LOCK TABLES mysql.gtid_slave_pos READ"); err != nil {
+		t.Fatal(err)
+	}
+	source.Exec(t, "CREATE TABLE app.u (id INT PRIMARY KEY)")
+	replica.WaitForValue(t, source.QueryValue(t, "SELECT @@gtid_binlog_pos"), "SELECT @@gtid_binlog_pos")
+	source.Exec(t, "INSERT INTO app.u VALUES (1)")
+	waitUntilReceived(t, server, source.QueryValue(t, "SELECT @@gtid_binlog_pos"))
+	replica.Kill(t)
+	replica.StartProcess(t)
+	if got := replica.QueryValue(t, "SELECT @@gtid_slave_pos"); got != beforeDDL {
+		t.Fatalf("gtid_slave_pos is %s after the crash, want %s", got, beforeDDL)
+	}
+
+	applyReceivedTransactions(t, server)
+	replica.WaitForValue(t, "1", "SELECT COUNT(*) FROM app.u")
+}
+
+// applyReceivedTransactions stops the receiver and applies the relay log, as a promotion does.
+func applyReceivedTransactions(t *testing.T, server *Server) {
+	t.Helper()
 	session, err := server.Session(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -81,24 +116,32 @@ func TestWaitApplied_AppliesRelayLogInParallelAfterCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	replica.WaitForValue(t, last, "SELECT @@gtid_slave_pos")
 }
 
 // startReplicaWithRelayLog starts a replica that has received 100 transactions and applied none. It
 // also returns the GTID of the last one.
 func startReplicaWithRelayLog(t *testing.T, args ...string) (replica *dbtest.Server, server *Server, last string) {
 	t.Helper()
-	source := dbtest.Start(t, dbtest.Options{})
-	replica = dbtest.Start(t, dbtest.Options{ID: 2, Args: args})
+	source, replica, server := startSourceAndReplica(t, args...)
+	for id := range 100 {
+		source.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", id))
+	}
+	last = source.QueryValue(t, "SELECT @@gtid_binlog_pos")
+	waitUntilReceived(t, server, last)
+	return replica, server, last
+}
+
+// startSourceAndReplica starts a source and a replica whose applier is stopped. server is the
+// replica's driver.
+func startSourceAndReplica(t *testing.T, replicaArgs ...string) (source, replica *dbtest.Server, server *Server) {
+	t.Helper()
+	source = dbtest.Start(t, dbtest.Options{})
+	replica = dbtest.Start(t, dbtest.Options{ID: 2, Args: replicaArgs})
 	accounts := db.Accounts{Agent: db.Account{User: "baton", Password: "a"}, Probe: db.Account{User: "baton_probe", Password: "p"},
 		Replication: db.Account{User: "r", Password: "r"}, ClientHosts: []string{"127.0.0.1"}}
 	for _, s := range []*dbtest.Server{source, replica} {
 		s.ExecUnlogged(t, append(LeastPrivilegeSQL(accounts), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)")...)
 	}
-	for id := range 100 {
-		source.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", id))
-	}
-	last = source.QueryValue(t, "SELECT @@gtid_binlog_pos")
 	replica.Exec(t, fmt.Sprintf("CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %d, MASTER_USER = 'r', MASTER_PASSWORD = 'r', "+
 		"MASTER_SSL = 0, MASTER_USE_GTID = slave_pos", source.Host, source.Port), "START SLAVE IO_THREAD")
 
@@ -108,6 +151,12 @@ func startReplicaWithRelayLog(t *testing.T, args ...string) (replica *dbtest.Ser
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { server.Close() })
+	return source, replica, server
+}
+
+// waitUntilReceived waits until the replica's received GTID position is last.
+func waitUntilReceived(t *testing.T, server *Server, last string) {
+	t.Helper()
 	conn, err := server.DialWithAgentAccount(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -118,5 +167,4 @@ func startReplicaWithRelayLog(t *testing.T, args ...string) (replica *dbtest.Ser
 		r, err = queryReplicaStatus(t.Context(), conn)
 		return err == nil && r.receivedGTIDs == last
 	}, func() string { return fmt.Sprintf("status %+v, error %v", r, err) })
-	return replica, server, last
 }

@@ -122,17 +122,20 @@ func (s *session) setReceiverOptions(ctx context.Context, source db.Source) erro
 }
 
 // advanceSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
-// of which server wrote it.
+// of which server wrote it. The change writes to a table, so a backup lock blocks it.
 func (s *session) advanceSlavePos(ctx context.Context) error {
-	got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_slave_pos AS pos, @@global.gtid_binlog_pos AS logged")
+	slavePos, binlogPos, err := s.readGTIDPositions(ctx)
 	if err != nil {
 		return err
 	}
-	is, want := newestGTIDByDomain(got[0]["pos"]), newestGTIDByDomain(got[0]["pos"], got[0]["logged"])
-	if formatPosition(is) == formatPosition(want) {
+	want := formatPosition(newestGTIDByDomain(slavePos, binlogPos))
+	if formatPosition(newestGTIDByDomain(slavePos)) == want {
 		return nil
 	}
-	return s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(formatPosition(want)))
+	if err := s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(want)); err != nil {
+		return fmt.Errorf("set gtid_slave_pos to %s: %w", want, err)
+	}
+	return nil
 }
 
 // keepRelayLogClause returns the options that make CHANGE MASTER keep an existing relay log. START

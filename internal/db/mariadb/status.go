@@ -108,3 +108,12 @@ func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replica
 func (s *session) executedGTIDs(ctx context.Context) (gtid.Set, error) {
 	return s.server.executedGTIDs(ctx, s.Conn)
 }
+
+// readGTIDPositions returns the server's gtid_slave_pos and gtid_binlog_pos.
+func (s *session) readGTIDPositions(ctx context.Context) (slavePos, binlogPos string, err error) {
+	got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_slave_pos AS pos, @@global.gtid_binlog_pos AS logged")
+	if err != nil {
+		return "", "", err
+	}
+	return got[0]["pos"], got[0]["logged"], nil
+}
