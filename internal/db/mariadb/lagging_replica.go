@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -41,7 +40,7 @@ func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.So
 
 const (
 	// applierInterruptDelay is how long the applier gets to stop before it is interrupted.
-	applierInterruptDelay = 40 * time.Millisecond
+	applierInterruptDelay = 5 * time.Millisecond
 	// applierInterruptInterval is the interval between interruptions. They are repeated because a
 	// parallel worker retries its transaction once.
 	applierInterruptInterval = 10 * time.Millisecond
@@ -50,9 +49,10 @@ const (
 // interruptibleStatement matches statements that roll back completely when they are interrupted.
 var interruptibleStatement = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/)*(insert|update|delete|replace|alter\s+table)\b`)
 
-// interruptibleApplierState matches the states of an applier that is waiting for a lock or applying
-// a row event.
-var interruptibleApplierState = regexp.MustCompile(`^Waiting for .*(lock|flush)$|_rows_log_event::`)
+// interruptibleApplierState matches the states of an applier that is waiting for a lock, applying
+// a row event, or waiting for a worker's queue. In the last state, the applier does not notice STOP
+// SLAVE until that worker has applied its whole queue.
+var interruptibleApplierState = regexp.MustCompile(`^Waiting for .*(lock|flush)$|_rows_log_event::|^Waiting for room in worker thread event queue$`)
 
 // stopLaggingApplier stops an applier whose backlog will be discarded. STOP SLAVE waits for every
 // running statement, for example one that is blocked by a backup lock, so such statements are
@@ -127,45 +127,4 @@ func canInterruptApplier(ctx context.Context, l *sqlbase.Connection) (bool, erro
 		return false, fmt.Errorf("check for non-transactional tables: %w", err)
 	}
 	return len(other) == 0, nil
-}
-
-// maxApplierPause limits how long refetchRelayLog pauses the applier so that the receiver can catch
-// up.
-const maxApplierPause = 2 * time.Second
-
-// refetchRelayLog starts replication and pauses the applier until the discarded backlog has been
-// received again. Commits on the source wait for this, and a running applier makes the receiver
-// several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
-func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
-	if lock, err := s.server.DialWithAgentAccount(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
-		defer lock.Close()
-		if lock.Exec(ctx, "START TRANSACTION") == nil {
-			_, _ = lock.QueryValue(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
-				"SELECT COUNT(*) FROM mysql.gtid_slave_pos LOCK IN SHARE MODE")
-		}
-	}
-	if err := s.Exec(ctx, "START SLAVE"); err != nil {
-		return err
-	}
-	for end := clock.Now().Add(maxApplierPause); clock.Now() < end; {
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || positionHasReached(r.receivedGTIDs, backlog) {
-			return err
-		}
-		if !clock.Sleep(ctx, 10*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
-	return nil
-}
-
-// positionHasReached reports whether a position is at or beyond the newest transactions of a set.
-func positionHasReached(position string, set gtid.Set) bool {
-	at := newestGTIDByDomain(position)
-	for domain, want := range newestGTIDByDomain(set.String()) {
-		if at[domain].seq < want.seq {
-			return false
-		}
-	}
-	return true
 }

@@ -42,7 +42,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
 	semi := sqlbase.ParseVariables(results[2])
-	executed, err := s.parseExecutedGTIDs(ctx, v["state"], v["pos"])
+	executed, err := s.parseExecutedGTIDs(ctx, l, v["state"], v["pos"])
 	if err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
@@ -77,14 +77,14 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 }
 
 // parseExecutedGTIDs converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.
-func (s *Server) parseExecutedGTIDs(ctx context.Context, state, pos string) (gtid.Set, error) {
+func (s *Server) parseExecutedGTIDs(ctx context.Context, l *sqlbase.Connection, state, pos string) (gtid.Set, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &s.cache
 	if m.binlogState == state && m.slavePos == pos && !m.executed.IsZero() {
 		return m.executed, nil
 	}
-	if err := m.binlogStart.refresh(ctx, s.Server, state); err != nil {
+	if err := m.binlogStart.refresh(ctx, s.Server, l, state); err != nil {
 		return gtid.Set{}, err
 	}
 	set, err := gtid.ParseExecuted(state, pos, m.binlogStart.firstGTIDs)

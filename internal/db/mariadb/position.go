@@ -81,22 +81,22 @@ type binlogStartCache struct {
 
 // refresh reads the start of the oldest binary log again if the given gtid_binlog_state has a new
 // domain or does not contain the previous state.
-func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, state string) error {
-	domains := newestGTIDByDomain(state)
-	mustReload := len(domains) != len(o.domains) || !o.loaded
-	for domain, p := range domains {
-		before, known := o.domains[domain]
-		mustReload = mustReload || !known || p.seq < before.seq
+func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, l *sqlbase.Connection, state string) error {
+	if advanced, err := o.advance(state); advanced || err != nil {
+		return err
 	}
-	// Also compare the whole states to detect RESET MASTER. After it, a replica's sequence numbers
-	// continue, but gtid_binlog_state no longer lists the servers that wrote earlier.
-	logged, err := gtid.Parse(state)
+	// On a busy server, another connection may have stored a newer state after the caller read this
+	// one. Only the current state shows whether the binary log was reset.
+	state, err := l.QueryValue(ctx, "SELECT @@global.gtid_binlog_state")
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
-	if !mustReload && logged.Contains(o.binlogState) {
-		o.domains, o.binlogState = domains, logged
-		return nil
+	if advanced, err := o.advance(state); advanced || err != nil {
+		return err
+	}
+	logged, err := gtid.Parse(state)
+	if err != nil {
+		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
 
 	// If the events cannot be read, the start of the binary log is unknown. A GTID position then
@@ -119,8 +119,30 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 		}
 	}
 
-	o.firstGTIDs, o.loaded, o.domains, o.binlogState = formatPosition(first), responded, domains, logged
+	o.firstGTIDs, o.loaded, o.domains, o.binlogState = formatPosition(first), responded, newestGTIDByDomain(state), logged
 	return nil
+}
+
+// advance stores the given gtid_binlog_state if it continues the previous state in the same domains.
+// It reports whether it did.
+func (o *binlogStartCache) advance(state string) (bool, error) {
+	domains := newestGTIDByDomain(state)
+	continues := o.loaded && len(domains) == len(o.domains)
+	for domain, p := range domains {
+		before, known := o.domains[domain]
+		continues = continues && known && p.seq >= before.seq
+	}
+	// Also compare the whole states to detect RESET MASTER. After it, a replica's sequence numbers
+	// continue, but gtid_binlog_state no longer lists the servers that wrote earlier.
+	logged, err := gtid.Parse(state)
+	if err != nil {
+		return false, fmt.Errorf("read gtid_binlog_state: %w", err)
+	}
+	if !continues || !logged.Contains(o.binlogState) {
+		return false, nil
+	}
+	o.domains, o.binlogState = domains, logged
+	return true, nil
 }
 
 // readOldestBinlogEvents reads the start of the oldest binary log. It also reports whether the

@@ -83,10 +83,7 @@ func TestWaitApplied_DoesNotRepeatDDLAfterCrash(t *testing.T) {
 	beforeDDL := source.QueryValue(t, "SELECT @@gtid_binlog_pos")
 	replica.WaitForValue(t, beforeDDL, "SELECT @@gtid_slave_pos")
 
-	replica.ExecUnlogged(t, "CREATE USER backup@'127.0.0.1' IDENTIFIED BY 'b'", "GRANT SELECT, LOCK TABLES ON *.* TO backup@'127.0.0.1'")
-	if _, err := replica.Client(t, "backup", "b").ExecContext(t.Context(), "LOCK TABLES mysql.gtid_slave_pos READ"); err != nil {
-		t.Fatal(err)
-	}
+	lockTableForReading(t, replica, "mysql.gtid_slave_pos")
 	source.Exec(t, "CREATE TABLE app.u (id INT PRIMARY KEY)")
 	replica.WaitForValue(t, source.QueryValue(t, "SELECT @@gtid_binlog_pos"), "SELECT @@gtid_binlog_pos")
 	source.Exec(t, "INSERT INTO app.u VALUES (1)")
@@ -104,11 +101,7 @@ func TestWaitApplied_DoesNotRepeatDDLAfterCrash(t *testing.T) {
 // applyReceivedTransactions stops the receiver and applies the relay log, as a promotion does.
 func applyReceivedTransactions(t *testing.T, server *Server) {
 	t.Helper()
-	session, err := server.Session(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer session.Close()
+	session := openSession(t, server)
 	held, err := session.StopReceiver(t.Context())
 	if err == nil {
 		err = session.WaitApplied(t.Context(), held.Received, nil)

@@ -71,7 +71,7 @@ func (s *Server) executedGTIDs(ctx context.Context, l *sqlbase.Connection) (gtid
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
 	}
-	return s.parseExecutedGTIDs(ctx, got[0]["state"], got[0]["pos"])
+	return s.parseExecutedGTIDs(ctx, l, got[0]["state"], got[0]["pos"])
 }
 
 // readPosition returns the server's applied and received transactions, up to the last complete

@@ -1,0 +1,72 @@
+package mariadb
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// maxApplierPause limits how long refetchRelayLog pauses the applier so that the receiver can catch
+// up.
+const maxApplierPause = 2 * time.Second
+
+// refetchRelayLog starts replication and pauses the applier until the discarded backlog has been
+// received again. Commits on the source wait for this, and a running applier makes the receiver
+// several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
+func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
+	if lock, err := s.server.DialWithAgentAccount(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
+		defer lock.Close()
+		if lock.Exec(ctx, "START TRANSACTION") == nil {
+			_, _ = lock.QueryValue(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
+				"SELECT COUNT(*) FROM mysql.gtid_slave_pos LOCK IN SHARE MODE")
+		}
+	}
+	if err := s.startReceiverBeforeApplier(ctx); err != nil {
+		return err
+	}
+	for end := clock.Now().Add(maxApplierPause); clock.Now() < end; {
+		r, err := queryReplicaStatus(ctx, s.Conn)
+		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || positionHasReached(r.receivedGTIDs, backlog) {
+			return err
+		}
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// applierStartDelay is how long the receiver runs alone. Even while its workers wait for a lock, the
+// applier fills their queues, which halves the receiver's speed. The delay must be much shorter than
+// timing.ack_leave, because a replica with a stopped applier counts as not acknowledging.
+const applierStartDelay = 400 * time.Millisecond
+
+// startReceiverBeforeApplier starts the receiver, and the applier after applierStartDelay.
+//
+// Baton does not restart a stopped applier, because an operator may have stopped it. The server
+// therefore runs both starts as one statement, which continues if the agent dies. If ctx ends, the
+// statement gets time to finish, because the next session would kill it.
+func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
+	const timeToFinish = 2 * applierStartDelay
+	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(timeToFinish, cancel) })()
+	return s.Exec(extended, startReceiverBeforeApplierSQL)
+}
+
+var startReceiverBeforeApplierSQL = fmt.Sprintf("BEGIN NOT ATOMIC START SLAVE IO_THREAD; DO SLEEP(%g); START SLAVE SQL_THREAD; END",
+	applierStartDelay.Seconds())
+
+// positionHasReached reports whether a position is at or beyond the newest transactions of a set.
+func positionHasReached(position string, set gtid.Set) bool {
+	at := newestGTIDByDomain(position)
+	for domain, want := range newestGTIDByDomain(set.String()) {
+		if at[domain].seq < want.seq {
+			return false
+		}
+	}
+	return true
+}
