@@ -129,8 +129,8 @@ type RejectedCandidate struct {
 	Node   cluster.NodeName `json:"node"`
 	Reason cluster.Reason   `json:"reason"`
 	Detail string           `json:"detail,omitempty"`
-	// Eligible is true if the node is only less preferred, so that it would be promoted if named
-	// with --to.
+	// Eligible is true if the node was rejected only because another node is preferred. The operator
+	// can promote it with --to.
 	Eligible bool `json:"possible,omitempty"`
 }
 

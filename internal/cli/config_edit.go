@@ -215,7 +215,7 @@ goes further back. Version 0 means the settings in the nodes' own files.`,
 				}
 			}
 			if back < 0 {
-				return exitErrorf(exitRefused, "there is nothing to undo: only the nodes' files are in use")
+				return exitErrorf(exitRefused, "there is nothing to undo: the cluster uses only the configuration files of its nodes")
 			}
 			p.RollbackTo, p.Base, p.Why = &back, &now.Version, cmp.Or(p.Why, fmt.Sprintf("back to version %d", back))
 			return e.applySettingsChange(ctx, c, p)

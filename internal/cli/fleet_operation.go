@@ -93,7 +93,7 @@ func (o *fleetOperation) selectClusters(ctx context.Context, all *fleet.Fleet, f
 	return selected, nil
 }
 
-// selectAndRun brings the clusters that match the filter to the goal.
+// selectAndRun runs the operation that goal describes on the clusters that match the filter.
 func (o *fleetOperation) selectAndRun(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, goal operation.Goal) error {
 	selected, err := o.selectClusters(ctx, all, filter)
 	if err != nil {

@@ -69,7 +69,7 @@ func fetchHistoryEntry(ctx context.Context, c *api.Client, arg string) (timeline
 			return timeline.Switch{}, err
 		}
 		if len(all) == 0 {
-			return timeline.Switch{}, exitErrorf(exitFailed, "no switch has been recorded yet")
+			return timeline.Switch{}, exitErrorf(exitFailed, "no failover or switchover has been recorded yet")
 		}
 		return all[len(all)-1], nil
 	}

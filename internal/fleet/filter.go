@@ -40,7 +40,7 @@ func ParseLabels(labels []string) (map[string]string, error) {
 	for _, label := range labels {
 		name, value, ok := strings.Cut(label, "=")
 		if !ok || !labelNamePattern.MatchString(name) {
-			return nil, fmt.Errorf("%q is not a label; write it as tier=gold, with %s", label, labelNameRule)
+			return nil, fmt.Errorf("%q is not a label; write it as NAME=VALUE, such as tier=gold, where NAME is %s", label, labelNameRule)
 		}
 		if earlier, ok := all[name]; ok && earlier != value {
 			return nil, fmt.Errorf("the label %s is given twice, but a cluster has only one value for it", name)

@@ -73,7 +73,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 		return result, newAPIError(http.StatusBadRequest, "specify an address, such as "+string(name)+"=10.0.0.14", "%q is not an IP address", request.Address)
 	case isLost && (lost.Address != n.Address || lost.Role != n.Role || lost.Site != n.Site):
 		return result, newAPIError(http.StatusConflict, fmt.Sprintf("use the same values, or choose another name and run `baton node remove %s` afterwards", name),
-			"the lost node %s has the address %s, the role %s and the site %q", name, lost.Address, lost.Role, lost.Site)
+			"the request does not match the lost node %s, which has the address %s, the role %s and the site %q", name, lost.Address, lost.Role, lost.Site)
 	case n.Role != cluster.DataRole && n.Role != cluster.WitnessRole:
 		return result, newAPIError(http.StatusBadRequest, "use data or witness", "%q is not a valid role", n.Role)
 	}

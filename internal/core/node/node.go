@@ -267,8 +267,8 @@ func (n *Node) MarkRecordApplied(settled bool) {
 	}
 }
 
-// RecordStepFailure records that a step failed. The step may still have taken effect. A status
-// query that is already running may not show that, but the next one does.
+// RecordStepFailure records that a step failed. The step may still have taken effect. Only a
+// status query that starts after the failure is certain to show that effect.
 func (n *Node) RecordStepFailure(s reconcile.Step) {
 	if s.Lane == reconcile.LaneServer {
 		n.SettledReadCount = n.Server.ReadCount + 2

@@ -12,9 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/fleet"
 )
 
-// Roll is the goal in which a command has run for every data node: for the replicas one at a time,
-// and after one switchover for the old primary. A node is in maintenance from before its command
-// starts until its server is up again, so such an entry marks a command that must run again.
+// Roll is a Goal that runs a command for every data node. It handles the replicas one at a time,
+// then runs a switchover, and then handles the old primary. A node is in maintenance mode from before
+// its command starts until its server is up again. If a node is still in maintenance mode after an
+// interruption, its command therefore runs again.
 type Roll struct {
 	Command Command
 	Place   fleet.Filter // its Site or Host, if set, limits the nodes

@@ -13,7 +13,7 @@ var serviceTexts = map[cluster.Reason]translation{
 		summary:  "Most nodes could not connect to the service on the active node.",
 		evidence: "A majority of the observers could not connect to the service, and another node could take over."},
 	cluster.PrimaryDegraded: {
-		remedy: "Find the cause; the detail gives the check and its value. Load from clients moves with the VIPs, so action: alert is usually better for such checks."},
+		remedy: "Find the cause; the message gives the check and its value. Load from clients moves with the VIPs, so action: alert is usually better for such checks."},
 	cluster.SwitchoverRequested: {
 		batonAction: "Baton runs the hooks that the switchover waits for, and moves the VIPs to the candidate. Open connections are reset. If the switchover takes too long, it is rolled back."},
 	cluster.FailoverRequested: {
@@ -57,21 +57,21 @@ var serviceTexts = map[cluster.Reason]translation{
 		batonAction: "Baton reports what it would do and takes no action. The node never gets the VIPs.",
 		remedy:      "When you agree with the reported actions, set mode: active on every node and restart the agents one at a time."},
 	cluster.NoMajority: {
-		evidence: "Fewer than half of the observers report a failure. The detail names them.",
-		remedy:   "Check the network of the nodes in the detail."},
+		evidence: "Fewer than half of the observers report a failure. The message names them.",
+		remedy:   "Check the network of the listed nodes."},
 	cluster.CoolingDown: {
-		evidence: "The last automatic failover was less than automation.cool_down ago, and the active node only exceeds a resource limit. The cool-down delays no other failover of a service.",
+		evidence: "The last automatic failover was less than automation.cool_down ago, and the active node only exceeds a resource limit. The cool-down does not delay a service failover that has any other cause.",
 		remedy:   "Look for a cause that moves with the VIPs, such as a request or load. To fail over now, run `baton failover`."},
 	cluster.TooManyFailovers: {
 		batonAction: "If the active node is unreachable or has lost its client network, Baton continues with a backoff since the last failover (1 s, 2 s, 4 s and so on, at most 30 s). A node that only exceeds a resource limit stays active until the number of failovers in the last hour is below the limit. The limit does not apply to a lost host, a stopped service or a failed health check."},
 	cluster.NoEligibleCandidate: {
-		evidence:    "Every node was rejected. The detail gives the reason for each.",
+		evidence:    "Every node was rejected. The message gives the reason for each.",
 		batonAction: "Baton re-evaluates the nodes after every change.",
 		remedy:      "Start the service on a node, end a node's maintenance, or remove never: true from a node (SIGHUP)."},
 	cluster.AwaitingPromises: {
-		evidence:    "No node that can take over has voted yet. The detail says whose election promise is missing and why.",
+		evidence:    "No node that can take over has voted yet. The message says whose election promise is missing and why.",
 		batonAction: "Baton waits. The VIPs are on no host in the meantime.",
-		remedy:      "This is normal for a second or two. If it persists, start the agent and the service on one of the nodes in the detail."},
+		remedy:      "This is normal for a second or two. If it persists, start the agent and the service on one of the listed nodes."},
 	cluster.AwaitingCatchUp: {
 		evidence: "The chosen node is taking the lease, opening its firewall gate or binding the VIPs.",
 		remedy:   "No action is needed. If the wait persists, check the log of that node's agent."},
@@ -81,7 +81,7 @@ var serviceTexts = map[cluster.Reason]translation{
 		batonAction: "Baton waits for at most timing.handoff, and then rolls the switchover back.",
 		remedy:      "Nothing."},
 	cluster.AwaitingNodes: {
-		evidence:    "The detail names the nodes that have not reported or whose service does not listen.",
+		evidence:    "The message names the nodes that have not reported or whose service does not listen.",
 		batonAction: "Baton waits, and binds the VIPs on no host."},
 	cluster.ConfigDiffers: {
 		batonAction: "Baton continues to manage the cluster. If the nodes differ in cluster, nodes, sites or timing, Baton suspends automatic failover until they agree, because nodes with different rules must not decide about the same lease."},
@@ -90,7 +90,7 @@ var serviceTexts = map[cluster.Reason]translation{
 		remedy:      "Restore the correct store if you have it. Otherwise, stop all agents. On every node, delete the store's directory and the file with the same name plus .member (`baton config show` shows data_dir). For an external etcd, delete the keys with `etcdctl del --prefix /baton/CLUSTER/`. Then start all agents."},
 	cluster.MultipleWritable: {
 		summary:     "More than one node has the VIP.",
-		evidence:    "The cluster record does not exist yet, and the nodes in the detail have the VIP. Or a node in observe mode has the VIP although another node is active.",
+		evidence:    "The cluster record does not exist yet, and the listed nodes have the VIP. Or a node in observe mode has the VIP although another node is active.",
 		batonAction: "Baton changes none of these nodes, because only the operator knows which one clients use.",
 		remedy:      "Stop the program that adds the VIP, such as keepalived, and remove the VIP from all nodes but one with `ip addr del`."},
 
