@@ -57,8 +57,16 @@ func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
 	return s.Exec(extended, startReceiverBeforeApplierSQL)
 }
 
-var startReceiverBeforeApplierSQL = fmt.Sprintf("BEGIN NOT ATOMIC START SLAVE IO_THREAD; DO SLEEP(%g); START SLAVE SQL_THREAD; END",
-	applierStartDelay.Seconds())
+// startReceiverBeforeApplierSQL starts the applier only if the receiver is still running. With both
+// threads stopped, the start would discard the relay log, which may have acknowledged transactions.
+var startReceiverBeforeApplierSQL = fmt.Sprintf(`BEGIN NOT ATOMIC
+	DECLARE other_receivers INT DEFAULT (%[1]s);
+	START SLAVE IO_THREAD;
+	DO SLEEP(%[2]g);
+	IF (%[1]s) > other_receivers THEN START SLAVE SQL_THREAD; END IF;
+END`, countReceiversSQL, applierStartDelay.Seconds())
+
+const countReceiversSQL = "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Slave_IO'"
 
 // positionHasReached reports whether a position is at or beyond the newest transactions of a set.
 func positionHasReached(position string, set gtid.Set) bool {

@@ -3,6 +3,7 @@ package mariadb
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,7 +59,7 @@ func TestRefetch_StartsApplierIfInterrupted(t *testing.T) {
 		defer cancel()
 		ended := make(chan error, 1)
 		go func() { ended <- start(ctx) }()
-		replica.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Slave_IO'")
+		replica.WaitForValue(t, "1", countReceiversSQL)
 		cancel()
 		<-ended
 	}
@@ -72,6 +73,39 @@ func TestRefetch_StartsApplierIfInterrupted(t *testing.T) {
 	interrupt(openSession(t, server).startReceiverBeforeApplier)
 	openSession(t, server)
 	replica.WaitForValue(t, "1", countApplierThreadsSQL)
+}
+
+// If an operator stops the receiver before the applier starts, that start would discard the relay log.
+func TestRefetch_KeepsRelayLogIfReceiverStops(t *testing.T) {
+	t.Parallel()
+	source, replica, server := startSourceAndReplica(t)
+	replica.Exec(t, "STOP SLAVE")
+	source.Exec(t, "INSERT INTO app.t VALUES (1)")
+
+	// The test ends the delay itself, so that the result does not depend on the machine's speed.
+	statement := strings.Replace(startReceiverBeforeApplierSQL, fmt.Sprintf("SLEEP(%g)", applierStartDelay.Seconds()), "GET_LOCK('delay', 60)", 1)
+	delay, err := server.DialWithAgentAccount(t.Context())
+	if err == nil {
+		err = delay.Exec(t.Context(), "DO GET_LOCK('delay', 0)")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, ended := openSession(t, server), make(chan error, 1)
+	go func() { ended <- s.Exec(t.Context(), statement) }()
+	replica.WaitForValue(t, "1", countInStateSQL, "User lock")
+	waitUntilReceived(t, server, source.QueryValue(t, "SELECT @@gtid_binlog_pos"))
+	replica.Exec(t, "STOP SLAVE")
+	delay.Close()
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+
+	if running := replica.QueryValue(t, countApplierThreadsSQL); running != "0" {
+		t.Error("the applier was started although the receiver was stopped")
+	}
+	applyReceivedTransactions(t, server)
+	replica.WaitForValue(t, "1", "SELECT COUNT(*) FROM app.t")
 }
 
 // Two connections can deliver their states out of order. The older state must not be taken for a
