@@ -50,11 +50,7 @@ const applierStartDelay = 400 * time.Millisecond
 // therefore runs both starts as one statement, which continues if the agent dies. If ctx ends, the
 // statement gets time to finish, because the next session would kill it.
 func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
-	const timeToFinish = 2 * applierStartDelay
-	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(timeToFinish, cancel) })()
-	return s.Exec(extended, startReceiverBeforeApplierSQL)
+	return s.ExecWithGracePeriod(ctx, 2*applierStartDelay, startReceiverBeforeApplierSQL)
 }
 
 // startReceiverBeforeApplierSQL starts the applier only if the receiver is still running. With both

@@ -157,10 +157,7 @@ func (s *session) DetachFromSource(ctx context.Context) error {
 		}
 		// The next session would kill a canceled statement. The server could then lose its default
 		// channel, and refuse all replication statements with error 1794 until it restarts.
-		reset, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		defer cancel()
-		defer context.AfterFunc(ctx, func() { time.AfterFunc(resetGracePeriod, cancel) })()
-		return s.Exec(reset, "RESET REPLICA ALL"+defaultChannelClause)
+		return s.ExecWithGracePeriod(ctx, resetGracePeriod, "RESET REPLICA ALL"+defaultChannelClause)
 	})
 }
 

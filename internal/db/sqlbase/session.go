@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/baton-db/baton/internal/db"
 )
@@ -114,6 +115,15 @@ func ignoreClientSideRefusal(err error) error {
 type RefusalError string
 
 func (r RefusalError) Error() string { return string(r) }
+
+// ExecWithGracePeriod runs a statement that should not be interrupted. If ctx ends, the statement
+// may continue for gracePeriod.
+func (s *Session) ExecWithGracePeriod(ctx context.Context, gracePeriod time.Duration, statement string) error {
+	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(gracePeriod, cancel) })()
+	return s.Exec(extended, statement)
+}
 
 // Exec runs statements in order and stops at the first error.
 func (s *Session) Exec(ctx context.Context, statements ...string) error {
