@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -50,7 +51,9 @@ const applierStartDelay = 400 * time.Millisecond
 // therefore runs both starts as one statement, which continues if the agent dies. If ctx ends, the
 // statement gets time to finish, because the next session would kill it.
 func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
-	return s.ExecWithGracePeriod(ctx, 2*applierStartDelay, startReceiverBeforeApplierSQL)
+	extended, cancel := sqlbase.WithGracePeriod(ctx, 2*applierStartDelay)
+	defer cancel()
+	return s.Exec(extended, startReceiverBeforeApplierSQL)
 }
 
 // startReceiverBeforeApplierSQL starts the applier only if the receiver is still running. With both

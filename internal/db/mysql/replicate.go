@@ -157,7 +157,9 @@ func (s *session) DetachFromSource(ctx context.Context) error {
 		}
 		// The next session would kill a canceled statement. The server could then lose its default
 		// channel, and refuse all replication statements with error 1794 until it restarts.
-		return s.ExecWithGracePeriod(ctx, resetGracePeriod, "RESET REPLICA ALL"+defaultChannelClause)
+		extended, cancel := sqlbase.WithGracePeriod(ctx, resetGracePeriod)
+		defer cancel()
+		return s.Exec(extended, "RESET REPLICA ALL"+defaultChannelClause)
 	})
 }
 

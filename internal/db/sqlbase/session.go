@@ -116,13 +116,15 @@ type RefusalError string
 
 func (r RefusalError) Error() string { return string(r) }
 
-// ExecWithGracePeriod runs a statement that should not be interrupted. If ctx ends, the statement
-// may continue for gracePeriod.
-func (s *Session) ExecWithGracePeriod(ctx context.Context, gracePeriod time.Duration, statement string) error {
+// WithGracePeriod returns a context that ends gracePeriod after ctx ends. Use it for a statement
+// that should not be interrupted.
+func WithGracePeriod(ctx context.Context, gracePeriod time.Duration) (context.Context, context.CancelFunc) {
 	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(gracePeriod, cancel) })()
-	return s.Exec(extended, statement)
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(gracePeriod, cancel) })
+	return extended, func() {
+		stop()
+		cancel()
+	}
 }
 
 // Exec runs statements in order and stops at the first error.
