@@ -130,7 +130,7 @@ func isInLabSession(pid int, stat procStat, sessions map[int]processRecord) bool
 
 func matchLabProcess(pid int, lab string, inode uint64, sessions map[int]processRecord) (Process, bool) {
 	stat, err := readStat(pid)
-	if err != nil || stat.state == 'Z' || stat.state == 'X' {
+	if err != nil || stat.hasExited() {
 		return Process{}, false
 	}
 	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))

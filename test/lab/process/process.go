@@ -16,7 +16,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -151,7 +150,7 @@ func bootID() (string, error) {
 // running, and a zombie does not.
 func (p Process) IsAlive() bool {
 	stat, err := readStat(p.PID)
-	return err == nil && stat.start == p.StartTime && stat.state != 'Z' && stat.state != 'X'
+	return err == nil && stat.start == p.StartTime && !stat.hasExited()
 }
 
 // IsStopped reports whether the process is frozen by SIGSTOP.
@@ -241,43 +240,4 @@ func (p Process) Stop(ctx context.Context, gracePeriod time.Duration) error {
 		return nil
 	}
 	return p.Kill(ctx)
-}
-
-// procStat holds the fields of /proc/PID/stat that this package uses. See proc(5).
-type procStat struct {
-	state   byte
-	session int
-	ticks   uint64 // user and system CPU time in clock ticks
-	start   uint64
-}
-
-func readStat(pid int) (procStat, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return procStat{}, err
-	}
-	return parseStat(b)
-}
-
-// parseStat parses a line of /proc/PID/stat. The command name is in parentheses and may itself
-// contain spaces and parentheses.
-func parseStat(b []byte) (procStat, error) {
-	i := bytes.LastIndexByte(b, ')')
-	if i < 0 {
-		return procStat{}, fmt.Errorf("no command in %q", b)
-	}
-	f := strings.Fields(string(b[i+1:]))
-	const first = 3 // number of the first field after the command name
-	numbers := map[int]uint64{6: 0, 14: 0, 15: 0, 22: 0}
-	for n := range numbers {
-		if len(f) <= n-first {
-			return procStat{}, fmt.Errorf("no field %d in %q", n, b)
-		}
-		v, err := strconv.ParseUint(f[n-first], 10, 64)
-		if err != nil {
-			return procStat{}, fmt.Errorf("field %d in %q: %w", n, b, err)
-		}
-		numbers[n] = v
-	}
-	return procStat{state: f[0][0], session: int(numbers[6]), ticks: numbers[14] + numbers[15], start: numbers[22]}, nil
 }

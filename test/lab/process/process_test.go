@@ -26,8 +26,8 @@ func TestParseStat_ReadsFieldsOfProcPIDStat(t *testing.T) {
 		want procStat
 		bad  bool
 	}{
-		"a plain name":                          {line: "7 (sh) S" + tail, want: procStat{'S', 3, 11 + 12, 4711}},
-		"a name with a parenthesis and a space": {line: "7 (a) b) T" + tail, want: procStat{'T', 3, 11 + 12, 4711}},
+		"a plain name":                          {line: "7 (sh) S" + tail, want: procStat{'S', 3, 11 + 12, 4711, 17}},
+		"a name with a parenthesis and a space": {line: "7 (a) b) T" + tail, want: procStat{'T', 3, 11 + 12, 4711, 17}},
 		"no command":                            {line: "7 sh S" + tail, bad: true},
 		"truncated line":                        {line: "7 (sh) S 1 2", bad: true},
 	} {
