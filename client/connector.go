@@ -50,7 +50,7 @@ func NewConnector(o Options) (*Connector, error) {
 	ctx, stop := context.WithCancel(withLogin(context.Background(), login))
 	c := &Connector{options: o, loginConfig: login, backgroundCtx: ctx, cancelBackground: stop,
 		sockets:      socketSet{deadHostTimeout: o.DeadHostTimeout, sockets: map[*trackedSocket]bool{}},
-		pollRequests: make(chan struct{}, 1), primaryChanged: make(chan struct{}), current: primaryState{err: errors.New("the source has not responded yet")}}
+		pollRequests: make(chan struct{}, 1), primaryChanged: make(chan struct{}), current: primaryState{err: errors.New("the source of the primary's address has not responded yet")}}
 	if s, ok := o.Source.(*Servers); ok {
 		s.loadLoginFromContext(ctx)
 	}

@@ -50,7 +50,7 @@ func validateHosts(field string, list []string, each func(string) error) error {
 			errs = append(errs, err)
 		}
 		if seen[s] {
-			errs = append(errs, fmt.Errorf("%s appears in %s twice", s, field))
+			errs = append(errs, fmt.Errorf("address %s appears in %s twice", s, field))
 		}
 		seen[s] = true
 	}

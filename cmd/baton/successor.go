@@ -54,13 +54,13 @@ func (r restartExecutable) Check(ctx context.Context) error {
 		Store   string `json:"store"`
 	}
 	if err := json.Unmarshal(output, &next); err != nil {
-		return fmt.Errorf("%s version: %w", r.program, err)
+		return fmt.Errorf("run %s version: %w", r.program, err)
 	}
 	if next.Store == "" {
 		return nil // Baton's first release reports no etcd version; it uses the same etcd as the second release.
 	}
 	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
-		return fmt.Errorf("%s is version %s: %w", r.program, next.Version, err)
+		return fmt.Errorf("program %s is version %s: %w", r.program, next.Version, err)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ const apiStoreTimeout = 3 * time.Second
 // Submit writes a request into the store. It implements server.Agent.
 func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
-		return errors.New("this node runs in mode observe and does not submit requests: use another node")
+		return errors.New("this node runs in observe mode and does not submit requests: use another node")
 	}
 	s, err := a.joinedStore()
 	if err != nil {

@@ -222,7 +222,7 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 			// VIP is silenced or about to expire. Announcements continue. If the VIP has its own
 			// MAC address, all nodes respond with that address, so the responding node cannot be
 			// identified.
-			v.log.Warn("a former primary still responds for a VIP", "address", a.Address.String(), "node",
+			v.log.Warn("a former primary still answers on a VIP", "address", a.Address.String(), "node",
 				a.Node, "mac", a.Owner.String())
 		case cluster.AddressOnUnmanagedHost:
 			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"

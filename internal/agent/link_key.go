@@ -28,7 +28,7 @@ func (a *Agent) peerLinkForLease(ctx context.Context) *peer.Link {
 	// without it.
 	link, err := a.listenForPeersWithoutCA(ctx)
 	if err != nil {
-		a.Log.Warn("no direct link to the other agents: the store keeps the lease", "err", err)
+		a.Log.Warn("no direct link to the other agents: the lease is renewed through the store", "err", err)
 		return nil
 	}
 	a.startGoroutine(func() { a.servePeers(ctx, link) })

@@ -80,6 +80,6 @@ func (a *Agent) servePeers(ctx context.Context, link *peer.Link) {
 		return
 	}
 	if err := link.Serve(ctx); err != nil && ctx.Err() == nil {
-		a.Log.Error("failed to serve the other agents", "err", err)
+		a.Log.Error("failed to serve requests from the other agents", "err", err)
 	}
 }

@@ -101,7 +101,7 @@ func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 	events, err := proc.Watch(ctx, id, p.pollInterval)
 	if err != nil && !errors.Is(err, proc.ErrGone) {
-		p.log.Warn("failed to watch the server's process, will retry; it counts as running meanwhile", "pid", id.PID, "err", err)
+		p.log.Warn("failed to watch the server's process, will retry; until then the server is assumed to be running", "pid", id.PID, "err", err)
 	}
 	for err != nil && !errors.Is(err, proc.ErrGone) {
 		if !clock.Sleep(ctx, processSearchInterval) {

@@ -53,7 +53,7 @@ type recoveryAgent struct{ *Agent }
 
 func (a recoveryAgent) CheckRestart(ctx context.Context, next *config.Config) error {
 	if a.Successor == nil {
-		return errors.New("it does not know the path of its own executable")
+		return errors.New("the agent does not know the path of its own executable")
 	}
 	return errors.Join(a.Successor.Check(ctx), preflight.CheckStart(ctx, next).Err())
 }

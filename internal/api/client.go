@@ -64,7 +64,7 @@ func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.C
 	case err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http":
 		return nil, fmt.Errorf("invalid agent address %q: use the form https://db1:7482", address)
 	case at.User != nil || at.RawQuery != "" || at.Fragment != "":
-		return nil, fmt.Errorf("%s contains more than an address: use the form https://db1:7482, and put the token in a file", at.Redacted())
+		return nil, fmt.Errorf("agent address %s has more than a scheme, host and port: use the form https://db1:7482, and put the token in a file", at.Redacted())
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted, Certificates: own}
@@ -246,7 +246,7 @@ func (s *EventStream) Next() (Event, error) {
 		}
 		var e Event
 		if err := json.Unmarshal([]byte(data), &e); err != nil {
-			return Event{}, fmt.Errorf("read an event: %w", err)
+			return Event{}, fmt.Errorf("read an event from the agent: %w", err)
 		}
 		return e, nil
 	}
@@ -257,7 +257,7 @@ func (s *EventStream) Next() (Event, error) {
 	case err != nil:
 		return Event{}, fmt.Errorf("read events: %w: %w", ErrUnreachable, err)
 	}
-	return Event{}, fmt.Errorf("read events: %w: it closed the connection", ErrUnreachable)
+	return Event{}, fmt.Errorf("read events: %w: the agent closed the connection", ErrUnreachable)
 }
 
 // Close ends the stream.

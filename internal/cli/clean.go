@@ -74,7 +74,7 @@ It never changes the database server, its data, or any file.`,
 				return err
 			}
 			if len(result.Kept) > 0 {
-				return exitErrorf(exitFailed, "%d of %d items remain on this host", len(result.Kept), len(result.Kept)+len(result.Removed))
+				return exitErrorf(exitFailed, "%d of %d network items were not removed and remain on this host", len(result.Kept), len(result.Kept)+len(result.Removed))
 			}
 			return nil
 		},

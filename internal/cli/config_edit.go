@@ -176,7 +176,7 @@ restores the default.`,
 					return UsageErrorf("%q has no value: write it as KEY=VALUE, such as timing.lease=3s", arg)
 				}
 				if _, twice := p.Set[key]; twice {
-					return UsageErrorf("%s is given twice", key)
+					return UsageErrorf("setting %s is given twice", key)
 				}
 				p.Set[key] = value
 			}
@@ -312,7 +312,7 @@ func (e *Env) readSettingsText(file string) (string, error) {
 		return "", UsageErrorf("--file: %w", err)
 	}
 	if strings.TrimSpace(string(text)) == "" {
-		return "", UsageErrorf("%s is empty; to use only the nodes' files, run `baton config undo 0`", file)
+		return "", UsageErrorf("file %s is empty; to use only the nodes' files, run `baton config undo 0`", file)
 	}
 	return string(text), nil
 }

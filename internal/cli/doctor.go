@@ -19,7 +19,7 @@ func newDoctorCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Estimate the outage time of each failure and suggest how to reduce it",
 		Long: `Estimates the duration of each phase of an outage, for every kind of failure. The
-estimate uses the current settings, the replicas' current backlog, and past switches.
+estimate uses the current settings, the replicas' current backlog, and past failovers and switchovers.
 It is compared with the last such outage, including the phase that differed most.
 
 It then lists the clients that wait longer: those that use an endpoint, hosts that

@@ -51,11 +51,11 @@ fleet file.`
 	flags.StringVar(&f.file, "fleet", "", "the fleet `file` (environment: "+fleetFileEnv+"; default: /etc/baton/fleet.yaml)")
 	flags.StringVar(&f.sockets, "sockets", "", "include the clusters whose agents have a socket in this `directory`")
 	flags.StringSliceVar(&f.etcd, "etcd", nil, "include the clusters in the external etcd at these `URLs`")
-	flags.DurationVar(&f.agentTimeout, "agent-timeout", fleet.DefaultTimeout, "`duration` in which the agents of a cluster must respond")
-	flags.StringSliceVar(&f.names, "cluster", nil, "only the clusters with these `names`")
-	flags.StringArrayVar(&f.labels, "label", nil, "only the clusters with this label, as `NAME=VALUE` (repeatable)")
-	flags.StringVar(&f.site, "site", "", "only the clusters with a node in the site of this `name`")
-	flags.StringVar(&f.host, "host", "", "only the clusters with a node at this IP `address`")
+	flags.DurationVar(&f.agentTimeout, "agent-timeout", fleet.DefaultTimeout, "maximum `duration` to wait for the agents of a cluster to respond")
+	flags.StringSliceVar(&f.names, "cluster", nil, "select only the clusters with these `names`")
+	flags.StringArrayVar(&f.labels, "label", nil, "select only the clusters with this label, as `NAME=VALUE` (repeatable)")
+	flags.StringVar(&f.site, "site", "", "select only the clusters with a node in the site with this `name`")
+	flags.StringVar(&f.host, "host", "", "select only the clusters with a node at this IP `address`")
 	return cmd
 }
 

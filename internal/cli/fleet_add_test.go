@@ -38,7 +38,7 @@ func TestFleetAdd_WritesAllAgentsAndKeepsTheFile(t *testing.T) {
 		t.Fatalf("%v in:\n%s", err, before)
 	}
 
-	if got := add(twin); got.code != exitRefused || !strings.Contains(got.stderr, "another cluster of this name") {
+	if got := add(twin); got.code != exitRefused || !strings.Contains(got.stderr, "another cluster with this name") {
 		t.Errorf("a second cluster with the same name: %+v", got)
 	}
 	if got := add(twin, "--ca", crm.Entry.CA); got.code != exitFailed || !strings.Contains(got.stderr, "is not trusted") {

@@ -18,7 +18,7 @@ func newFleetEvacuateCommand(e *Env, f *fleetFlags) *cobra.Command {
 moves the primary role elsewhere and puts the nodes there in maintenance.
 
 It first shows a plan, and changes nothing if a cluster would not survive without those
-nodes. One cluster then goes alone, as a canary. Each cluster is checked after its
+nodes. One cluster, the canary, is then changed before all others. Each cluster is checked after its
 changes. After the first problem, no further cluster starts. The report lists every outage.
 
 If the command stops, run it again to continue. ` + "`baton fleet return`" + ` ends the maintenance.`,
@@ -34,7 +34,7 @@ If the command stops, run it again to continue. ` + "`baton fleet return`" + ` e
 		}),
 	}
 	o.registerPaceFlags(cmd)
-	cmd.Flags().BoolVar(&goal.PrimariesOnly, "primaries-only", false, "only move the primaries, without maintenance or the survival check; the nodes must stay up")
+	cmd.Flags().BoolVar(&goal.PrimariesOnly, "primaries-only", false, "only move the primaries, without maintenance mode and without checking that each cluster survives the loss of the nodes; the nodes must stay up")
 	cmd.Flags().StringVar(&goal.Why, "why", "", "reason `text` to show in the status and the history")
 	return cmd
 }

@@ -53,7 +53,7 @@ func newFleetHistoryCommand(e *Env, f *fleetFlags) *cobra.Command {
 			return err
 		}),
 	}
-	cmd.Flags().StringVar(&sinceText, "since", "24h", "only those after this `time`, or within this duration")
+	cmd.Flags().StringVar(&sinceText, "since", "24h", "list only the failovers and switchovers after this `time`, or within this duration")
 	return cmd
 }
 
@@ -96,7 +96,7 @@ func parsePastTime(text string, now time.Time) (time.Time, error) {
 	}
 	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
 		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil && at.After(now) {
-			return time.Time{}, fmt.Errorf("%s is in the future", text)
+			return time.Time{}, fmt.Errorf("the time %s is in the future", text)
 		} else if err == nil {
 			return at, nil
 		}

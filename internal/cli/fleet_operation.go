@@ -31,9 +31,9 @@ type fleetOperation struct {
 // registerFlags adds the flags of every operation.
 func (o *fleetOperation) registerFlags(cmd *cobra.Command, timeout time.Duration) {
 	flags := cmd.Flags()
-	flags.BoolVar(&o.dryRun, "dry-run", false, "only show the plan")
+	flags.BoolVar(&o.dryRun, "dry-run", false, "show the planned steps, without changing anything")
 	flags.StringSliceVar(&o.skip, "skip", nil, "leave out the clusters with these `names`")
-	flags.DurationVar(&o.options.Timeout, "timeout", timeout, "how long a step may make no progress")
+	flags.DurationVar(&o.options.Timeout, "timeout", timeout, "how long to wait for a step that makes no progress")
 }
 
 // registerPaceFlags adds the flags of an operation that changes one cluster after another.
@@ -42,9 +42,9 @@ func (o *fleetOperation) registerPaceFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&o.skipRefused, "skip-refused", false, "leave out the clusters that the plan refuses or cannot reach, instead of changing nothing")
-	flags.StringVar(&o.options.Canary, "canary", "", "the `cluster` that goes first and alone (default: the first one with a switchover)")
+	flags.StringVar(&o.options.Canary, "canary", "", "the `cluster` to change first, before any other starts (default: the first one with a switchover)")
 	flags.IntVar(&o.options.Parallel, "parallel", 1, "`number` of clusters to change at the same time, after the canary")
-	flags.DurationVar(&o.options.Pause, "pause", 5*time.Second, "how long to observe a cluster before going on")
+	flags.DurationVar(&o.options.Pause, "pause", 5*time.Second, "how long to observe a cluster after its changes, before continuing")
 	flags.DurationVar(&o.maxLag, "max-lag", 5*time.Second, "replication lag up to which a replica counts as caught up")
 }
 
@@ -118,7 +118,7 @@ func (o *fleetOperation) run(ctx context.Context, selected []fleet.Observation, 
 	run := operation.NewRun(goal, clusters, o.options)
 	plan := run.Plan(ctx)
 	if ctx.Err() != nil {
-		return fmt.Errorf("plan: %w", ctx.Err())
+		return fmt.Errorf("plan the fleet operation: %w", ctx.Err())
 	}
 
 	planned := countResults(plan, func(r operation.Result) bool { return r.State == operation.StatePlanned })

@@ -27,8 +27,7 @@ func newFleetRollCommand(e *Env, f *fleetFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "roll", Short: "Restart or upgrade the servers of one or many clusters, one node at a time", Args: NoArgs,
 		Long: `Runs a shell command on this machine for each data node. The replicas go first, one at a
-time: maintenance, the command, and catching up. Then comes one switchover, and the old
-primary last. Only one instance on a host is worked on at a time. With --site or --host,
+time: maintenance, the command, and catching up. A switchover follows, and the old primary goes last. Only one instance on a host is worked on at a time. With --site or --host,
 only the nodes there are included.
 
 The command can use {cluster}, {node}, {address} and {site}, or the environment variables
@@ -64,8 +63,8 @@ again for the unfinished node, so it must be safe to repeat.`,
 	flags := cmd.Flags()
 	flags.StringVar(&goal.Command.Text, "run", "", "the shell `command` to run for each node")
 	flags.DurationVar(&goal.Command.Timeout, "command-timeout", 30*time.Minute, "how long the command may run for one node")
-	flags.StringVar(&goal.UntilVersion, "until-version", "", "only the servers that are older than this `version`; each must have it after the command")
-	flags.StringVar(&r.restartedSince, "not-restarted-since", "", "only the servers that started before this `time`, or this long ago; each must restart")
+	flags.StringVar(&goal.UntilVersion, "until-version", "", "select only the servers older than this `version`; the command must upgrade each server to it")
+	flags.StringVar(&r.restartedSince, "not-restarted-since", "", "select only the servers that started before this `time`, or this long ago; the command must restart each server")
 	flags.BoolVar(&r.takeOver, "take-over", false, "continue the work of a roll that was killed on another machine")
 	flags.BoolVar(&r.startOver, "start-over", false, "also run the command for the nodes that an unfinished roll has completed")
 	flags.StringVar(&goal.Why, "why", "", "reason `text` to show in the status and the history")

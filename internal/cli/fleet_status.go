@@ -49,7 +49,7 @@ every cluster that changes, or with -o json the whole list as one line per round
 			case report.Total == 0:
 				return exitErrorf(exitFailed, "no cluster matches the filter")
 			case report.OK < report.Total:
-				return exitErrorf(exitFailed, "not all clusters are in order")
+				return exitErrorf(exitFailed, "at least one cluster needs attention")
 			}
 			return nil
 		}),

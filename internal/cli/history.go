@@ -24,7 +24,7 @@ func newHistoryCommand(e *Env) *cobra.Command {
 		Long: `Without an argument, lists all recorded failovers and switchovers, newest first.
 With an epoch, shows what happened, why, the outage, and whether data was lost.
 --verbose adds the timeline of all nodes: the duration of each step, why each other
-node was not promoted, and how the record changed.`,
+node was not promoted, and how the cluster record changed.`,
 		Example: `  baton history
   baton history 7
   baton history 7 --verbose
@@ -33,11 +33,11 @@ node was not promoted, and how the record changed.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 1:
-				return UsageErrorf("history shows one switch at a time, got %d arguments", len(args))
+				return UsageErrorf("history shows one failover or switchover at a time, got %d arguments", len(args))
 			case len(args) == 0 && svg != "":
-				return UsageErrorf("--svg draws one switch: specify which, as in `baton history last --svg %s`", svg)
+				return UsageErrorf("--svg draws one failover or switchover: specify which, as in `baton history last --svg %s`", svg)
 			case len(args) == 0 && verbose:
-				return UsageErrorf("--verbose shows one switch: specify which, as in `baton history last --verbose`")
+				return UsageErrorf("--verbose shows one failover or switchover: specify which, as in `baton history last --verbose`")
 			}
 			return nil
 		},

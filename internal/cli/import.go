@@ -82,7 +82,7 @@ docs/migration.md describes the next steps.`,
 		strings.Join(importer.ToolNames(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: fast, balanced or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "operating mode: active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringSliceVar(&instances, "vrrp-instance", nil,
 		"the `names` of the keepalived instances whose VIPs follow the primary or the active node (default: all)")

@@ -71,7 +71,7 @@ the certificates. Keep it in a safe place, not on the nodes.`,
 	}
 
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: fast, balanced (also for sites up to 50 ms apart) or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to monitor without acting")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "operating mode: active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", flavor.MariaDB, "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")
 	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir, --instance and --ui")

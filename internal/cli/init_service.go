@@ -39,7 +39,7 @@ func (f *serviceInitFlags) registerInitFlags(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.etcd, "etcd", nil, "client `URLs` of an external etcd; with it, a service needs no witness")
 	flags.StringVar(&f.etcdCA, "etcd-ca", "", "`file` with the CA certificate of the external etcd")
 	flags.StringVar(&f.etcdCert, "etcd-cert", "", "`file` with a client certificate for the external etcd")
-	flags.StringVar(&f.etcdKey, "etcd-key", "", "`file` with the key of that certificate")
+	flags.StringVar(&f.etcdKey, "etcd-key", "", "`file` with the key of the etcd client certificate")
 	for _, name := range []string{"service", "check", "check-command", "etcd", "etcd-ca", "etcd-cert", "etcd-key"} {
 		cmd.MarkFlagsMutuallyExclusive("from", name)
 	}

@@ -55,7 +55,7 @@ If the command is interrupted, run it again to continue.`,
 	}
 
 	flags := cmd.Flags()
-	flags.BoolVar(&o.KeepData, "keep-data", false, "the server's data is a copy of the cluster's, such as a backup")
+	flags.BoolVar(&o.KeepData, "keep-data", false, "keep the server's data, because it is a copy of the cluster's, such as a backup")
 	flags.BoolVar(&o.ReplaceData, "replace-data", false, "replace the server's data with a copy of the cluster's data")
 	o.registerFlags(cmd)
 	p.registerWaitFlags(cmd, "wait until the node replicates; --wait=false returns once its agent is running", 24*time.Hour)

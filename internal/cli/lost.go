@@ -28,7 +28,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 		Example: "  baton lost\n  baton lost 7\n  baton lost 7 --check\n  baton lost 7 -o json | jq '.transactions[].gtid'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return UsageErrorf("lost shows one report at a time, got %d names", len(args))
+				return UsageErrorf("`baton lost` shows one report at a time, got %d names", len(args))
 			}
 			if check && len(args) == 0 {
 				return UsageErrorf("--check needs the name of a report; `baton lost` lists them")

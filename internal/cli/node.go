@@ -70,7 +70,7 @@ With --file, everything that the host needs is written to a file for ` + "`baton
 	}
 
 	flags := cmd.Flags()
-	flags.StringVar(&n.role, "role", string(cluster.DataRole), "data, or witness for a node without a server")
+	flags.StringVar(&n.role, "role", string(cluster.DataRole), "role of the node: data, or witness for a node without a database server")
 	flags.StringVar(&n.site, "site", "", "the node's `site`")
 	flags.IntVar(&n.prefer, "prefer", 0, "`priority` for promotion; a node with a higher value is preferred")
 	flags.BoolVar(&n.neverPromote, "never", false, "never promote the node")
@@ -218,7 +218,7 @@ func newNodeRemoveCommand(e *Env) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "remove NODE", Short: "Permanently remove a node from the cluster",
-		Long: `Removes a node from the ack set, the store, the endpoints and the other nodes' settings;
+		Long: `Removes a node from the ack set (the semi-sync replicas), the store, the endpoints and the other nodes' settings;
 their files need no edit. Its certificate is rejected from then on. Its agent exits if its
 host is running, and its server stays unchanged and read-only. A dead host is removed in
 the same way.
@@ -234,7 +234,7 @@ For an invited node that has not joined, the invitation is withdrawn.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&how.Force, "force", false, "remove the node despite objections")
-	cmd.Flags().BoolVar(&how.DryRun, "dry-run", false, "only show the consequences")
+	cmd.Flags().BoolVar(&how.DryRun, "dry-run", false, "show the consequences of the removal, without changing anything")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "how long to wait for the removal")
 	return cmd

@@ -52,7 +52,7 @@ with ` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
 			case (q.LostSite == "") == (len(q.Lost) == 0):
 				return UsageErrorf("name either the lost site with --lost-site, or the lost nodes with --lost")
 			case q.Confirm != "" && q.Confirm != q.Confirmation():
-				return UsageErrorf("--confirm %q does not repeat what is lost: use --confirm %s", q.Confirm, q.Confirmation())
+				return UsageErrorf("--confirm %q does not match the lost site or nodes: use --confirm %s", q.Confirm, q.Confirmation())
 			}
 			return e.recoverCluster(ctx, c, q, f.timeout)
 		}),

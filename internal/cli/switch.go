@@ -51,7 +51,7 @@ In a service cluster, a standby node becomes active, and open connections are re
   baton failover --force --dry-run
   baton failover --force`,
 	}, &force, func(st api.Status) error { return e.confirm(yes, failoverPrompt(st, force)) })
-	cmd.Flags().BoolVar(&force, "force", false, "elect without the missing promises: acknowledged writes may be lost")
+	cmd.Flags().BoolVar(&force, "force", false, "elect a primary even if some nodes have not reported their positions (promises): acknowledged writes may be lost")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -43,7 +43,7 @@ func (c *Config) SharedSettingsText() (string, error) {
 	}
 	part := l.table.onlyClusterKeys(root, "")
 	if part == nil {
-		return "", errors.New("the file contains no cluster-wide settings")
+		return "", errors.New("the configuration file contains no cluster-wide settings")
 	}
 	return encodeYAML(part)
 }

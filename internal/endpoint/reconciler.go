@@ -293,7 +293,7 @@ func (r *Reconciler) callWithTimeout(ctx context.Context, what string, do func(c
 func (r *Reconciler) reportState(before, now State) {
 	switch {
 	case before.Converged && !now.Converged:
-		r.Log.Warn("endpoint target was changed outside Baton", "endpoint", r.Name, "kind", r.Kind, "leads_to",
+		r.Log.Warn("the endpoint's target was changed outside Baton", "endpoint", r.Name, "kind", r.Kind, "leads_to",
 			now.Got.String(), "wanted", now.Want.String())
 	case now.Converged && !before.Converged:
 		r.Log.Info("endpoint points to the desired target", "endpoint", r.Name, "kind", r.Kind, "to",

@@ -126,7 +126,7 @@ func (c *CASEndpoint) readValue(ctx context.Context) (v Value, revision int64, e
 	}
 	if v.Cluster != c.Cluster {
 		return Value{}, revision, &UnmanagedValueError{c.Key, string(text),
-			fmt.Errorf("the value belongs to cluster %q, not %q", v.Cluster, c.Cluster)}
+			fmt.Errorf("the endpoint's value belongs to cluster %q, not %q", v.Cluster, c.Cluster)}
 	}
 	return v, revision, nil
 }

@@ -30,11 +30,11 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	g := &Gate{cfg: cfg, table: dryRunTableName, tableFlags: nftTableOwner | nftTablePersist}
 	g.desired = desiredState{leaseEnd: clock.Now().Add(time.Minute), blockedReplicas: cfg.peerNames()}
 	if g.diagConn, err = nlconn.Dial(unix.NETLINK_SOCK_DIAG); err != nil {
-		return nil, fmt.Errorf("check gate support: %w", wrapGateError("connect", err))
+		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", wrapGateError("connect", err))
 	}
 	defer g.diagConn.Close()
 	if g.nftConn, err = nlconn.Dial(unix.NETLINK_NETFILTER); err != nil {
-		return nil, fmt.Errorf("check gate support: %w", wrapGateError("connect", err))
+		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", wrapGateError("connect", err))
 	}
 	defer g.nftConn.Close()
 	if g.missingFeatures, err = probeFeatures(ctx, g.nftConn, g.diagConn); err != nil {
@@ -51,7 +51,7 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	if err := tryBuild(RequestsPaused); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
 		return nil, fmt.Errorf("%w: it cannot open the gate for a lease: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
-		return nil, fmt.Errorf("check gate support: %w", err)
+		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", err)
 	}
 	return g.fallbacks(), nil
 }

@@ -53,7 +53,7 @@ const tableNamePattern = `^[A-Za-z0-9][A-Za-z0-9_.-]*$`
 func (c GateConfig) Validate() error {
 	var errs []error
 	if !regexp.MustCompile(tableNamePattern).MatchString(c.Cluster) || len(c.Cluster) > 100 {
-		errs = append(errs, fmt.Errorf("cluster name %q: use up to 100 letters, digits, '_', '-' and '.'", c.Cluster))
+		errs = append(errs, fmt.Errorf("invalid cluster name %q: use up to 100 letters, digits, '_', '-' and '.'", c.Cluster))
 	}
 	return errors.Join(append(errs, c.TrafficScope.Validate())...)
 }
@@ -62,12 +62,12 @@ func (c GateConfig) Validate() error {
 func (s TrafficScope) Validate() error {
 	var errs []error
 	if len(s.Ports) == 0 || slices.Contains(s.Ports, 0) {
-		errs = append(errs, fmt.Errorf("ports %v: specify at least one, each from 1 to 65535", s.Ports))
+		errs = append(errs, fmt.Errorf("invalid ports %v: specify at least one, each from 1 to 65535", s.Ports))
 	}
 	owner := map[netip.Addr]string{}
 	claim := func(a netip.Addr, claimant string) {
 		if !a.IsValid() || a.IsUnspecified() || a.Is4In6() || a.Zone() != "" {
-			errs = append(errs, fmt.Errorf("address %v of %s: use a plain IPv4 or IPv6 address", a, claimant))
+			errs = append(errs, fmt.Errorf("invalid address %v of node %s: use a plain IPv4 or IPv6 address", a, claimant))
 			return
 		}
 		if other, taken := owner[a]; taken && other != claimant {

@@ -295,7 +295,7 @@ func (g *Gate) Remove(ctx context.Context) (err error) {
 	b.deleteTable()
 	g.shutDown(func() { err = b.commit(ctx, g.nftConn) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("remove gate %s: %w", g.table, err)
+		return fmt.Errorf("remove firewall gate %s: %w", g.table, err)
 	}
 	return nil
 }

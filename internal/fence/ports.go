@@ -34,7 +34,7 @@ func (g *Gate) SetDiscoveredPorts(ctx context.Context, ports []uint16) error {
 	}
 	if err != nil {
 		g.desired.discoveredPorts = previous // so that the next call tries again
-		return fmt.Errorf("add the ports %v to gate %s: %w", ports, g.table, err)
+		return fmt.Errorf("add the ports %v to firewall gate %s: %w", ports, g.table, err)
 	}
 	return nil
 }

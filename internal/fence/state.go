@@ -33,7 +33,7 @@ func (g *Gate) State(ctx context.Context) (State, error) {
 	defer g.mu.Unlock()
 	seen, err := g.observe(ctx)
 	if err != nil {
-		return State{}, fmt.Errorf("read gate %s: %w", g.table, err)
+		return State{}, fmt.Errorf("read firewall gate %s: %w", g.table, err)
 	}
 	return seen.state(g.cfg.TrafficScope), nil
 }

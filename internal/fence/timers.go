@@ -40,7 +40,7 @@ func ListConnTimers(ctx context.Context, scope TrafficScope) (all []ConnTimers, 
 		all = append(all, w)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list the timers of clients on ports %v: %w", scope.Ports, err)
+		return nil, fmt.Errorf("list the TCP timers of clients on ports %v: %w", scope.Ports, err)
 	}
 	return all, nil
 }

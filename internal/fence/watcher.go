@@ -38,7 +38,7 @@ func (g *Gate) repair(by string) {
 	g.mu.Unlock()
 	t := Tampering{At: clock.Now(), By: by, RepairErr: err}
 	if err != nil {
-		t.RepairErr = fmt.Errorf("repair gate %s: %w", g.table, err)
+		t.RepairErr = fmt.Errorf("repair firewall gate %s: %w", g.table, err)
 	}
 	g.log.Warn("the gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
 	select {

@@ -27,7 +27,7 @@ import (
 )
 
 // ErrNameInUse means that the fleet file has another cluster of the same name.
-var ErrNameInUse = errors.New("the fleet has another cluster of this name")
+var ErrNameInUse = errors.New("the fleet has another cluster with this name")
 
 // AddOptions describes a cluster to add to a fleet file.
 type AddOptions struct {

@@ -18,7 +18,7 @@ import (
 // replication source, the server could send them only after applying its whole backlog.
 func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if k.ClusterRecord().Epoch > q.Epoch {
-		return fmt.Errorf("the promotion of %s at epoch %d has ended", from, q.Epoch)
+		return fmt.Errorf("the promotion of node %s at epoch %d has ended", from, q.Epoch)
 	}
 	current, err := k.RelayLog(ctx)
 	if err != nil {

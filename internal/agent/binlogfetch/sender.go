@@ -104,7 +104,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 		return fmt.Errorf("the promotion at epoch %d no longer applies to %s", q.Epoch, from)
 	}
 	if !k.readMu.TryLock() {
-		return errors.New("the server is starting, or its log is being read for another node")
+		return errors.New("the server is starting, or its binary log is being read for another node")
 	}
 	defer k.readMu.Unlock()
 	if err := k.awaitProcessExit(ctx); err != nil {
@@ -119,7 +119,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 		return err
 	}
 	if !k.Process.HasExited() {
-		return errors.New("the server was started meanwhile")
+		return errors.New("the server was started in the meantime")
 	}
 	return nil
 }

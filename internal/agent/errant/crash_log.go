@@ -228,7 +228,7 @@ func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir s
 	}
 	at, err := d.loadLogLocation()
 	if err != nil {
-		return nil, nil, fmt.Errorf("find its binary logs: %w", err)
+		return nil, nil, fmt.Errorf("find the crashed server's binary logs: %w", err)
 	}
 	logs, err := txreport.ListLogsWithSameBaseName(at.Log)
 	if err != nil {

@@ -190,7 +190,7 @@ func TestSavedBinlog_CopyFailureIsRecorded(t *testing.T) {
 		t.Fatalf("saved metadata: %v, %v", kept, err)
 	}
 	for _, k := range kept {
-		if len(k.Logs) != 0 || len(k.Notes) != 1 || !strings.Contains(k.Notes[0], "could not be saved: find its binary logs") {
+		if len(k.Logs) != 0 || len(k.Notes) != 1 || !strings.Contains(k.Notes[0], "could not be saved: find the crashed server's binary logs") {
 			t.Errorf("saved metadata: %+v", k)
 		}
 	}

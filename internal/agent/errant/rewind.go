@@ -178,7 +178,7 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 }
 
 // errNothingToRewind means that the server has no errant transactions.
-var errNothingToRewind = errors.New("this server has nothing that the primary lacks")
+var errNothingToRewind = errors.New("this server has no transaction that the primary lacks")
 
 // awaitErrantAudit waits for this server's errant transactions and their audit. A newly started agent
 // knows them only after it has compared the server with the primary for a while.

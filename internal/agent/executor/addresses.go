@@ -13,7 +13,7 @@ import (
 func (h *Host) probeVIPs(ctx context.Context) (node.StepResult, error) {
 	err := h.Addresses.Probe(ctx)
 	if ctx.Err() != nil {
-		return node.StepResult{}, fmt.Errorf("probe for another owner of the VIPs: %w", ctx.Err()) // a cancelled probe has no result
+		return node.StepResult{}, fmt.Errorf("check whether another host has the VIPs: %w", ctx.Err()) // a cancelled probe has no result
 	}
 	if err != nil {
 		h.Log.Warn("failed to probe for another owner of the VIPs", "err", err)

@@ -16,7 +16,7 @@ import (
 
 // ErrPositionDenied means that a server responds, but does not allow this node to read its
 // position.
-var ErrPositionDenied = errors.New("the server does not let this node read its position")
+var ErrPositionDenied = errors.New("the server does not let this node read its GTID position")
 
 // ReplicaPositionReader reads the GTID position directly from another node's server, because that node's
 // published state is too old to measure fractions of a second.

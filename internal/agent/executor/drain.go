@@ -53,7 +53,7 @@ func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile
 			err = fmt.Errorf("read_only is blocked by a lock: %w", err)
 		}
 		if !again {
-			h.Log.WarnContext(ctx, "clients write again, and the switchover makes no further attempt", "err", err)
+			h.Log.WarnContext(ctx, "client writes have resumed, and the switchover makes no further attempt", "err", err)
 			h.ReportProgress(err.Error() + "; no further attempt is made")
 			candidate.delayCommits(ctx, 0)
 			for ctx.Err() == nil { // wait for cancellation, because a step that returns is started again

@@ -103,7 +103,7 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 		return err
 	}
 	if cutErr := h.Gate.BlockReplicas(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
-		return errors.Join(err, fmt.Errorf("block the other nodes: %w", cutErr))
+		return errors.Join(err, fmt.Errorf("block traffic from the other nodes: %w", cutErr))
 	}
 	h.Log.Warn("the server is not read-only yet; the fence waits while it makes progress", "err", err)
 	for mayWait() {

@@ -118,18 +118,18 @@ func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoc
 
 	server, err := h.Observe(ctx)
 	if err != nil {
-		return none, fmt.Errorf("read the position after the receiver stopped: %w", err)
+		return none, fmt.Errorf("read the GTID position after the receiver stopped: %w", err)
 	}
 	switch {
 	case keep && server.Replica.ExternalSource != outside.Source:
-		return none, errors.New("the default replication channel was changed meanwhile")
+		return none, errors.New("the default replication channel was changed during this step")
 	case keep:
 		p.Received, p.Executed, p.Marker = server.Executed, server.Executed, server.Marker
 	case server.Replica.Started || server.Replica.Receiver:
 		return none, errors.New("the replication receiver is running again")
 	}
 	if p.Incarnation = server.Incarnation; p.Incarnation != incarnation {
-		return none, errors.New("the server restarted meanwhile")
+		return none, errors.New("the server restarted during this step")
 	}
 
 	r, err := h.readGateState(ctx)
@@ -228,7 +228,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	if s.On {
 		unmarked, err := session.SkipSequenceNumbers(ctx, s.Epoch, h.Self)
 		if err != nil {
-			return fmt.Errorf("skip GTID sequence numbers: %w", err)
+			return fmt.Errorf("advance the GTID sequence number to avoid duplicate GTIDs: %w", err)
 		}
 		if unmarked != "" {
 			h.Log.WarnContext(ctx, "skipped GTID sequence numbers without writing the epoch's marker: if this server crashes before it writes the marker, an operator may have to decide the election",

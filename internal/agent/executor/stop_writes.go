@@ -98,7 +98,7 @@ func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stop
 	}
 	server, err := h.Observe(ctx)
 	if err != nil {
-		return final, fmt.Errorf("read the final position: %w", err)
+		return final, fmt.Errorf("read the final GTID position: %w", err)
 	}
 	if !server.ReadOnly {
 		return final, errors.New("the server is still writable although enabling read_only succeeded")

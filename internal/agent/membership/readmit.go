@@ -31,13 +31,13 @@ func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Read
 		return state, newAPIError(http.StatusBadRequest, "`baton node` lists the nodes; add a new one with `baton node add`", "%q is not a node of this cluster", n)
 	case c.Shared.Recovery.Generation == 0 || n == c.Node || m.link == nil:
 		return state, newAPIError(http.StatusConflict, "run this command on a surviving node, for a node that `baton node` lists there as lost",
-			"%s has not declared %s lost", c.Node, n)
+			"node %s has not declared node %s lost", c.Node, n)
 	}
 
 	isFenced, err := m.opts.LostNodes.NotifyLostNode(ctx, n)
 	switch {
 	case isLost && errors.Is(err, peer.ErrNotMember):
-		return state, newAPIError(http.StatusConflict, "run this command on a node that belonged to the cluster before the recovery", "%s does not know %s", n, c.Node)
+		return state, newAPIError(http.StatusConflict, "run this command on a node that belonged to the cluster before the recovery", "node %s does not know node %s", n, c.Node)
 	case isLost && err != nil:
 		return state, newAPIError(http.StatusConflict, "start or upgrade its agent; if its host was reinstalled, use `baton node add`",
 			"the agent of %s does not respond: %v", n, err)

@@ -43,7 +43,7 @@ type Mail struct {
 func (m Mail) Send(ctx context.Context, all ...Notice) error {
 	host, _, err := net.SplitHostPort(m.Server)
 	if err != nil {
-		return fmt.Errorf("the mail server %q: %w", m.Server, err)
+		return fmt.Errorf("parse the mail server address %q: %w", m.Server, err)
 	}
 	err = m.deliver(ctx, host, all[0])
 	if err == nil {
@@ -99,11 +99,11 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	}
 
 	if err := c.Mail(m.From); err != nil {
-		return fmt.Errorf("from %s: %w", m.From, err)
+		return fmt.Errorf("set the sender %s: %w", m.From, err)
 	}
 	for _, to := range m.To {
 		if err := c.Rcpt(to); err != nil {
-			return fmt.Errorf("to %s: %w", to, err)
+			return fmt.Errorf("add the recipient %s: %w", to, err)
 		}
 	}
 

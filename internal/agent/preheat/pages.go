@@ -18,7 +18,7 @@ const maxPages = 16 << 20
 // page numbers are the same if the data files are copies of each other.
 type pageSet map[string][]uint32
 
-var errTooManyPages = fmt.Errorf("more than %d pages are listed", maxPages)
+var errTooManyPages = fmt.Errorf("the buffer pool page list exceeds the limit of %d pages", maxPages)
 
 // parsePoolDump reads a server's buffer pool dump, which has one "tablespace,page" per line. It
 // keeps only the pages of tables, because all other pages are specific to each server.

@@ -144,7 +144,7 @@ func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName)
 	defer response.Close()
 	used, err := decodePages(response)
 	if err != nil {
-		return 0, fmt.Errorf("read which pages %s uses: %w", from, err)
+		return 0, fmt.Errorf("read which buffer pool pages node %s uses: %w", from, err)
 	}
 
 	names, err := p.Server.Tablespaces(ctx)
@@ -226,7 +226,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, fmt.Errorf("read the list of pages: %w", err)
+		return nil, fmt.Errorf("read the list of buffer pool pages: %w", err)
 	}
 	defer f.Close()
 	used, err := parsePoolDump(f, names)

@@ -257,7 +257,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	defer r.mu.Unlock()
 	now := r.now()
 	if !r.state.isAssigner || q.Epoch != r.state.epoch || now.Sub(r.state.at) > r.AssignmentTTL || !r.HeldLease().IsValid(r.state.epoch, now) {
-		return readers.AddressResponse{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
+		return readers.AddressResponse{}, fmt.Errorf("node %s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
 	if !r.assignments.RecordRequest(from, q, now) {
 		return readers.AddressResponse{}, fmt.Errorf("a newer request from %s was already handled", from)

@@ -42,7 +42,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 // given node and rejoin request.
 func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
 	if j := c.ClusterRecord().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
-		return fmt.Errorf("the cluster record does not allow %s to copy the data of %s", to, c.Self)
+		return fmt.Errorf("the cluster record does not allow node %s to copy the data of node %s", to, c.Self)
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) 
 	case j == nil && c.Shared.Recovery.Generation == wanted.Generation:
 		return true, nil
 	case j != nil, m.superseded.Generation != 0, generation >= wanted.Generation, wanted.IsLost(c.Node):
-		return false, newConflictError("see `baton status` there", "%s takes part in another recovery", c.Node)
+		return false, newConflictError("see `baton status` there", "node %s takes part in another recovery", c.Node)
 	}
 	j := &journal{order: o}
 	if !c.Store.IsExternal() {

@@ -79,7 +79,7 @@ func (m *Manager) ownNotice() notice {
 // Supersede fences this node permanently, because it has found a higher generation in source.
 func (m *Manager) Supersede(g cluster.Generation, source string) {
 	if err := m.supersede(notice{Generation: g}, source); err != nil {
-		m.opts.Log.Error("failed to save that this node was declared lost", "err", err)
+		m.opts.Log.Error("failed to record on disk that this node was declared lost", "err", err)
 	}
 }
 

@@ -32,7 +32,7 @@ func (a *Applier) Reload() error {
 		return err
 	}
 	if wanted == nil {
-		return errors.New("there is no configuration")
+		return errors.New("there is no configuration to apply")
 	}
 	next, applied, refused := config.Reload(a.opts.Agent.ActiveConfig(), wanted)
 	propagate, err := a.opts.Agent.ActivateConfig(next)

@@ -226,7 +226,7 @@ func parseLagLimit(u *url.URL) (time.Duration, error) {
 		}
 	}
 	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // For compatibility, /replica accepts several values and uses the first.
-		return 0, fmt.Errorf("lag is given %d times; give it once", n)
+		return 0, fmt.Errorf("the parameter lag is given %d times; give it once", n)
 	}
 
 	limit, err := time.ParseDuration(values.Get("lag"))

@@ -25,7 +25,7 @@ var chineseFleetMessages = []bilingual{
 	{"encode the primary's address as JSON: %s", "把主库地址编码为 JSON 失败：%s"},
 	{"%l holds %q, which was not written by Baton: %s", "%s 的值是 %s，它不是 Baton 设置的：%s"},
 	{"read %w: %s", "读取 %s 失败：%s"},
-	{"the value belongs to cluster %q, not %q", "该值属于集群 %s，而不是 %s"},
+	{"the endpoint's value belongs to cluster %q, not %q", "该值属于集群 %s，而不是 %s"},
 	{"encode the value of %s: %s", "编码 %s 的值失败：%s"},
 	{"write %w: %s", "写入 %s 失败：%s"},
 	{"the baton agent does not respond", "baton agent 没有响应"},

@@ -174,7 +174,7 @@ var chineseRequestsMessages = []bilingual{
 	{"delete the expired token %s: %s", "删除过期的令牌 %s 失败：%s"},
 	{"write the token %s: %s", "写入令牌 %s 失败：%s"},
 	{"revoke the token %s: %s", "吊销令牌 %s 失败：%s"},
-	{"this node runs in mode observe and does not submit requests: use another node", "本节点处于观察模式，不提交请求：请使用其他节点"},
+	{"this node runs in observe mode and does not submit requests: use another node", "本节点处于观察模式，不提交请求：请使用其他节点"},
 	{"request %s is no longer pending", "请求 %s 已不在等待处理"},
 	{"this node has not joined the store yet: on the first start, it waits for the agents of all nodes", "本节点还没有加入存储：首次启动时，它会等待所有节点的 agent"},
 	{"%d of %d members of the store are healthy %s", "存储有 %s 个成员健康，共 %s 个 %s"},

@@ -49,7 +49,7 @@ func (s *webUI) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *page
 	}
 	var b bytes.Buffer
 	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).WriteWaterfallReport(&b, one); err != nil {
-		return fmt.Errorf("render the switch as text: %w", err)
+		return fmt.Errorf("render the failover or switchover report as text: %w", err)
 	}
 	view.Text, v.View = b.String(), view
 	return s.render(w, http.StatusOK, "switch", v)
@@ -64,7 +64,7 @@ func (s *webUI) serveTimelineSVG(w http.ResponseWriter, r *http.Request, v *page
 	}
 	var b bytes.Buffer
 	if err := timeline.WriteSVG(&b, one); err != nil {
-		return fmt.Errorf("render the switch as SVG: %w", err)
+		return fmt.Errorf("render the failover or switchover timeline as SVG: %w", err)
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.Header().Set("Content-Type", "image/svg+xml")

@@ -180,7 +180,7 @@ func (s *webUI) assignRole(ctx context.Context, c claims) (auth.Principal, error
 	who := auth.Principal{Name: c.userName(), Subject: c.subject(), Role: p.roleForGroups(groups)}
 	log := s.Log.With("who", who.Name, "subject", who.Subject, "role", who.Role, "claim", p.Claim)
 	if problem != "" {
-		log.WarnContext(ctx, "single sign-on without a usable claim", "problem", problem, "claims", slices.Sorted(maps.Keys(c)))
+		log.WarnContext(ctx, "single sign-on: the identity provider sent no usable claim", "problem", problem, "claims", slices.Sorted(maps.Keys(c)))
 	} else {
 		log.InfoContext(ctx, "single sign-on", "groups", groups)
 	}

@@ -122,7 +122,7 @@ func CallAsJoiningHost(ctx context.Context, at netip.AddrPort, conf *tls.Config,
 
 // ErrRetryLater tells the caller to send its request again. A handler wraps this error if it can
 // neither accept nor reject the request at the moment.
-var ErrRetryLater = errors.New("temporarily unavailable, retry in a moment")
+var ErrRetryLater = errors.New("the agent is temporarily unavailable, retry in a moment")
 
 // ErrNoOpenInvitation means that the cluster does not expect any host to join.
 var ErrNoOpenInvitation = errors.New("the cluster has no open invitation")

@@ -185,7 +185,7 @@ func (l *MessageClient) Err() error {
 	defer l.mu.Unlock()
 	switch {
 	case l.conn == nil && l.lastErr == nil:
-		return errors.New("not connected yet")
+		return errors.New("the connection to the other agent is not established yet")
 	case l.conn == nil || !l.awaitingResponseSince.IsZero() && time.Since(l.awaitingResponseSince) > l.ResponseTimeout:
 		return errors.Join(l.lastErr, fmt.Errorf("%s does not respond", l.To))
 	}

@@ -28,7 +28,7 @@ func (i *Identity) reload(now time.Time) error {
 		return err
 	}
 	if _, ca := i.Certificates(); !IsSameCA(ca, next.ca) {
-		return fmt.Errorf("%s contains another CA than at the start of the agent: restart the agent", i.files.CA)
+		return fmt.Errorf("%s contains a different CA than when the agent started: restart the agent", i.files.CA)
 	}
 	i.current.Store(next)
 	return nil

@@ -109,7 +109,7 @@ func sign(template, issuer *x509.Certificate, publicKey any, issuerKey *ecdsa.Pr
 func (a *Authority) CheckIssued(cert *x509.Certificate, node string) error {
 	const name = "the certificate"
 	if err := cert.CheckSignatureFrom(a.cert); err != nil {
-		return fmt.Errorf("%s was issued by %q with another key than that of this cluster's CA", name, cert.Issuer.CommonName)
+		return fmt.Errorf("%s was issued by %q with a key that is not the key of this cluster's CA", name, cert.Issuer.CommonName)
 	}
 	return errors.Join(checkCertNames(name, cert, node, nil), checkKeyUsage(name, cert))
 }
@@ -164,7 +164,7 @@ func UpdateCAFile(file string, renewed *x509.Certificate) error {
 	case err != nil:
 		return err
 	case !IsSameCA(old, renewed):
-		return fmt.Errorf("%s contains another CA than the renewed one", file)
+		return fmt.Errorf("%s contains a CA that differs from the renewed CA", file)
 	case !renewed.NotAfter.After(old.NotAfter):
 		return nil
 	}

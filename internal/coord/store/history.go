@@ -26,7 +26,7 @@ type NodeHistory struct {
 // exceed the retention limit.
 func (s *Store) PutHistory(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName, value []byte) error {
 	wrap := func(err error) error {
-		return fmt.Errorf("write the history of epoch %d of %s: %w", epoch, s.cluster, err)
+		return fmt.Errorf("write the history of epoch %d of cluster %s: %w", epoch, s.cluster, err)
 	}
 	kept, err := s.HistoryEpochs(ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Store) epochsToPrune(kept []cluster.Epoch, epoch cluster.Epoch) []clust
 func (s *Store) HistoryEpochs(ctx context.Context) ([]cluster.Epoch, error) {
 	kvs, err := s.backend.Keys(ctx, s.fullKey(historyPrefix))
 	if err != nil {
-		return nil, fmt.Errorf("list the history of %s: %w", s.cluster, err)
+		return nil, fmt.Errorf("list the history of cluster %s: %w", s.cluster, err)
 	}
 	var epochs []cluster.Epoch
 	for _, kv := range kvs {
@@ -79,7 +79,7 @@ func (s *Store) HistoryEpochs(ctx context.Context) ([]cluster.Epoch, error) {
 func (s *Store) History(ctx context.Context) ([]NodeHistory, error) {
 	kvs, _, err := s.backend.List(ctx, s.fullKey(historyPrefix))
 	if err != nil {
-		return nil, fmt.Errorf("read the history of %s: %w", s.cluster, err)
+		return nil, fmt.Errorf("read the history of cluster %s: %w", s.cluster, err)
 	}
 	var all []NodeHistory
 	for _, kv := range kvs {

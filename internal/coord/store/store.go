@@ -111,7 +111,7 @@ func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision,
 	}
 	rev, err := s.backend.Commit(ctx, guards, ops)
 	if err != nil {
-		return 0, fmt.Errorf("swap the record of %s: %w", s.cluster, err)
+		return 0, fmt.Errorf("compare-and-swap the record of cluster %s: %w", s.cluster, err)
 	}
 	return rev, nil
 }
@@ -138,7 +138,7 @@ func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Rev
 	}
 	rev, err := s.backend.Commit(ctx, guards, []Op{{Key: s.fullKey(leaseKey), Value: b}})
 	if err != nil {
-		return 0, fmt.Errorf("renew the lease of %s: %w", s.cluster, err)
+		return 0, fmt.Errorf("renew the lease of cluster %s: %w", s.cluster, err)
 	}
 	return rev, nil
 }
@@ -148,7 +148,7 @@ func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Rev
 func (s *Store) ReadLease(ctx context.Context) (Entry[cluster.Lease], error) {
 	kv, err := s.backend.Get(ctx, s.fullKey(leaseKey))
 	if err != nil {
-		return Entry[cluster.Lease]{}, fmt.Errorf("read the lease of %s: %w", s.cluster, err)
+		return Entry[cluster.Lease]{}, fmt.Errorf("read the lease of cluster %s: %w", s.cluster, err)
 	}
 	return decodeEntry(kv, cluster.DecodeLease), nil
 }
@@ -186,7 +186,7 @@ func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.R
 		err = fmt.Errorf("%w: the request no longer exists", ErrConflict)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("update request %s of %s: %w", q.ID, s.cluster, err)
+		return 0, fmt.Errorf("update request %s of cluster %s: %w", q.ID, s.cluster, err)
 	}
 	return putEncoded(ctx, s, requestsPrefix+q.ID, q, RevisionPrecondition{existing.Key, existing.Rev})
 }
@@ -194,7 +194,7 @@ func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.R
 // DeleteRequest deletes a request. It succeeds if the request does not exist.
 func (s *Store) DeleteRequest(ctx context.Context, id string) error {
 	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.fullKey(requestsPrefix, id)}}); err != nil {
-		return fmt.Errorf("delete request %s of %s: %w", id, s.cluster, err)
+		return fmt.Errorf("delete request %s of cluster %s: %w", id, s.cluster, err)
 	}
 	return nil
 }

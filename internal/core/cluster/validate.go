@@ -47,7 +47,7 @@ func (f Fact) validate() error {
 		newest = max(newest, f.FinalPosition.Epoch)
 	}
 	if newest > maxEpoch {
-		return fmt.Errorf("corrupt fact: epoch %d is out of range", newest)
+		return fmt.Errorf("corrupt node fact: epoch %d is out of range", newest)
 	}
 	return nil
 }

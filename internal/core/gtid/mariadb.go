@@ -17,15 +17,15 @@ import (
 func ParseExecuted(binlogState, slavePos, oldestLogged string) (Set, error) {
 	state, err := Parse(binlogState)
 	if err != nil {
-		return Set{}, fmt.Errorf("gtid_binlog_state: %w", err)
+		return Set{}, fmt.Errorf("parse gtid_binlog_state: %w", err)
 	}
 	oldest, err := parsePosition(oldestLogged)
 	if err != nil {
-		return Set{}, fmt.Errorf("oldest logged: %w", err)
+		return Set{}, fmt.Errorf("parse the GTID position of the oldest binary log: %w", err)
 	}
 	reached, err := parsePosition(slavePos)
 	if err != nil {
-		return Set{}, fmt.Errorf("gtid_slave_pos: %w", err)
+		return Set{}, fmt.Errorf("parse gtid_slave_pos: %w", err)
 	}
 	b := setBuilder{text: slavePos}
 	for domain, g := range reached {

@@ -92,7 +92,7 @@ func TestParseExecuted_ErrorNamesInvalidInput(t *testing.T) {
 	for _, tt := range [][4]string{
 		{"x", "", "", "gtid_binlog_state: "},
 		{"", "0-1-5,0-2-6", "", "gtid_slave_pos: "},
-		{"", "", "0-1", "oldest logged: "},
+		{"", "", "0-1", "parse the GTID position of the oldest binary log: "},
 	} {
 		if _, err := ParseExecuted(tt[0], tt[1], tt[2]); err == nil || err.Error()[:len(tt[3])] != tt[3] {
 			t.Errorf("%q: %v", tt, err)

@@ -21,11 +21,11 @@ func BinlogStateAt(before, after, position string) (string, error) {
 	}
 	stateBefore, _, err := parseBinlogState(before)
 	if err != nil {
-		return "", fmt.Errorf("state before: %w", err)
+		return "", fmt.Errorf("parse the GTID state from before the copy: %w", err)
 	}
 	stateAfter, order, err := parseBinlogState(after)
 	if err != nil {
-		return "", fmt.Errorf("state after: %w", err)
+		return "", fmt.Errorf("parse the GTID state from after the copy: %w", err)
 	}
 	for from, seq := range stateBefore {
 		if stateAfter[from] < seq {

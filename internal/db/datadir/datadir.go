@@ -156,7 +156,7 @@ func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 	}
 	staged, err := os.OpenRoot(p.StagedCopyPath())
 	if err != nil {
-		return fmt.Errorf("open the copy: %w", err)
+		return fmt.Errorf("open the copied data directory: %w", err)
 	}
 	defer staged.Close()
 	err = fs.WalkDir(staged.FS(), ".", func(file string, d fs.DirEntry, err error) error {
@@ -253,7 +253,7 @@ func (p Dir) RestoreOldData(old string) error {
 		return fmt.Errorf("restore the old data from %s: %w", old, err)
 	}
 	if err := os.RemoveAll(old); err != nil {
-		return fmt.Errorf("remove the copy: %w", err)
+		return fmt.Errorf("remove the copied data directory: %w", err)
 	}
 	return nil
 }

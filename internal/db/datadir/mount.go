@@ -243,7 +243,7 @@ func (p Dir) cleanWorkDir() error {
 		return nil // keep the .rejected directory: it records the progress of the move
 	}
 	if err := os.RemoveAll(p.rejectedDataDir()); err != nil {
-		return fmt.Errorf("remove the copy: %w", err)
+		return fmt.Errorf("remove the copied data directory: %w", err)
 	}
 	if entries, _ := os.ReadDir(p.workDirPath()); len(entries) == 1 && entries[0].Name() == workReadmeName {
 		_ = os.Remove(filepath.Join(p.workDirPath(), workReadmeName)) // a leftover README file is harmless

@@ -42,7 +42,7 @@ func (p Dir) ReadUpgradeInfo() (UpgradeInfo, error) {
 func (p Dir) StageUpgradeInfo(info UpgradeInfo) error {
 	staged, err := os.OpenRoot(p.StagedCopyPath())
 	if err != nil {
-		return fmt.Errorf("open the copy: %w", err)
+		return fmt.Errorf("open the copied data directory: %w", err)
 	}
 	defer staged.Close()
 	for _, name := range upgradeInfoFiles {

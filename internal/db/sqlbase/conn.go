@@ -213,7 +213,7 @@ func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 	select {
 	case <-h.idleToken:
 	case <-ctx.Done():
-		return fmt.Errorf("wait for the connection: %w", ctx.Err())
+		return fmt.Errorf("wait for the database connection: %w", ctx.Err())
 	}
 
 	defer func() { h.idleToken <- struct{}{} }()

@@ -59,7 +59,7 @@ func (s *Set) announceLocked(h *boundAddress) error {
 	err = errors.Join(err, s.sender.send(h.link.index, announcementFrames(h.IP, h.link.mac)...))
 	h.scheduleNextAnnouncement(now, s.cfg.RefreshInterval)
 	if err != nil {
-		return fmt.Errorf("announce %s: %w", h.Address, err)
+		return fmt.Errorf("announce VIP %s: %w", h.Address, err)
 	}
 	h.announcedOnce = true
 	return nil

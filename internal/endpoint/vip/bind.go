@@ -103,7 +103,7 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 	reports := mapConcurrently(addresses, func(a Address) AddressReport {
 		b := bindOperation{set: s, request: claim, dropCountAtStart: drops, unsilenceARP: unmute, report: AddressReport{Address: a}}
 		if err := b.run(ctx); err != nil {
-			b.report.Err = fmt.Errorf("bind %s: %w", a, err)
+			b.report.Err = fmt.Errorf("bind VIP %s: %w", a, err)
 		}
 		return b.report
 	})
@@ -176,7 +176,7 @@ func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	if !ok || unknownOwner || clock.Now().Sub(f.At) > maxProbeAge {
 		var err error
 		if f, err = b.set.probeAddress(ctx, r.Address); err != nil {
-			return fmt.Errorf("probe for an owner: %w", err)
+			return fmt.Errorf("check whether another host has the address: %w", err)
 		}
 		r.ProbeDuration = f.Duration
 	}

@@ -37,7 +37,7 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 		}
 		seconds := lifetimeSeconds(until.Sub(now))
 		if err := s.kernel.putAddress(h.Address, h.link.index, seconds); err != nil {
-			errs = append(errs, fmt.Errorf("extend %s: %w", h.Address, err))
+			errs = append(errs, fmt.Errorf("extend the lifetime of VIP %s: %w", h.Address, err))
 			continue
 		}
 		h.kernelExpiry = now.Add(time.Duration(seconds) * time.Second)
@@ -63,7 +63,7 @@ func (s *Set) adoptBoundVIPsLocked(now, until cluster.Instant) error {
 		}
 		p, err := s.kernel.findAddress(a, l.index)
 		if err != nil {
-			return errors.Join(append(errs, fmt.Errorf("look up %s: %w", a, err))...)
+			return errors.Join(append(errs, fmt.Errorf("look up VIP %s: %w", a, err))...)
 		}
 		if p == nil || !s.kernel.mark.ownsAddress(*p) {
 			continue
@@ -119,7 +119,7 @@ func (s *Set) DropAddresses(ctx context.Context, ips ...netip.Addr) error {
 	}
 
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("drop %v: %w", ips, err)
+		return fmt.Errorf("remove the VIPs %v: %w", ips, err)
 	}
 	return nil
 }

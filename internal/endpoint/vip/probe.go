@@ -43,7 +43,7 @@ func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 	var errs []error
 	for i, a := range s.cfg.Addresses {
 		if err := all[i].err; err != nil {
-			errs = append(errs, fmt.Errorf("probe for an owner of %s: %w", a, err))
+			errs = append(errs, fmt.Errorf("check whether another host has address %s: %w", a, err))
 			continue
 		}
 		found[a.IP] = all[i].ProbeResult

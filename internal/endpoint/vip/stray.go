@@ -54,7 +54,7 @@ func (s StrayAddress) isPrimaryIPv4() bool {
 }
 
 // ErrHasSecondaries means that removing the address would also remove its secondary addresses.
-var ErrHasSecondaries = errors.New("the kernel would remove other addresses with it")
+var ErrHasSecondaries = errors.New("the kernel would remove other addresses together with this address")
 
 // Remove removes a stray address from this host, regardless of who added it. It is not an error if
 // the address no longer exists.

@@ -126,7 +126,7 @@ func listTables(c *nftables.Conn, name string) ([]*nftables.Table, error) {
 		return nil, nil // this kernel does not support nftables, so no such tables exist
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list nftables: %w", err)
+		return nil, fmt.Errorf("list the nftables tables: %w", err)
 	}
 	return slices.DeleteFunc(all, func(t *nftables.Table) bool { return t.Name != name }), nil
 }

@@ -83,7 +83,7 @@ func (l *observer) extractPrimary(answer []byte) (string, error) {
 	case l.match != nil:
 		found := l.match.FindSubmatch(answer)
 		if found == nil {
-			return "", fmt.Errorf("no match for %s", l.match)
+			return "", fmt.Errorf("the response does not match the pattern %s", l.match)
 		}
 		return string(found[1]), nil
 	case l.jsonPointer != "":

@@ -24,11 +24,11 @@ func commandRecordPrefix(rollPID int) string { return fmt.Sprintf("command-%d-",
 // runRecorded is like cmd.Run, and records the process in StateDir while it runs.
 func (c Command) runRecorded(cmd *exec.Cmd) error {
 	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
-		return fmt.Errorf("record the command (XDG_STATE_HOME selects the directory): %w", err)
+		return fmt.Errorf("save a record of the running command (XDG_STATE_HOME selects the directory): %w", err)
 	}
 	record, err := os.CreateTemp(c.StateDir, commandRecordPrefix(os.Getpid()))
 	if err != nil {
-		return fmt.Errorf("record the command (XDG_STATE_HOME selects the directory): %w", err)
+		return fmt.Errorf("save a record of the running command (XDG_STATE_HOME selects the directory): %w", err)
 	}
 	defer os.Remove(record.Name())
 	defer record.Close()

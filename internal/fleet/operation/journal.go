@@ -48,7 +48,7 @@ func (j *Journal) load(st api.Status) (completed []cluster.NodeName, err error) 
 	}
 	text, err := os.ReadFile(j.file(st))
 	if err != nil {
-		return nil, fmt.Errorf("read the progress of an earlier roll: %w", err)
+		return nil, fmt.Errorf("read the progress of an earlier `baton fleet roll`: %w", err)
 	}
 	for line := range strings.Lines(string(text)) {
 		completed = append(completed, cluster.NodeName(strings.TrimSuffix(line, "\n")))

@@ -64,7 +64,7 @@ func (p *pinger) closeSocket() {
 func (p *pinger) exchangeEcho(ctx context.Context) error {
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return errors.New("a ping needs a deadline")
+		return errors.New("cannot ping: the context has no deadline")
 	}
 	conn := p.conn
 	if err := conn.SetDeadline(deadline); err != nil {

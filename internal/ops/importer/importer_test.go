@@ -119,18 +119,18 @@ vrrp_instance "VI 1" { # a comment ! and more
 
 func TestRead_ReportsSyntaxErrorsWithLine(t *testing.T) {
 	for want, files := range map[string][]string{
-		"orc.json:3: invalid JSON":                    {"orc.json", "{\n\"RaftEnabled\": true\n\"Debug\": 1}"},
-		"ends too early":                              {"orc.json", "{\n\"RaftEnabled\": true,"},
-		"config.toml:3: invalid TOML":                 {"config.toml", "[Default]\nfailover-mode = \"auto\"\nx = = 1"},
-		"invalid YAML: line 2: found a tab character": {"mysync.yaml", "zookeeper: 1\nmysql: 2\n\tx: 3"},
-		"a block that begins with { is not":           {"keepalived.conf", "vrrp_instance A {\n state MASTER"},
-		"keepalived.conf:3: unmatched closing brace":  {"keepalived.conf", "vrrp_instance A {\n}\n}"},
-		"keepalived.conf:2: include":                  {"keepalived.conf", "global_defs { }\ninclude missing.conf"},
-		"the files include each other":                {"keepalived.conf", "global_defs { }\ninclude keepalived.conf"},
-		"app.cnf:2: expected NAME=VALUE below":        {"app.cnf", "[server1]\nhostname"},
-		"app.cnf:2: the bracket is not closed":        {"app.cnf", "[server1]\n[server2"},
-		"not recognized as a file of orchestrator":    {"x.cnf", "[mysqld]\nserver_id=1\n"},
-		"config.toml: the file is empty":              {"config.toml", "\n"},
+		"orc.json:3: invalid JSON":                                 {"orc.json", "{\n\"RaftEnabled\": true\n\"Debug\": 1}"},
+		"ends too early":                                           {"orc.json", "{\n\"RaftEnabled\": true,"},
+		"config.toml:3: invalid TOML":                              {"config.toml", "[Default]\nfailover-mode = \"auto\"\nx = = 1"},
+		"invalid YAML: line 2: found a tab character":              {"mysync.yaml", "zookeeper: 1\nmysql: 2\n\tx: 3"},
+		"a block that begins with { is not":                        {"keepalived.conf", "vrrp_instance A {\n state MASTER"},
+		"keepalived.conf:3: unmatched closing brace":               {"keepalived.conf", "vrrp_instance A {\n}\n}"},
+		"keepalived.conf:2: include":                               {"keepalived.conf", "global_defs { }\ninclude missing.conf"},
+		"the files include each other":                             {"keepalived.conf", "global_defs { }\ninclude keepalived.conf"},
+		"app.cnf:2: expected NAME=VALUE below":                     {"app.cnf", "[server1]\nhostname"},
+		"app.cnf:2: the bracket of the section name is not closed": {"app.cnf", "[server1]\n[server2"},
+		"not recognized as a file of orchestrator":                 {"x.cnf", "[mysqld]\nserver_id=1\n"},
+		"config.toml: the file is empty":                           {"config.toml", "\n"},
 	} {
 		_, err := importFile(writeFiles(t, files...))
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -37,7 +37,7 @@ func parseINI(f inputFile) ([]iniSection, error) {
 		if line[0] == '[' {
 			name, _, closed := strings.Cut(line[1:], "]")
 			if !closed {
-				return nil, fmt.Errorf("%s:%d: the bracket is not closed", f.path, i+1)
+				return nil, fmt.Errorf("%s:%d: the bracket of the section name is not closed", f.path, i+1)
 			}
 			all = append(all, iniSection{name: strings.ToLower(strings.Join(strings.Fields(name), " "))})
 			continue

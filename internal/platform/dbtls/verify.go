@@ -48,7 +48,7 @@ func verifyChain(ctx context.Context, chain []*x509.Certificate, ca string, addr
 	if hasAddress(chain[0], addresses) || HostName(ctx, chain[0], addresses...) != "" {
 		return nil
 	}
-	return fmt.Errorf("it contains neither the address %s nor a name that resolves to it", addresses[0])
+	return fmt.Errorf("the certificate contains neither the address %s nor a name that resolves to it", addresses[0])
 }
 
 func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {

@@ -50,7 +50,7 @@ func Dial(protocol int) (*Conn, error) {
 
 func (c *Conn) configure() error {
 	if err := unix.Bind(c.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return fmt.Errorf("bind: %w", err)
+		return fmt.Errorf("bind the netlink socket: %w", err)
 	}
 	name, err := unix.Getsockname(c.fd)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 func WaitForFileRemoval(ctx context.Context, path string) error {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	if err != nil {
-		return fmt.Errorf("await the removal of %s: %w", path, err)
+		return fmt.Errorf("wait for the removal of %s: %w", path, err)
 	}
 	events, err := newPollableFile(fd, "inotify")
 	if err != nil {
-		return fmt.Errorf("await the removal of %s: %w", path, err)
+		return fmt.Errorf("wait for the removal of %s: %w", path, err)
 	}
 	defer events.Close()
 	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(expiredDeadline()) })()
@@ -27,7 +27,7 @@ func WaitForFileRemoval(ctx context.Context, path string) error {
 	// count, which IN_ATTRIB reports.
 	_, err = unix.InotifyAddWatch(fd, path, unix.IN_ATTRIB|unix.IN_DELETE_SELF|unix.IN_MOVE_SELF)
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("await the removal of %s: %w", path, err)
+		return fmt.Errorf("wait for the removal of %s: %w", path, err)
 	}
 	buf := make([]byte, 16*(unix.SizeofInotifyEvent+unix.NAME_MAX+1))
 	for {

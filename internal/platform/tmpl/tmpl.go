@@ -47,7 +47,7 @@ type Data struct {
 
 // errReplicasDisabled means that a template uses .Healthy or .Sequence, but its endpoint does not
 // publish the healthy replicas.
-var errReplicasDisabled = errors.New("the endpoint does not have replicas: true")
+var errReplicasDisabled = errors.New("the list of replicas is not available, because the endpoint does not have replicas: true")
 
 // WithHealthyReplicas returns the data with a list of healthy replicas and its sequence number.
 func (d Data) WithHealthyReplicas(healthy []Server, sequence int64) Data {

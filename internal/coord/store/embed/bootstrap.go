@@ -40,7 +40,7 @@ func (m *Member) chooseBootstrapConfig(ctx context.Context) (bootstrapConfig, er
 		return m.newClusterConfig(), nil
 	}
 	if left, err := os.ReadDir(filepath.Join(m.opts.DataDir, "member", "snap")); err == nil && len(left) > 0 {
-		return bootstrapConfig{}, fmt.Errorf("%w: %s has a database and no log. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
+		return bootstrapConfig{}, fmt.Errorf("%w: %s has an etcd database but no write-ahead log. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
 	}
 	if len(m.opts.Peers) == 1 {
 		if marked != nil {
@@ -106,7 +106,7 @@ func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.N
 	case started || marked != nil:
 		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s is empty, but this node was a member of the store. It must not start with its old identity. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
 	case absent != "":
-		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s does not list it. %s", ErrNotMember, absent, m.memberReplaceHint())
+		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s does not list this node as a member. %s", ErrNotMember, absent, m.memberReplaceHint())
 	case len(missing) > 0:
 		return bootstrapConfig{}, missing, nil
 	}

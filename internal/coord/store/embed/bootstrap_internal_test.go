@@ -53,7 +53,7 @@ func TestDecideBootstrap_StartsEmptyMemberOnlyIfSafe(t *testing.T) {
 		"one peer lags and another lists this node as started": {db2: with(neverReady), w1: with(started), err: ErrDataLost},
 		"a marker exists and the others are new":               {marked: memory("1"), db2: newOne, w1: newOne, err: ErrDataLost},
 		"a marker exists and no node responds":                 {marked: memory("1"), db2: none, w1: none, err: ErrDataLost},
-		"this node was removed":                                {db2: with(), w1: none, err: ErrNotMember, wantInError: "db2 does not list it"},
+		"this node was removed":                                {db2: with(), w1: none, err: ErrNotMember, wantInError: "db2 does not list this node as a member"},
 		"this node is invited": {marked: memory("1"), db2: with(invited), w1: none, state: "existing",
 			initial: "db1=" + url1 + ",db2=" + url2 + ",w1=" + url3},
 		"this node is invited and one peer lags": {marked: memory("1"), db2: with(started), w1: with(invited), state: "existing",

@@ -46,7 +46,7 @@ func (m *Member) RemoveMember(ctx context.Context, n cluster.NodeName) error {
 	err := m.retryMemberChange(ctx, func() error {
 		list, err := m.client.MemberList(ctx)
 		if err != nil {
-			return fmt.Errorf("list the members: %w", err)
+			return fmt.Errorf("list the store's members: %w", err)
 		}
 		for _, e := range list.Members {
 			_, known := m.opts.Peers[n]

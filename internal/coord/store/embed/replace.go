@@ -81,7 +81,7 @@ func (m *Member) PromoteMember(ctx context.Context, n cluster.NodeName, id uint6
 func (m *Member) replaceWithLearner(ctx context.Context, n cluster.NodeName) (uint64, error) {
 	list, err := m.client.MemberList(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("list the members: %w", err)
+		return 0, fmt.Errorf("list the store's members: %w", err)
 	}
 	for _, e := range list.Members {
 		if e.Name != string(n) && !slices.Contains(e.PeerURLs, m.opts.peerURL(n)) {

@@ -17,7 +17,7 @@ import (
 )
 
 // errStopParsing stops the parser when the caller has found what it needs.
-var errStopParsing = errors.New("parsing stopped early")
+var errStopParsing = errors.New("parsing of the binary log stopped early")
 
 // decodeLogFile runs mysqlbinlog or mariadb-binlog on one file and parses the output. If the
 // program fails, its message is returned as text and not as an error, because a truncated log is an

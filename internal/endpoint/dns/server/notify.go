@@ -93,7 +93,7 @@ func (s *Server) sendNotify(ctx context.Context, secondary netip.AddrPort) error
 	}
 	conn, err := dialer.DialContext(ctx, "udp", secondary.String())
 	if err != nil {
-		return fmt.Errorf("connect to the secondary: %w", err)
+		return fmt.Errorf("connect to the secondary name server: %w", err)
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })

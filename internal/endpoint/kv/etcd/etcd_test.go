@@ -182,7 +182,7 @@ func TestEndpoint_ReportsAndReplacesValueNotWrittenByBaton(t *testing.T) {
 	e := open(t, socket)
 	for value, wantErr := range map[string]string{
 		"db1:3306": "holds \"db1:3306\", which was not written by Baton",
-		`{"cluster":"crm","epoch":3,"node":"db7"}`: "the value belongs to cluster \"crm\", not \"shop\"",
+		`{"cluster":"crm","epoch":3,"node":"db7"}`: "the endpoint's value belongs to cluster \"crm\", not \"shop\"",
 		strings.Repeat("x", 200):                   "xxx…",
 	} {
 		if _, err := client.Put(t.Context(), testKey, value); err != nil {

@@ -176,7 +176,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	if isRollback {
 		return nil
 	}
-	reason := errors.New("the old process is still running")
+	reason := errors.New("the old MySQL Router process is still running")
 	err = reload.PollUntil(ctx, func() (bool, error) {
 		reason = e.checkRestarted(since)
 		return reason == nil, nil
@@ -199,7 +199,7 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 		return err
 	}
 	if began <= since {
-		return fmt.Errorf("the old process %d is still running", p.PID)
+		return fmt.Errorf("the old MySQL Router process %d is still running", p.PID)
 	}
 	there, err := isListening(p.PID, e.o.Listen.Port())
 	if err == nil && !there {

@@ -75,7 +75,7 @@ func (e *Endpoint) checkAdvertised() error {
 		case err != nil:
 			return err
 		case !here:
-			return fmt.Errorf("%s is not on this host", a)
+			return fmt.Errorf("address %s is not on this host", a)
 		case len(advertised[a]) > 0:
 			continue
 		}

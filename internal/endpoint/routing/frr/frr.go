@@ -142,7 +142,7 @@ func (e *Endpoint) checkAdvertised(v frrStatus) error {
 // explainNotAnnounced returns the reason why FRR does not announce an address.
 func (e *Endpoint) explainNotAnnounced(a netip.Addr) error {
 	if here, err := e.o.HasAddress(a); err == nil && !here {
-		return fmt.Errorf("%s is not on this host", a)
+		return fmt.Errorf("address %s is not on this host", a)
 	}
 	if e.o.RouteMap != "" {
 		return fmt.Errorf("FRR does not announce %s: it has not detected the address on this host yet, or route-map %s denies it", a,
@@ -254,7 +254,7 @@ func (e *Endpoint) syncNetworkStatements(ctx context.Context, v frrStatus, prese
 	// FRR runs the commands in order and stops at the first one that fails.
 	if _, err := e.runVtysh(ctx, false, slices.Concat(
 		[]string{"configure terminal", "router bgp " + r.localAS}, lines)...); err != nil {
-		return false, fmt.Errorf("configure the announcements: %w", err)
+		return false, fmt.Errorf("configure FRR's BGP announcements: %w", err)
 	}
 	return true, nil
 }
