@@ -19,8 +19,9 @@ func newDoctorCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Estimate the outage time of each failure and suggest how to reduce it",
 		Long: `Estimates the duration of each phase of an outage, for every kind of failure. The
-estimate uses the current settings, the replicas' current backlog, and past failovers and switchovers.
-It is compared with the last such outage, including the phase that differed most.
+estimate uses the current settings, the replicas' current backlog, and past failovers and
+switchovers. It is compared with the last such outage, including the phase that differed
+most.
 
 It then lists the clients that wait longer: those that use an endpoint, hosts that
 ignore the VIP announcement, and connections that are idle when the primary's host is

@@ -24,9 +24,9 @@ func newExplainCommand(e *Env) *cobra.Command {
   what a switchover would do.
 
 The forecast runs the same code that makes the real decision. The duration is the sum
-of the lease, the median of past failovers and switchovers, and the new primary's apply backlog. In a
-healthy cluster nodes report their positions once per timing.beat, so the positions
-may be that old. Nothing is changed.`,
+of the lease, the median of past failovers and switchovers, and the new primary's apply
+backlog. In a healthy cluster nodes report their positions once per timing.beat, so the
+positions may be that old. Nothing is changed.`,
 		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
 		RunE:    fetchAndPrintFunc(e, (*api.Client).Explain, e.printExplanation),

@@ -18,8 +18,9 @@ func newFleetEvacuateCommand(e *Env, f *fleetFlags) *cobra.Command {
 moves the primary role elsewhere and puts the nodes there in maintenance.
 
 It first shows a plan, and changes nothing if a cluster would not survive without those
-nodes. One cluster, the canary, is then changed before all others. Each cluster is checked after its
-changes. After the first problem, no further cluster starts. The report lists every outage.
+nodes. One cluster, the canary, is then changed before all others. Each cluster is checked
+after its changes. After the first problem, no further cluster starts. The report lists
+every outage.
 
 If the command stops, run it again to continue. ` + "`baton fleet return`" + ` ends the maintenance.`,
 		Example: `  baton fleet evacuate --site idc1 --dry-run

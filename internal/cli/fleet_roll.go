@@ -27,8 +27,9 @@ func newFleetRollCommand(e *Env, f *fleetFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "roll", Short: "Restart or upgrade the servers of one or many clusters, one node at a time", Args: NoArgs,
 		Long: `Runs a shell command on this machine for each data node. The replicas go first, one at a
-time: maintenance, the command, and catching up. A switchover follows, and the old primary goes last. Only one instance on a host is worked on at a time. With --site or --host,
-only the nodes there are included.
+time: maintenance, the command, and catching up. A switchover follows, and the old primary
+goes last. Only one instance on a host is worked on at a time. With --site or --host, only
+the nodes there are included.
 
 The command can use {cluster}, {node}, {address} and {site}, or the environment variables
 BATON_CLUSTER, BATON_NODE, BATON_ADDRESS and BATON_SITE. It has no terminal.

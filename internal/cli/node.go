@@ -218,10 +218,10 @@ func newNodeRemoveCommand(e *Env) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "remove NODE", Short: "Permanently remove a node from the cluster",
-		Long: `Removes a node from the ack set (the semi-sync replicas), the store, the endpoints and the other nodes' settings;
-their files need no edit. Its certificate is rejected from then on. Its agent exits if its
-host is running, and its server stays unchanged and read-only. A dead host is removed in
-the same way.
+		Long: `Removes a node from the ack set (the semi-sync replicas), the store, the endpoints and the
+other nodes' settings; their files need no edit. Its certificate is rejected from then on.
+Its agent exits if its host is running, and its server stays unchanged and read-only. A
+dead host is removed in the same way.
 
 The primary cannot be removed: switch over first. A removal that would leave no quorum or
 no failover candidate needs --force. If the command is interrupted, run it again to continue.

@@ -59,7 +59,8 @@ func newMaintenanceCommand(e *Env) *cobra.Command {
 		Use: "maintenance NODE on|off", Short: "Turn maintenance mode on or off for a node",
 		Long: `A node in maintenance is never promoted. Baton does not start its server or its
 replication, and its conditions raise no alerts. Client writes are still blocked there,
-its promise (its report of its final GTID position) still counts in an election, and it leaves the ack set (the semi-sync replicas) if it stops responding.
+its promise (its report of its final GTID position) still counts in an election, and it
+leaves the ack set (the semi-sync replicas) if it stops responding.
 
 The primary cannot be put into maintenance: switch over first.`,
 		Example: "  baton maintenance db3 on --why 'new disk'\n  baton maintenance db3 off",

@@ -25,9 +25,9 @@ extends its lease to 5 s. A cluster can therefore be upgraded node by node, unde
 without an outage. The package runs this command when it is upgraded.
 
 The new executable must first show that it can read the configuration; otherwise the old
-agent keeps running. A restart is refused during a failover or switchover. It is also refused on a primary
-whose agent announces addresses by BGP itself, because the sessions end with the process:
-switch over first.
+agent keeps running. A restart is refused during a failover or switchover. It is also
+refused on a primary whose agent announces addresses by BGP itself, because the sessions
+end with the process: switch over first.
 
 (Stopping or restarting the service on a primary causes a switchover, which takes about
 0.1 s.)`,

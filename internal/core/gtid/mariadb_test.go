@@ -90,8 +90,8 @@ func TestExecutedGTIDSets_AreComparableAcrossServers(t *testing.T) {
 
 func TestParseExecuted_ErrorNamesInvalidInput(t *testing.T) {
 	for _, tt := range [][4]string{
-		{"x", "", "", "gtid_binlog_state: "},
-		{"", "0-1-5,0-2-6", "", "gtid_slave_pos: "},
+		{"x", "", "", "parse gtid_binlog_state: "},
+		{"", "0-1-5,0-2-6", "", "parse gtid_slave_pos: "},
 		{"", "", "0-1", "parse the GTID position of the oldest binary log: "},
 	} {
 		if _, err := ParseExecuted(tt[0], tt[1], tt[2]); err == nil || err.Error()[:len(tt[3])] != tt[3] {
