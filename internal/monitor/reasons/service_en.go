@@ -86,7 +86,7 @@ var serviceTexts = map[cluster.Reason]translation{
 	cluster.ConfigDiffers: {
 		batonAction: "Baton continues to manage the cluster. If the nodes differ in cluster, nodes, sites or timing, Baton suspends automatic failover until they agree, because nodes with different rules must not decide about the same lease."},
 	cluster.StoreRolledBack: {
-		batonAction: "Baton does not trust the cluster record, because it may name the wrong active node. This node makes no decisions, and does not start serving if it was not serving before.",
+		batonAction: "Baton does not trust the cluster record, because it may name the wrong active node. This node makes no decisions and does not start to serve clients.",
 		remedy:      "Restore the correct store if you have it. Otherwise, stop all agents. On every node, delete the store's directory and the file with the same name plus .member (`baton config show` shows data_dir). For an external etcd, delete the keys with `etcdctl del --prefix /baton/CLUSTER/`. Then start all agents."},
 	cluster.MultipleWritable: {
 		summary:     "More than one node has the VIP.",
