@@ -36,7 +36,7 @@ func dnsKeys() []Key {
 		newKey("dns.listen", StringList).withExample(`["10.77.0.11:53"]`).
 			withFormat(isAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:53, \"[fd77::11]:53\", or 0.0.0.0:53 for all addresses of this host").
-			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node's own address with port 53."),
+			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node listens on its own address with port 53."),
 		newKey("dns.primary", Text).withDefault("primary").
 			withDoc("The name in the zone that points to the primary, or to the VIP of its site. The SRV record _mysql._tcp below it provides the port. For a service, that record is _CLUSTER._tcp and has the first of service.ports."),
 		newKey("dns.replicas", Text).withDefault("replicas").
@@ -48,11 +48,11 @@ func dnsKeys() []Key {
 		newKey("dns.ttl", Duration).withDefault("1s").withRange("0s", "1h").withValidator(validateWholeSeconds).
 			withDoc("How long resolvers may cache a response."),
 		newKey("dns.stale", Duration).withDefault("1m").withRange("1s", "24h").
-			withDoc("How long this node keeps serving its last known state after it loses contact with the store. After that it returns SERVFAIL, and resolvers query another node."),
+			withDoc("How long this node keeps serving its last known state after it loses contact with the store. After that time, the node returns SERVFAIL, and resolvers query another node."),
 		newKey("dns.name_servers", StringList).withExample("[ns1.example.org]").withFormat(isDNSName, "is not a valid DNS name", "").
-			withDoc("The names of the zone's name servers, as delegated by the parent zone. If empty, the nodes' own names in the zone."),
+			withDoc("The names of the zone's name servers, as delegated by the parent zone. If empty, Baton uses the nodes' own names in the zone."),
 		newKey("dns.secondaries", StringList).withExample("[10.0.0.53]").withValidator(validateDNSServer).
-			withDoc("The addresses of the name servers that may transfer the zone (AXFR), with a port if it is not 53. They are notified of every change (NOTIFY)."),
+			withDoc("The addresses of the name servers that may transfer the zone (AXFR), with a port if it is not 53. Baton notifies these servers of every change (NOTIFY)."),
 	}
 }
 

@@ -226,7 +226,7 @@ func defaultEndpointCheck(c *Config, i int) string {
 func endpointListKeys() []Key {
 	keys := []Key{
 		newKey("endpoints", BlockList).sameOnAllNodes().
-			withDoc("The ways in which clients find the primary, in addition to VIPs: DNS names, load balancers, and values that applications watch. The primary points all of them to itself in parallel and keeps monitoring them. Failovers and switchovers do not wait for them."),
+			withDoc("The ways in which clients find the primary, in addition to VIPs: DNS names, load balancers, and values that applications watch. The primary's agent points all endpoints to its own node in parallel, and keeps monitoring them. Failovers and switchovers do not wait for endpoints."),
 		newKey("endpoints[].name", Text).asRequiredWithHint("give the endpoint a name").sameOnAllNodes().withExample("app-config").
 			asListEntryName("an", "endpoint").
 			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
@@ -236,11 +236,11 @@ func endpointListKeys() []Key {
 			withDefaultHashedAs("10s").withRange("100ms", "1h").sameOnAllNodes().
 			withDoc("How often Baton verifies that the endpoint still points to the primary. Changes made outside Baton are reverted."),
 		newKey("endpoints[].nodes", StringList).sameOnAllNodes().withExample("[w1]").
-			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of them, including a witness, points it to the current primary. If empty, all nodes."),
+			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of these nodes, including a witness, points the endpoint to the current primary. If empty, all nodes manage the endpoint."),
 		newKey("endpoints[].port", Integer).withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().asAddedInLaterRelease().withExample("443").
-			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the first one."),
+			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the endpoint publishes the first port of the service."),
 		endpointReplicasKey(),
-		siteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, it follows the primary to every site."),
+		siteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, the endpoint follows the primary to every site."),
 	}
 
 	for _, b := range endpointKindSpecs() {

@@ -49,7 +49,7 @@ var hookPhases = []string{string(cluster.PhaseSteady), string(cluster.PhaseHando
 func hookKeys() []Key {
 	return []Key{
 		newKey("hooks", BlockList).sameOnAllNodes().
-			withDoc("Your own commands that run before or after the phases of a failover or switchover (docs/endpoints/commands.md). They receive JSON on standard input. A failover never waits for them."),
+			withDoc("Your own commands that run before or after the phases of a failover or switchover (docs/endpoints/commands.md). Hooks receive JSON on standard input. A failover never waits for a hook."),
 		newKey("hooks[].name", Text).asRequiredWithHint("give the hook a name").sameOnAllNodes().withExample("notify-batch-jobs").asListEntryName("a", "hook").
 			withDoc("The hook's name in the log and the timeline."),
 		newKey("hooks[].command", StringList).withExample("[/etc/baton/hooks/notify-batch-jobs]").asCommand().
@@ -61,7 +61,7 @@ func hookKeys() []Key {
 		newChoiceKey("hooks[].on", "hook location", HookOnEveryNode, HookOnOldPrimary, HookOnNewPrimary).withDefault(HookOnEveryNode).sameOnAllNodes().
 			withDoc("The nodes on which the hook runs: every node, the old primary, or the new primary."),
 		newKey("hooks[].limit", Duration).withDefault("10s").withRange("100ms", "10m").
-			withDoc("The timeout of the hook. When it expires, the hook's process group is killed."),
+			withDoc("The timeout of the hook. When the timeout expires, the hook's process group is killed."),
 		newKey("hooks[].wait", Boolean).withDefault("false").sameOnAllNodes().
 			withDoc("A switchover starts only after the hook has finished or timed out. Allowed only before handoff, on the old primary."),
 		newKey("hooks[].veto", Boolean).withDefault("false").sameOnAllNodes().

@@ -87,7 +87,7 @@ func httpKeys() []Key {
 			withFormat(isAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:7482, \"[fd77::11]:7482\", or 0.0.0.0:7482 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. It also serves the web UI, and the API under /v1. If empty, there is no TCP listener; everything is also available on the unix socket.",
-				"Any client that reaches the listener can read the cluster status, so use a private address or require client certificates. All other data, and all changes, require a token or a certificate, and these require TLS."),
+				"Any client that reaches the listener can read the cluster status, so use a private address or require client certificates. All other data, and all changes, require a token or a certificate. Tokens and certificates require TLS."),
 		newKey("http.tls.cert", File).withDoc("The server certificate of the listener. If set, only TLS is accepted. If empty, the port accepts both plain HTTP and TLS with the agent's own certificate (tls.cert). The file is reloaded when it changes."),
 		newKey("http.tls.key", File).withDoc("The private key of the server certificate."),
 		newKey("http.tls.ca", File).withDoc("The CA for client certificates. If set, only clients with a certificate from this CA are served. If empty, all clients are served."),
@@ -101,7 +101,7 @@ func httpKeys() []Key {
 			withDoc("The URL of the web UI as browsers see it. The provider redirects users to /sso-back under this URL."),
 		newKey("http.login.claim", Text).withDefault("groups").withDoc("The claim that lists a user's groups, in the ID token or in the UserInfo response. A dotted path such as realm_access.roles selects a nested claim. The claim email counts only if email_verified is true."),
 		newKey("http.login.roles", StringList).withExample(`["dba=administrator", "developers=viewer"]`).withValidator(validateRoleAssignment).
-			withDoc("The role of each group: viewer, operator or administrator. * matches every user who can log in at the provider, which at a public provider includes people outside your organization."),
+			withDoc("The role of each group: viewer, operator or administrator. The group * matches every user who can log in at the provider. At a public provider, this includes people outside your organization."),
 		newKey("http.proxies", StringList).withExample(`["10.0.0.5", "10.1.0.0/24"]`).
 			withFormat(func(text string) bool { _, ok := parseNetwork(text); return ok }, "is not an IP address or network", "use a value such as 10.0.0.5 or 10.1.0.0/24").
 			withDoc("The reverse proxies in front of this listener. Baton trusts their X-Forwarded-For and X-Forwarded-Proto headers."),

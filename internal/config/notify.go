@@ -42,7 +42,7 @@ func notifyKeys() []Key {
 		newKey("notify.hold", Duration).withDefault("5s").withRange("0s", "10m").
 			withDoc("How long a problem must persist, or stay resolved, before a notification is sent. This suppresses conditions that appear and clear during a failover or switchover. Failovers and switchovers themselves are reported immediately."),
 		newKey("notify.targets", BlockList).
-			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/monitoring.md). One node sends the notifications, and no operation waits for them."),
+			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/monitoring.md). One node sends the notifications, and no operation waits for their delivery."),
 		newKey("notify.targets[].name", Text).asRequiredWithHint("give the target a name").withExample("dba-chat").asListEntryName("a", "target").
 			withDoc("The target's name in the log and for `baton notify test`."),
 		newChoiceKey("notify.targets[].kind", "target kind", "webhook", "slack", "dingtalk", "feishu", "wecom",
@@ -55,7 +55,7 @@ func notifyKeys() []Key {
 		newKey("notify.targets[].url_file", File).withExample("/etc/baton/dingtalk.url").
 			withDoc("The file that contains the URL on one line, as provided by the chat service."),
 		newKey("notify.targets[].secret_file", File).
-			withDoc("The file that contains the signing secret for dingtalk (加签), feishu (签名校验) or a webhook (X-Baton-Signature). The other kinds do not use one."),
+			withDoc("The file that contains the signing secret for dingtalk (加签), feishu (签名校验) or a webhook (X-Baton-Signature). The other kinds of targets use no secret."),
 		newKey("notify.targets[].server", Text).withExample("smtp.example.com:587").withDoc("The mail server, with its port."),
 		newChoiceKey("notify.targets[].security", "mail security mode", "starttls", "implicit", "none").withDefault("starttls").
 			withDoc("The encryption of the SMTP connection: starttls (usually port 587 or 25), implicit TLS (usually port 465), or none for a server on this host."),

@@ -115,11 +115,11 @@ func serviceKeys() []Key {
 	keys := []Key{
 		newKey("service.ports", PortList).asRequiredWithHint("list the TCP ports of the service, such as ports: [80, 443]").
 			withRange("1", "65535").sameOnAllNodes().withExample("[80, 443]").
-			withDoc("The TCP ports on which the service accepts clients. Only the active node answers on these ports of the VIPs, and a node on which one of them has no listener cannot be active.",
-				"Endpoints publish the first port, unless they set endpoints[].port."),
+			withDoc("The TCP ports on which the service accepts clients. Only the active node answers connections to these ports at the VIPs. A node can be active only if the service listens on all of these ports.",
+				"Endpoints publish the first port in this list, unless they set endpoints[].port."),
 		newKey(serviceCheckList, BlockList).sameOnAllNodes().
 			withDoc("The health checks that each node runs against its own instance of the service. Each has exactly one of http, tcp, command and prometheus.",
-				"If a check fails on the active node, a standby node that passes all checks takes over. If there is none, the VIPs stay and an alert is raised."),
+				"If a check fails on the active node, a standby node that passes all checks takes over. If no standby node passes all checks, the VIPs stay on the active node and Baton raises an alert."),
 		newKey(check+"name", Text).asRequiredWithHint("give the health check a name").sameOnAllNodes().withExample("page").
 			asListEntryName("a", "health check").
 			withDoc("The name of the check in `baton status`, the history and the metrics."),
@@ -133,7 +133,7 @@ func serviceKeys() []Key {
 			withDoc("With json: the required value, which may be a string, a number, true or false."),
 		newKey(check+"host", Text).sameOnAllNodes().withExample("www.example.com").
 			withFormat(isHostName, "is not a valid host name", "").
-			withDoc("With http: the Host header, and the name that the server's certificate must contain. If empty, the host of the URL."),
+			withDoc("With http: the Host header, and the name that the server's certificate must contain. If empty, Baton uses the host of the URL."),
 	}
 	keys = append(keys, tlsKeys(strings.TrimSuffix(check, "."))...)
 	keys = append(keys,
@@ -153,7 +153,7 @@ func serviceKeys() []Key {
 		}).withRange("10ms", "10m").
 			withDoc("A run that takes longer than this has failed."),
 		newKey(check+"fall", Integer).withDefault("3").withRange("1", "100").withUnitName("runs").
-			withDoc("The number of consecutive failures after which the active node is replaced. After its first failure, a standby node takes over only as a last resort."),
+			withDoc("The number of consecutive failures after which the active node is replaced. A standby node that has failed the check even once takes over only as a last resort."),
 		newKey(check+"rise", Integer).withDefault("2").withRange("1", "100").withUnitName("runs").
 			withDoc("The number of consecutive successes after which a failed check passes again."))
 	for i, k := range keys {

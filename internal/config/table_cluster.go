@@ -17,9 +17,9 @@ func identityKeys() []Key {
 			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN and for sites with round trips of up to 50 ms, wan for more distant sites.",
 				"Do not use short on virtual machines that can be migrated: the pause of a live migration causes a failover.",
 				"For a cluster with sites, `baton config check` and `baton doctor` measure the round trips and recommend a profile.",
-				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of them."),
+				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of these values."),
 		newChoiceKey("mode", "mode", "active", "observe").withDefault("active").
-			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use observe mode before taking over a running cluster. The mode may differ between nodes: an observing node among active ones is never promoted, and its acknowledgements do not count."),
+			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use observe mode before taking over a running cluster. The mode may differ between nodes: active nodes never promote a node in observe mode, and do not count its acknowledgements."),
 		newKey("data_dir", File).withDefault("/var/lib/baton").
 			withDoc("The directory for this node's state and the data of its embedded store member. Put this directory on a disk that the database does not use."),
 		newKey("run_dir", File).withDefault("/run/baton").
@@ -34,7 +34,7 @@ func nodeKeys() []Key {
 		newKey("nodes[].name", Text).asRequiredWithHint("give the node a name").sameOnAllNodes().withExample("db1").asListEntryName("a", "node").
 			withDoc("The name of the node, unique in the cluster: at most 32 lower-case letters, digits and dashes."),
 		newChoiceKey("nodes[].role", "role", "data", "witness").withDefault("data").sameOnAllNodes().
-			withDoc("A data node has a database server or runs the service. A witness has neither, and only monitors and votes."),
+			withDoc("A data node has a database server or runs the service. A witness runs no server or service, and only monitors and votes."),
 		newKey("nodes[].address", IP).asRequiredWithHint("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
 			withUniqueValues("use a different address for each node").
 			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),
@@ -45,7 +45,7 @@ func nodeKeys() []Key {
 		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().asReloadable().
 			withDoc("Never promote this node under any circumstances. Use it for backup and reporting servers."),
 		newKey("nodes[].follows", Text).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("b1").
-			withDoc("Replicate from this other replica instead of the primary, and from the primary while that replica is unavailable. Needs never: true. The node then does not acknowledge commits."),
+			withDoc("The replica that this node replicates from, instead of the primary. While that replica is unavailable, this node replicates from the primary. Needs never: true. The node then does not acknowledge commits."),
 		newKey("nodes[].server", Override).withDoc("Overrides of the keys in server: for this node.").withExample("{port: 3307}"),
 		newKey("sites", StringList).sameOnAllNodes().asReloadable().withExample("[a, b, cloud]").withUniqueValues("list each site only once").
 			withDoc("The sites in order of preference, nearest first. Needed only if nodes have a site."),
@@ -114,27 +114,27 @@ func durabilityKeys() []Key {
 		newKey("durability.across_sites", BooleanOrStrict).withDefault("true").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. Waiting for another site adds one round trip between sites to each commit.",
 				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. Commits are then faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost.",
-				"If strict, replicas in the primary's site never acknowledge instead, whatever durability.alone says. A site that is cut off then confirms no commit, so baton recover loses no acknowledged write. But writes stop while no other site acknowledges (no-remote-ack)."),
+				"If strict, Baton never accepts an acknowledgement from the primary's own site, regardless of what durability.alone says. A site that is cut off then confirms no commit, so baton recover loses no acknowledged write. But writes stop while no other site acknowledges (no-remote-ack)."),
 		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode: disconnect a semi-synchronous replica that is not a cluster node whenever its acknowledgement alone could confirm a commit (semi-sync-stranger). The replica stops receiving; other connections from its host are not affected.",
 				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),
 		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().asReloadable().
-			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. The new primary fetches the transactions from the old primary's agent, and only if that agent reports that its server is down. 0 disables this.",
-				"This delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
+			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. The new primary fetches the transactions from the old primary's agent, and only if that agent reports that its server is down. 0 disables the fetch.",
+				"The fetch delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
 	}
 }
 
 func miscellaneousKeys() []Key {
 	return []Key{
 		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().asReloadable().
-			withDoc("For this long after an automatic failover, a primary that still serves clients, even poorly, is not replaced again. A primary on which no client can write is replaced after 10 s, and one that has stopped serving is replaced immediately."),
+			withDoc("For this long after an automatic failover, Baton does not replace a degraded primary that still serves clients. A primary on which no client can write is replaced after 10 s. A primary that has stopped serving is replaced immediately."),
 		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().asReloadable().
-			withDoc("After this many automatic failovers within an hour, a primary that still serves clients, even poorly, is not replaced. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
+			withDoc("After this many automatic failovers within an hour, Baton does not replace a degraded primary that still serves clients. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
 		newKey("automation.manual_sites", StringList).sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample("[cloud]").
 			withUniqueValues("list each site only once").
-			withDoc("The sites to which only an operator may move the primary role, with `baton switchover --to NODE` or `baton failover --to NODE`. Once the primary is at such a site, failover within that site is automatic."),
+			withDoc("The sites to which only an operator may move the primary role, with `baton switchover --to NODE` or `baton failover --to NODE`. Once the primary is at one of these sites, failover within that site is automatic."),
 		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().asReloadable().
-			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
+			withDoc("What to do with a server that has errant transactions, if a client may have received a confirmation for one of them. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
 		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",
 			"reclone").withDerivedDefault("rewind; hold on MySQL, which does not support rewind", func(c *Config) string {
 			if c.Server.Flavor == flavor.MySQL {
@@ -146,7 +146,7 @@ func miscellaneousKeys() []Key {
 		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").asReloadable().withExample("50MiB/s").
 			withDoc("The rate limit of a reclone, which protects the donor server and its network. Each node has its own value: the donor's applies on MariaDB, and the recipient's on MySQL. 0 means no limit."),
 		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").asReloadable().
-			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This key sets the maximum size of the copy, which is stored under data_dir and delays the start. The copy is deleted when it is known that nothing is missing. 0 disables the copy."),
+			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This key sets the maximum size of the copy, which is stored under data_dir and delays the start. Baton deletes the copy once it knows that no transaction is missing. 0 disables the copy."),
 		newKey("realtime", Boolean).withDefault("true").
 			withDoc("Run with real-time priority (SCHED_RR) and locked memory where permitted, so that load on the host does not delay lease renewals."),
 		newKey("drills", Boolean).withDefault("false").asReloadable().

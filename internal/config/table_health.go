@@ -72,7 +72,7 @@ type builtinCheck struct {
 func builtinChecks() []builtinCheck {
 	return []builtinCheck{
 		{"connections", "percent of max_connections",
-			"The share of connections in use on the primary. When all are in use, new clients are refused.", "95", "30s",
+			"The share of connections in use on the primary. When all connections are in use, new clients are refused.", "95", "30s",
 			" % of the connections are in use", func(h *Health) *ResourceCheck { return &h.Connections }},
 		{"locks", "sessions", "The number of sessions on the primary that wait for a metadata lock or a global lock, for example behind a forgotten transaction, a schema change or a backup.", "50", "30s",
 			" sessions are waiting for table locks", func(h *Health) *ResourceCheck { return &h.Locks }},

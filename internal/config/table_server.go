@@ -20,9 +20,9 @@ func serverKeys() []Key {
 		newKey("server.port", Integer).withDefault(strconv.Itoa(DefaultServerPort)).withRange("1", "65535").withUnitName("TCP port").
 			withDoc("The port that clients connect to. Baton's firewall table controls all TCP connections to it, including those over loopback."),
 		newKey("server.extra_port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").
-			withDoc("The port on 127.0.0.1 through which the local agent connects when all connections are in use: extra_port on MariaDB, admin_port on MySQL. Other nodes keep a connection to server.port open and never use this port, because the local agent needs its few slots. 0 means that there is no such port."),
+			withDoc("The port on 127.0.0.1 through which the local agent connects when all connections are in use: extra_port on MariaDB, admin_port on MySQL. Other nodes keep a connection to server.port open and never use this port, because the local agent needs the few connections that the port allows. 0 means that there is no such port."),
 		newKey("server.socket", File).withDefault(DefaultServerSocket).
-			withDoc("The server's unix socket. The agent connects through it because it works while the firewall is closed. The process that listens on it is the server process that Baton monitors."),
+			withDoc("The server's unix socket. The agent connects through the socket, which also works while the firewall blocks the port. Baton monitors the process that listens on the socket."),
 		newKey("server.user", Text).withDefault("baton").withDoc("The account with which the agent connects over the unix socket."),
 		newKey("server.password_file", File).withExample("agent.password").
 			withDoc("The file that contains the password of server.user. If empty, unix_socket authentication is used (auth_socket on MySQL), and server.user must be the system user that the agent runs as, usually root."),
@@ -52,7 +52,7 @@ func serverKeys() []Key {
 			}).
 			withDoc("The program that decodes the server's binary logs, to report the transactions that only this server has. Use the same version as the server."),
 		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").asReloadable().
-			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. That instance is initialised in its own directory, fetches the copy and is then removed. If empty, mysqld on the PATH with the default option files."),
+			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. The temporary instance is initialised in its own directory, clones the data and is then removed. If empty, Baton uses mysqld on the PATH with the default option files."),
 		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").asReloadable().
 			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. The command runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
 		newKey("server.datadir", File).withExample("/var/lib/mysql").
@@ -61,10 +61,10 @@ func serverKeys() []Key {
 			withFormat(isRelativeFilePattern, "is not a valid pattern for files in the data directory", "use a name or a relative path, such as filekey.txt or scripts/*").
 			withDoc("More files in the data directory that belong to this host, and that `baton rejoin --reclone` must keep. Certificates, keyrings and option files with the usual names are always kept. Each entry is a shell pattern: with a slash it matches the path below the data directory, and otherwise the file name."),
 		newKey("server.kill_hung", Boolean).withDefault("true").asReloadable().
-			withDoc("Allow fencing to kill a server that does not respond, or a former primary that cannot be made read-only through SQL, unless it is making progress. If false, only the firewall keeps clients away from such a server."),
+			withDoc("Allow Baton to kill a server during fencing. This applies to a server that does not respond, and to a former primary that cannot be made read-only through SQL. A server that makes progress is not killed. If false, only the firewall keeps clients away from the server."),
 		newKey("server.business.read", Text).withExample("SELECT 1 FROM shop.orders LIMIT 1").asReloadable().
 			withDoc("Your own SQL statement that must succeed on every data node within detection.timeout.business. The statement runs as the probe account, which needs the privileges for it. If the statement fails, operators are notified (business-read-wrong). If empty, no such check runs."),
 		newKey("server.business.write", Text).withExample("REPLACE INTO shop.health VALUES (1, NOW())").asReloadable().
-			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. The statement runs as the writer account, does not wait for locks, and is logged and replicated. After the statement has succeeded once in an epoch, failing for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
+			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. The statement runs as the writer account, does not wait for locks, and is logged and replicated. After the statement has succeeded once on the current primary, a failure that lasts for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
 	}
 }

@@ -40,7 +40,7 @@ func timingKeys() []Key {
 			withDoc("The heartbeat interval: each node refreshes its own state and its observations of the other nodes at least this often. Changes are published immediately."),
 		newKey("timing.hang", Duration).withProfileDefaults("1s", "3s", "10s").withShortProfileDefault("350ms").withRange("200ms", "10m").sameOnAllNodes().asReloadable().
 			withDoc("A server that neither responds nor makes progress for this long is considered hung. Writing or syncing a large commit counts as progress. Waiting for an acknowledgement does not count as a hang.",
-				"If the host has more than three runnable threads per CPU, the server may only be waiting for CPU time. On such a host, Baton waits at least 2 × timing.pace for a runnable server."),
+				"If the host has more than three runnable threads per CPU, the server may only be waiting for CPU time. On a host with that much load, Baton waits at least 2 × timing.pace for a runnable server."),
 		newKey("timing.drain", Duration).withProfileDefaults("5s", "10s", "30s").withRange("0s", "1h").sameOnAllNodes().asReloadable().
 			withDoc("How long a switchover waits for open transactions to finish. Transactions that are still open then are rolled back, and their clients must reconnect."),
 		newKey("timing.handoff", Duration).withDerivedDefault("2 × drain, but at least 2 × pace", func(c *Config) string {
@@ -49,7 +49,7 @@ func timingKeys() []Key {
 			withDoc("The timeout of the handoff in a switchover. When this timeout expires, the switchover is cancelled and the old primary continues without data loss."),
 		newKey("timing.max_block", Duration).withProfileDefaults("500ms", "500ms", "3s").withRange("100ms", "1m").asReloadable().
 			withDoc("How long a switchover may block clients. Clients keep writing until the candidate's lag is small enough to be applied in this time; otherwise the switchover is refused.",
-				"The value must be several times the round-trip time between the nodes. The old primary's value applies."),
+				"The value must be several times the round-trip time between the nodes. Baton uses the value that is configured on the old primary."),
 		newKey("timing.catch_up", Duration).withDerivedDefault("6 × handoff", func(c *Config) string {
 			return (6 * c.Timing.Handoff).String()
 		}).withRange("100ms", "24h").asReloadable().
@@ -61,9 +61,9 @@ func timingKeys() []Key {
 			withDoc("How long a session may prevent the next primary from accepting writes, for example with a backup lock or a long query that blocks replication.",
 				"After that time the session is killed, and the log and the history record its owner. With 0s, no session is killed."),
 		newKey("timing.ack_leave", Duration).withDerivedDefault("2 × pace", defaultAsFractionOfPace(2, 1)).withRange("100ms", "1h").sameOnAllNodes().asReloadable().
-			withDoc("A replica in the ack set that does not respond for this long is removed from the set. Commits may block for this long, but not for a server that is known to be down."),
+			withDoc("A replica in the ack set that does not respond for this long is removed from the set. Commits may block for this long. Baton does not wait if it knows that the replica's server is down."),
 		newKey("timing.promise_wait", Duration).withDerivedDefault("pace / 2", defaultAsFractionOfPace(1, 2)).withRange("0s", "10m").sameOnAllNodes().asReloadable().
-			withDoc("In async mode: how long an election waits for further promises after the first one. In lossless mode, the ack set determines which election promises are required."),
+			withDoc("In async mode: how long an election waits for further votes (election promises) after the first vote. In lossless mode, the ack set determines which votes are required."),
 	}
 }
 
@@ -76,7 +76,7 @@ func detectionKeys() []Key {
 		newKey("detection.critical", Duration).withProfileDefaults("50ms", "100ms", "500ms").withShortProfileDefault("20ms").withRange("10ms", "1m").asReloadable().
 			withDoc("The interval between probes after the second failure, while the server is down, and while it recovers."),
 		newKey("detection.failures", Integer).withDefault("3").withRange("2", "100").withUnitName("probes").asReloadable().
-			withDoc("The number of consecutive failed probes after which a host or port is considered down. For a server, only refusals count; timing.hang applies if it does not respond."),
+			withDoc("The number of consecutive failed probes after which a host or port is considered down. For a server, only refused probes count; timing.hang applies if it does not respond."),
 		newKey("detection.recover", Integer).withDefault("2").withRange("1", "100").withUnitName("answers").asReloadable().
 			withDoc("The number of consecutive successful probes after which a host, port or server that was down is considered up."),
 		newKey("detection.timeout.host", Duration).withProfileDefaults("200ms", "500ms", "2s").withRange("10ms", "1m").asReloadable().
@@ -90,7 +90,7 @@ func detectionKeys() []Key {
 			func(c *Config) string { return c.Timing.Hang.String() }).withRange("10ms", "10m").asReloadable().
 			withDoc("The timeout of your own check statements (server.business). Baton's write probe uses timing.hang instead."),
 		newKey("detection.track", BlockList).
-			withDoc("Client networks that the store and replication do not use. A primary that loses one of them hands over its role."),
+			withDoc("Client networks that the store and replication do not use. If the primary loses one of these networks, another node becomes primary."),
 		newKey("detection.track[].interface", Text).asRequiredWithHint("specify the interface to track").withExample("eth1").
 			withDoc("The interface whose carrier (link state) is monitored."),
 		newKey("detection.track[].gateway", IP).withExample("10.0.0.1").
