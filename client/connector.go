@@ -238,7 +238,7 @@ func (c *Connector) dial(ctx context.Context, server string, writes bool) (o ope
 		err = checkWritable(ctx, o.driverConn)
 	}
 	if now, _ := c.currentState(); err == nil && writes && now.primary != server {
-		err = fmt.Errorf("%s is no longer the primary", server)
+		err = fmt.Errorf("server %s is no longer the primary", server)
 	}
 	if err != nil {
 		return o, errors.Join(err, made.Close())

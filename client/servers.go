@@ -145,7 +145,7 @@ func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Durat
 		rows, err = db.QueryContext(ctx, "SHOW SLAVE STATUS")
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("read the replication lag of %s: %w", at, err)
+		return 0, false, fmt.Errorf("read the replication lag of server %s: %w", at, err)
 	}
 	defer rows.Close()
 	columns, err := rows.Columns()

@@ -35,7 +35,7 @@ func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error)
 			case cfg == nil:
 				return false, errors.New("the server cannot be queried without a configuration")
 			case cfg.IsService():
-				return false, errors.New("the gate belongs to a database server, but the configuration with this name is for a service")
+				return false, errors.New("the firewall gate belongs to a database server, but the configuration with this name is for a service")
 			}
 			return preflight.IsServerReadOnly(ctx, cfg)
 		}})

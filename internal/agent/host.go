@@ -162,7 +162,7 @@ func lockHost(c *config.Config) (*os.File, error) {
 	path := filepath.Join(c.RunDir, c.Cluster+".lock")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("open the agent's lock: %w", err)
+		return nil, fmt.Errorf("open the agent's lock file: %w", err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("another agent of cluster %s runs on this host (it holds %s): %w",

@@ -138,7 +138,7 @@ func (s *storeClient) watchLocalMember(ctx context.Context, fail context.CancelC
 	select {
 	case <-ctx.Done():
 	case <-s.member.Done():
-		fail(fmt.Errorf("this node's member of the store has stopped: %w", s.member.Err()))
+		fail(fmt.Errorf("this node's store member has stopped: %w", s.member.Err()))
 	}
 }
 

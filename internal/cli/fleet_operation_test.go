@@ -125,8 +125,8 @@ func TestFleetRoll_ReportsCommandThatFailsOrHangs(t *testing.T) {
 		command, timeout, want string
 		code                   exitCode
 	}{
-		{"echo no route to {address}; exit 255", "1h", "failed db1 db2 the command for db2 failed: exit status 255; last output: no route to 10.77.0.12", exitFailed},
-		{"sleep 600", "50ms", "timed-out db1 db2 the command for db2 failed: it did not finish within 50ms", exitTimeout},
+		{"echo no route to {address}; exit 255", "1h", "failed db1 db2 the command for node db2 failed: exit status 255; last output: no route to 10.77.0.12", exitFailed},
+		{"sleep 600", "50ms", "timed-out db1 db2 the command for node db2 failed: it did not finish within 50ms", exitTimeout},
 	} {
 		f := fleettest.New(t)
 		f.Add("billing", apitest.HealthyCluster())

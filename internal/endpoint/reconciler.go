@@ -266,7 +266,7 @@ func (r *Reconciler) readEndpointTarget(ctx context.Context, state *State) {
 		return
 	}
 	if state.Problem == nil && got.HasSameNode(state.Want) && !got.hasReplicasOf(state.Want) {
-		state.Problem = WrongTargetErrorf("its list of healthy replicas is outdated")
+		state.Problem = WrongTargetErrorf("the endpoint's list of healthy replicas is outdated")
 	}
 	if state.Converged && (state.Problem != nil || !got.HasSameNode(state.Want)) {
 		state.RepairCount++

@@ -149,7 +149,7 @@ func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 
 		text, err := json.Marshal(NewValue(c.Cluster, target.WithSequenceAfter(have.Target())))
 		if err != nil {
-			return fmt.Errorf("encode the value of %s: %w", c.Key, err)
+			return fmt.Errorf("encode the value of key %s: %w", c.Key, err)
 		}
 		done, err := c.Store.Swap(ctx, text, revision)
 		if err != nil {

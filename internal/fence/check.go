@@ -43,13 +43,13 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 
 	tryBuild := func(m Mode) error { return g.buildTable(false, m, leaseTimerSetA).dryRun(ctx, g.nftConn) }
 	if err := g.sendBatchWithFallbacks(func() error { return tryBuild(Closed) }); errors.Is(err, unix.EINVAL) {
-		return nil, fmt.Errorf("%w: it rejects the gate's table: %w", ErrMissingKernelFeature, err)
+		return nil, fmt.Errorf("%w: the kernel rejects the gate's table: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
 		return nil, wrapGateError("check gate support", err)
 	}
 	// The rules of this mode use every expression that the other modes use.
 	if err := tryBuild(RequestsPaused); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
-		return nil, fmt.Errorf("%w: it cannot open the gate for a lease: %w", ErrMissingKernelFeature, err)
+		return nil, fmt.Errorf("%w: the kernel cannot open the gate for a lease: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", err)
 	}

@@ -67,7 +67,7 @@ func (s TrafficScope) Validate() error {
 	owner := map[netip.Addr]string{}
 	claim := func(a netip.Addr, claimant string) {
 		if !a.IsValid() || a.IsUnspecified() || a.Is4In6() || a.Zone() != "" {
-			errs = append(errs, fmt.Errorf("invalid address %v of node %s: use a plain IPv4 or IPv6 address", a, claimant))
+			errs = append(errs, fmt.Errorf("invalid address %v of %s: use a plain IPv4 or IPv6 address", a, claimant))
 			return
 		}
 		if other, taken := owner[a]; taken && other != claimant {

@@ -19,7 +19,7 @@ func (g *Gate) DelayNewConns(ctx context.Context, at []netip.Addr, d time.Durati
 	b := newNftBatch(g.table)
 	setDelayedAddrs(b, at, d)
 	if err := b.commit(ctx, g.nftConn); err != nil {
-		return fmt.Errorf("delay new connections to %v: gate %s: %w", at, g.table, err)
+		return fmt.Errorf("delay new connections to %v: firewall gate %s: %w", at, g.table, err)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ var (
 	ErrMissingKernelFeature = errors.New("the kernel's nftables lacks a feature")
 	// ErrOwnedByOtherProcess reports that another running process owns this cluster's firewall
 	// gate.
-	ErrOwnedByOtherProcess = errors.New("the gate belongs to another process")
+	ErrOwnedByOtherProcess = errors.New("the firewall gate belongs to another process")
 	// ErrLeaseExpired reports that the lease expired before the firewall gate could be opened for
 	// it. The gate is closed.
 	ErrLeaseExpired = errors.New("the lease has already expired")

@@ -90,7 +90,7 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 		g.tableFlags = 0
 	}
 	if err := g.openNetlinkSockets(); err != nil {
-		return nil, fmt.Errorf("gate %s: %w", g.table, wrapGateError("connect", err))
+		return nil, fmt.Errorf("firewall gate %s: %w", g.table, wrapGateError("connect", err))
 	}
 	var err error
 	if g.missingFeatures, err = probeFeatures(ctx, g.nftConn, g.diagConn); err == nil {
@@ -98,7 +98,7 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 	}
 	if err != nil {
 		g.Detach()
-		return nil, fmt.Errorf("gate %s: %w", g.table, err)
+		return nil, fmt.Errorf("firewall gate %s: %w", g.table, err)
 	}
 	g.watcher.start(g.repair, g.recheckAndRepairRules)
 	return g, nil
@@ -135,7 +135,7 @@ func (g *Gate) adoptOrInstallTable(ctx context.Context) error {
 		if err = g.adoptTable(ctx, info); err == nil {
 			return nil
 		}
-		g.log.WarnContext(ctx, "failed to adopt the existing gate; replacing it with a closed one", "err", err)
+		g.log.WarnContext(ctx, "failed to adopt the existing firewall gate; replacing it with a closed one", "err", err)
 	}
 	return g.classifyError(ctx, "install", g.installTable(ctx, info.present))
 }
@@ -231,7 +231,7 @@ func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 		return err
 	}
 	if !slices.Equal(seen.ports, sortedPorts(g.cfg.Ports)) {
-		return fmt.Errorf("the existing gate protects the ports %v, not %v", seen.ports, sortedPorts(g.cfg.Ports))
+		return fmt.Errorf("the existing firewall gate protects the ports %v, not %v", seen.ports, sortedPorts(g.cfg.Ports))
 	}
 	if info.flags&nftTablePersist == 0 {
 		g.tableFlags = 0 // a table's flags cannot change after it is created
@@ -255,7 +255,7 @@ func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 	}
 	g.desired = seen.toDesiredState(g.cfg.TrafficScope)
 	g.timer = leaseTimer{set: seen.deadline.timerSet, leaseEnd: g.desired.leaseEnd}
-	g.log.InfoContext(ctx, "adopted the existing gate", "mode", g.desired.mode)
+	g.log.InfoContext(ctx, "adopted the existing firewall gate", "mode", g.desired.mode)
 	return nil
 }
 
@@ -305,12 +305,12 @@ func (g *Gate) Remove(ctx context.Context) (err error) {
 func GateExists(ctx context.Context, clusterName string) (bool, error) {
 	nft, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
-		return false, fmt.Errorf("look up the gate %s: %w (%w)", TableName(clusterName), ErrUnavailable, err)
+		return false, fmt.Errorf("look up the firewall gate %s: %w (%w)", TableName(clusterName), ErrUnavailable, err)
 	}
 	defer nft.Close()
 	info, err := findTable(ctx, nft, TableName(clusterName))
 	if err != nil {
-		return false, fmt.Errorf("look up the gate %s: %w (%w)", TableName(clusterName), ErrUnavailable, err)
+		return false, fmt.Errorf("look up the firewall gate %s: %w (%w)", TableName(clusterName), ErrUnavailable, err)
 	}
 	return info.present, nil
 }

@@ -38,7 +38,7 @@ var tableFamilies = map[nftables.TableFamily]string{nftables.TableFamilyARP: "ar
 func ListLeftoverTables() ([]LeftoverTable, error) {
 	c, err := nftables.New()
 	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
+		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
 	tables, err := c.ListTables()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
@@ -73,7 +73,7 @@ func ListLeftoverTables() ([]LeftoverTable, error) {
 func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	sets, err := c.GetSets(t)
 	if err != nil {
-		return nil, fmt.Errorf("read table %s: %w", t.Name, err)
+		return nil, fmt.Errorf("read nftables table %s: %w", t.Name, err)
 	}
 	var ports []uint16
 	for _, s := range sets {
@@ -97,7 +97,7 @@ func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 func serviceVIPs(table string) ([]netip.Addr, error) {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
+		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
 	defer c.Close()
 	rules, err := dumpRules(context.Background(), c, table)
@@ -120,7 +120,7 @@ func serviceVIPs(table string) ([]netip.Addr, error) {
 func (t LeftoverTable) Remove() error {
 	c, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("open nftables: %w", err)
+		return fmt.Errorf("connect to nftables: %w", err)
 	}
 	c.DelTable(t.table)
 	if err := c.Flush(); err != nil && !errors.Is(err, unix.ENOENT) {

@@ -49,7 +49,7 @@ func (g *Gate) closeLocked(ctx context.Context) error {
 // server has read_only set.
 func (g *Gate) OpenReadOnly(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("open gate %s read-only: %w", g.table, err)
+		return fmt.Errorf("open firewall gate %s read-only: %w", g.table, err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -89,7 +89,7 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 // traffic that is paused (see Hold) stays paused until the new expiry time.
 func (g *Gate) OpenUntil(ctx context.Context, end cluster.Instant) error {
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("open gate %s for the lease: %w", g.table, err)
+		return fmt.Errorf("open firewall gate %s for the lease: %w", g.table, err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -112,7 +112,7 @@ func (g *Gate) OpenUntil(ctx context.Context, end cluster.Instant) error {
 }
 
 func (g *Gate) closeAfterLeaseExpiry(ctx context.Context, end cluster.Instant) error {
-	err := fmt.Errorf("open gate %s: %w (remaining time: %v)", g.table, ErrLeaseExpired, end.Sub(clock.Now()))
+	err := fmt.Errorf("open firewall gate %s: %w (remaining time: %v)", g.table, ErrLeaseExpired, end.Sub(clock.Now()))
 	if closeErr := g.closeLocked(ctx); closeErr != nil {
 		return errors.Join(err, closeErr)
 	}
@@ -139,7 +139,7 @@ func (g *Gate) applyMode(ctx context.Context, operation string) error {
 		err = g.reinstallTable(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: gate %s: %w", operation, g.table, err)
+		return fmt.Errorf("%s: firewall gate %s: %w", operation, g.table, err)
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (g *Gate) addOpenGateRules(b *nftBatch, m Mode, timeout time.Duration, end 
 func (g *Gate) reinstallTable(ctx context.Context) error {
 	info, err := findTable(ctx, g.nftConn, g.table)
 	if err != nil {
-		return fmt.Errorf("look up the table: %w", err)
+		return fmt.Errorf("look up the nftables table: %w", err)
 	}
 	return g.installTable(ctx, info.present)
 }

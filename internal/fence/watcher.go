@@ -40,7 +40,7 @@ func (g *Gate) repair(by string) {
 	if err != nil {
 		t.RepairErr = fmt.Errorf("repair firewall gate %s: %w", g.table, err)
 	}
-	g.log.Warn("the gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
+	g.log.Warn("the firewall gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
 	select {
 	case g.tamperingReports <- t:
 	default: // drop the report if the channel is full; the change is already logged

@@ -134,7 +134,7 @@ func newAgents(addresses []string, paths Credentials, d credentialData) (agents 
 	var trusted *x509.CertPool
 	if d.ca != "" {
 		if trusted = x509.NewCertPool(); !trusted.AppendCertsFromPEM([]byte(d.ca)) {
-			return nil, fmt.Errorf("%s contains no certificate: use the cluster's CA file, such as /etc/baton/tls/ca.crt", paths.CA)
+			return nil, fmt.Errorf("file %s contains no certificate: use the cluster's CA file, such as /etc/baton/tls/ca.crt", paths.CA)
 		}
 	}
 	var certificates []tls.Certificate

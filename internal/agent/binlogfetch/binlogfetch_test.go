@@ -205,7 +205,7 @@ func TestBinlogSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
 	}
 
 	k.Process = fakeProcess(true)
-	if err := give("db2", 6); err == nil || !strings.Contains(err.Error(), "its server is still running") {
+	if err := give("db2", 6); err == nil || !strings.Contains(err.Error(), "the node's database server is still running") {
 		t.Errorf("running server: %v", err)
 	}
 }

@@ -81,7 +81,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	})()
 	own, err := t.Observe(limited)
 	if err != nil {
-		return f, contextCauseOrError(limited, fmt.Errorf("read this server's position: %w", err))
+		return f, contextCauseOrError(limited, fmt.Errorf("read this server's GTID position: %w", err))
 	}
 	stream, err := t.requestLogTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
 	if err != nil {

@@ -62,7 +62,7 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 	}
 	own, err := t.Observe(ctx)
 	if err != nil {
-		return fetched, fmt.Errorf("read this server's position: %w", err)
+		return fetched, fmt.Errorf("read this server's GTID position: %w", err)
 	}
 	stream, err := t.requestLogTail(ctx, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Relay: true})
 	if err != nil {
@@ -76,11 +76,11 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 
 	switch tail := in.Tail.Set; {
 	case tail.IsZero():
-		return fetched, errors.New("the relay log holds no transaction that this server lacks")
+		return fetched, errors.New("the relay log contains no transaction that this server lacks")
 	case !required.Contains(tail):
-		return fetched, fmt.Errorf("the relay log holds %s, which the election did not require", tail.Subtract(required))
+		return fetched, fmt.Errorf("the relay log contains the transactions %s, which the election did not require", tail.Subtract(required))
 	case !tail.FilterByServerID(own.ID).IsZero():
-		return fetched, errors.New("the relay log holds transactions with this server's id, which the receiver would skip")
+		return fetched, errors.New("the relay log contains transactions with this server's server_id, which the receiver would skip")
 	}
 	_, err = t.replay(ctx, ctx, in, own)
 	return in.Tail.Set, err

@@ -101,7 +101,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 	ctx, cancel := context.WithTimeout(ctx, q.Limit)
 	defer cancel()
 	if r := k.ClusterRecord(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {
-		return fmt.Errorf("the promotion at epoch %d no longer applies to %s", q.Epoch, from)
+		return fmt.Errorf("the promotion at epoch %d no longer applies to node %s", q.Epoch, from)
 	}
 	if !k.readMu.TryLock() {
 		return errors.New("the server is starting, or its binary log is being read for another node")
@@ -136,7 +136,7 @@ func (k *Sender) awaitProcessExit(ctx context.Context) error {
 			return fmt.Errorf("wait for the server's process to exit: %w", ctx.Err())
 		case <-timeout.C:
 			if k.Process.Alive() {
-				return errors.New("its server is still running")
+				return errors.New("the node's database server is still running")
 			}
 		case <-poll.C:
 		}

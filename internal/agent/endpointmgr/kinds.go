@@ -97,7 +97,7 @@ func (o endpointParams) servers() []tmpl.Server {
 func isLocalAddress(a netip.Addr) (bool, error) {
 	have, err := net.InterfaceAddrs()
 	if err != nil {
-		return false, fmt.Errorf("check whether %s is on this host: %w", a, err)
+		return false, fmt.Errorf("check whether address %s is on this host: %w", a, err)
 	}
 	return slices.ContainsFunc(have, func(h net.Addr) bool {
 		p, err := netip.ParsePrefix(h.String())

@@ -215,7 +215,7 @@ func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
 		k.Notes = append(k.Notes, "the binary log of the crashed server could not be saved: "+err.Error())
 	}
 	if err := d.saveMetadata(dir, k); err != nil {
-		d.Log.Error("failed to save the metadata of the crashed server's log", "err", err)
+		d.Log.Error("failed to save the metadata of the crashed server's binary log", "err", err)
 	}
 	d.markBinlogHandled(t.Incarnation)
 	d.Log.Warn("the primary's server crashed: saved the end of its binary log before restarting it",
@@ -319,7 +319,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 		return err
 	}
 	if logged.Complete.IsZero() {
-		d.Log.Info("the restarted server or the primary has every transaction in the saved log", "kept", dir, "notes", k.Notes)
+		d.Log.Info("the restarted server or the primary has every transaction in the saved binary log", "kept", dir, "notes", k.Notes)
 		return os.RemoveAll(dir)
 	}
 

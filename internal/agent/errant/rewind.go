@@ -222,7 +222,7 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 	}
 	in.DataFile = filepath.Join(id.DataDir, systemTablespace)
 	if in.DataFileID, err = fileIdentity(in.DataFile); err != nil {
-		return rewindState{}, fmt.Errorf("find the server's data: %w", err)
+		return rewindState{}, fmt.Errorf("find the server's data directory: %w", err)
 	}
 	return in, nil
 }
@@ -231,7 +231,7 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindState) (summary string, err error) {
 	found, err := r.auditor.findAudit(in.Errant)
 	if err == nil && found == nil {
-		err = refusef("the audit of %s is missing from %s", in.Errant, in.Audit)
+		err = refusef("the audit of the transactions %s is missing from directory %s", in.Errant, in.Audit)
 	}
 	if err != nil {
 		return "", err

@@ -178,10 +178,10 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 		}
 		response, err := at(ctx, s.Primary, q)
 		if err != nil {
-			return fmt.Errorf("compare rows with those of %s: %w", s.Primary, err)
+			return fmt.Errorf("compare rows with those of node %s: %w", s.Primary, err)
 		}
 		if len(response.States) != len(q.Rows) {
-			return fmt.Errorf("compare rows with those of %s: requested %d, received %d",
+			return fmt.Errorf("compare rows with those of node %s: requested %d, received %d",
 				s.Primary, len(q.Rows), len(response.States))
 		}
 		for i, state := range response.States {

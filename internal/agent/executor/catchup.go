@@ -157,7 +157,7 @@ func (f *candidateTracker) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bo
 func (f *candidateTracker) readPrimaryPosition(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
 	server, err := f.host.Observe(ctx)
 	if err != nil {
-		f.readErr = fmt.Errorf("read the position of %s: %w", f.host.Self, err)
+		f.readErr = fmt.Errorf("read the GTID position of node %s: %w", f.host.Self, err)
 		return last, false
 	}
 	return server.Executed, true
@@ -178,7 +178,7 @@ func (f *candidateTracker) readCandidatePosition(ctx context.Context, timeout ti
 	defer cancel()
 	executed, err := f.replica.Executed(call)
 	if f.readErr = nil; err != nil {
-		f.readErr = fmt.Errorf("read the position of %s: %w", name, err)
+		f.readErr = fmt.Errorf("read the GTID position of node %s: %w", name, err)
 	}
 	if f.isPositionDenied = errors.Is(err, ErrPositionDenied); f.isPositionDenied {
 		f.host.Log.WarnContext(ctx, "cannot measure the candidate's lag: timing.max_block does not apply to this switchover",

@@ -15,7 +15,7 @@ import (
 
 // ErrNoGate means that this host has no nftables, so only read_only and socket destruction block
 // clients.
-var ErrNoGate = errors.New("no nftables on this host")
+var ErrNoGate = errors.New("nftables is not available on this host")
 
 // Gate is the firewall in front of the database port.
 type Gate interface {

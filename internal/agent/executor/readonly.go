@@ -136,7 +136,7 @@ func (h *Host) forceReadOnly(ctx context.Context) error {
 	if ctx.Err() != nil || !locked && !broken {
 		return err
 	}
-	h.Log.Warn("read_only failed during a fence; retrying", "err", err)
+	h.Log.Warn("failed to enable read_only during fencing; retrying", "err", err)
 	return h.setReadOnly(ctx, locked)
 }
 

@@ -95,7 +95,7 @@ func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoc
 	others := h.Settings().DataNodesExcept(h.Self)
 	err := h.withTimelineEvent(timeline.StepBlockReplication, func() error { return h.Gate.BlockReplicationSources(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
-		return none, fmt.Errorf("block the path to the old source: %w", err)
+		return none, fmt.Errorf("block network traffic to the old source: %w", err)
 	}
 
 	p := cluster.Promise{Epoch: epoch}
@@ -184,7 +184,7 @@ func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step
 	var none node.StepResult
 	if s.Node != "" {
 		if err := h.Gate.BlockReplicationSources(ctx, s.Node); err != nil {
-			return none, fmt.Errorf("block the path to %s: %w", s.Node, err)
+			return none, fmt.Errorf("block network traffic to %s: %w", s.Node, err)
 		}
 	}
 	if record, _ := h.ClusterState(); !record.Planned { // a switchover has already rotated the binary log
@@ -228,7 +228,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	if s.On {
 		unmarked, err := session.SkipSequenceNumbers(ctx, s.Epoch, h.Self)
 		if err != nil {
-			return fmt.Errorf("advance the GTID sequence number to avoid duplicate GTIDs: %w", err)
+			return fmt.Errorf("skip GTID sequence numbers: %w", err)
 		}
 		if unmarked != "" {
 			h.Log.WarnContext(ctx, "skipped GTID sequence numbers without writing the epoch's marker: if this server crashes before it writes the marker, an operator may have to decide the election",

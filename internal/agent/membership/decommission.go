@@ -35,7 +35,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 		return m.removeUnlistedNode(ctx, s, state, opts)
 	}
 	if n == m.opts.Config.Node {
-		return state, newAPIError(http.StatusConflict, "run `baton node remove "+string(n)+"` on another node", "%s is serving this request, and would stop during its own removal", n)
+		return state, newAPIError(http.StatusConflict, "run `baton node remove "+string(n)+"` on another node", "node %s is serving this request, and would stop during its own removal", n)
 	}
 	snap, ok := m.opts.Snapshot()
 	if !ok || snap.World == nil {

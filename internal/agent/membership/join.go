@@ -23,7 +23,7 @@ func (m *Manager) registerJoinHandlers(link PeerLink) {
 		link.HandleJoiningHost(path, func(ctx context.Context, from string, body []byte) (any, error) {
 			var q join.Request
 			if err := json.Unmarshal(body, &q); err != nil {
-				return nil, fmt.Errorf("decode the request: %w", err)
+				return nil, fmt.Errorf("decode the join request: %w", err)
 			}
 			i, err := m.claimInvitation(ctx, q)
 			if err != nil {

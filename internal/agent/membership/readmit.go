@@ -42,7 +42,7 @@ func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Read
 		return state, newAPIError(http.StatusConflict, "start or upgrade its agent; if its host was reinstalled, use `baton node add`",
 			"the agent of %s does not respond: %v", n, err)
 	case isLost && !isFenced:
-		return state, newAPIError(http.StatusConflict, "see `baton status` on both nodes", "%s has not accepted the generation of %s", n, c.Node)
+		return state, newAPIError(http.StatusConflict, "see `baton status` on both nodes", "node %s has not accepted the cluster generation of node %s", n, c.Node)
 	case err != nil:
 		state.WaitingFor = "waiting for the agent of " + string(n)
 		return state, nil

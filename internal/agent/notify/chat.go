@@ -53,7 +53,7 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 
 	text, err := json.Marshal(body)
 	if err != nil {
-		return fmt.Errorf("encode the message: %w", err)
+		return fmt.Errorf("encode the chat message: %w", err)
 	}
 	if h.Kind == "webhook" && h.Secret != "" {
 		header.Set(httpclient.HeaderTime, seconds)

@@ -49,7 +49,7 @@ func (b *Dispatcher) Enqueue(n Notice) {
 	for _, l := range b.queues {
 		if n.Severity.atLeast(l.MinSeverity) {
 			if dropped := l.put(n); dropped != "" {
-				b.log.Warn("a receiver's queue is full: dropping the oldest notification", "receiver", l.Name,
+				b.log.Warn("the queue of a notification receiver is full: dropping the oldest notification", "receiver", l.Name,
 					"left_out", dropped, "waiting", maxQueueLength)
 			}
 		}

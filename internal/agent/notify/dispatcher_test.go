@@ -118,7 +118,7 @@ func TestDispatcher_QueueIsBoundedAndExpires(t *testing.T) {
 		if fmt.Sprint(gone.got) != "[news]" {
 			t.Errorf("finally delivered: %v", gone.got)
 		}
-		for _, want := range []string{"a receiver's queue is full", "giving up"} {
+		for _, want := range []string{"the queue of a notification receiver is full", "giving up"} {
 			if !bytes.Contains(log.Bytes(), []byte(want)) {
 				t.Errorf("the log does not contain %q", want)
 			}

@@ -85,7 +85,7 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	}
 	if m.Security == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
-			return errors.New("the server does not offer STARTTLS")
+			return errors.New("the mail server does not offer STARTTLS")
 		}
 		if err := c.StartTLS(m.tlsConfig(host)); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 
 	if m.User != "" {
 		if err := c.Auth(m.auth(c, host)); err != nil {
-			return fmt.Errorf("log in as %s: %w", m.User, err)
+			return fmt.Errorf("log in to the mail server as %s: %w", m.User, err)
 		}
 	}
 

@@ -230,7 +230,7 @@ func TestMail_SupportsLOGINAuth(t *testing.T) {
 		t.Error(err)
 	}
 	if err := p.newMail(func(m *Mail) { m.Password = "wr0ng" }).Send(t.Context(), sampleNotice()); err == nil ||
-		!strings.Contains(err.Error(), "log in as baton: 535") {
+		!strings.Contains(err.Error(), "log in to the mail server as baton: 535") {
 		t.Errorf("a wrong password: %v", err)
 	}
 	if got := p.queuedMails(t); len(got) != 1 {
@@ -245,14 +245,14 @@ func TestMail_ReportsServerErrors(t *testing.T) {
 		wantErr string
 	}{
 		"a wrong password": {func(m *Mail) { m.Password = "wr0ng" },
-			`log in as baton: 535 "Incorrect authentication data"`},
+			`log in to the mail server as baton: 535 "Incorrect authentication data"`},
 		"no login": {func(m *Mail) { m.User = "" }, `to dba@example.com: 550 "log in first"`},
 		"an unknown recipient": {func(m *Mail) { m.To = []string{"nobody@example.com"} },
 			`to nobody@example.com: 550 "no such user here"`},
 		"an untrusted certificate": {func(m *Mail) { m.TLS = nil }, "certificate"},
 		"implicit TLS on a plain port": {func(m *Mail) { m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, mailPort) },
 			"tls: first record does not look like a TLS handshake"},
-		"a password without TLS": {func(m *Mail) { m.Security = NoTLS }, "log in as baton: unencrypted connection"},
+		"a password without TLS": {func(m *Mail) { m.Security = NoTLS }, "log in to the mail server as baton: unencrypted connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := p.newMail(tt.change).Send(t.Context(), sampleNotice())

@@ -132,7 +132,7 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 		p.Log.Warn("failed to preheat the buffer pool", "primary", from, "err", err)
 	default:
 		p.ReportStatus(fmt.Sprintf("%d pages that %s uses", n, from))
-		p.Log.Debug("preheated", "primary", from, "pages", n, "took", took)
+		p.Log.Debug("preheated the buffer pool", "primary", from, "pages", n, "took", took)
 	}
 }
 

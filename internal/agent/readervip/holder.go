@@ -260,7 +260,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		return readers.AddressResponse{}, fmt.Errorf("node %s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
 	if !r.assignments.RecordRequest(from, q, now) {
-		return readers.AddressResponse{}, fmt.Errorf("a newer request from %s was already handled", from)
+		return readers.AddressResponse{}, fmt.Errorf("a newer request from node %s was already handled", from)
 	}
 	if from == r.Self {
 		// The primary may now assign the reader VIPs that this node reports as unbound to other

@@ -141,7 +141,7 @@ func (c *Cloner) Resume() (unfinished string) {
 		return c.describeUnfinishedClone(at)
 	case at.ID != "":
 		if err := errors.Join(at.Dir.RemoveStaging(), c.journal().Clear()); err != nil {
-			c.Log.Warn("failed to remove an incomplete copy", "err", err)
+			c.Log.Warn("failed to remove an incomplete copy of the data", "err", err)
 		}
 	}
 	return ""

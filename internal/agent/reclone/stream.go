@@ -100,7 +100,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.D
 	err = errors.Join(tool.Receive(ctx, counted, place.StagedCopyPath()), stream.Close())
 	stop()
 	if err != nil {
-		return "", fmt.Errorf("copy the data of %s: %w", s.Node, err)
+		return "", fmt.Errorf("copy the data of node %s: %w", s.Node, err)
 	}
 	if err := place.KeepHostFiles(c.hostFiles()); err != nil { // preparing an encrypted copy needs the key file
 		return "", err

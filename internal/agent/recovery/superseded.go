@@ -108,7 +108,7 @@ func (m *Manager) supersede(n notice, source string) error {
 // peer link still accepts its certificate.
 func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 	if !slices.Contains(namesOf(m.opts.ActiveConfig().AllNodes()), n) {
-		return fmt.Errorf("%s was removed from the cluster", n)
+		return fmt.Errorf("node %s was removed from the cluster", n)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ var chineseChecksMessages = []bilingual{
 	{"there is no primary", "没有主库"},
 	{"the request is obsolete: the cluster's state has changed", "请求已过时：集群状态已改变"},
 	{"node %w does not serve as primary of epoch %d", "%s 没有作为任期 %s 的主库提供服务"},
-	{"a newer request from %w was already handled", "已处理过 %s 的更新的请求"},
+	{"a newer request from node %w was already handled", "已处理过 %s 的更新的请求"},
 	{"the agent does not know the path of its own executable", "它不知道自己的可执行文件的路径"},
 	{"this agent does not know the path of its own executable", "本 agent 不知道自己的可执行文件的路径"},
 	{"restart the agent for a new generation of the cluster: %s", "为集群的新一代重启 agent：%s"},

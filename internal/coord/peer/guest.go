@@ -56,7 +56,7 @@ func (l *Link) HandleJoiningHost(path string, h func(ctx context.Context, from s
 		question, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 		_ = control.SetReadDeadline(time.Time{})
 		if err != nil {
-			http.Error(w, fmt.Sprintf("read the request: %v", err), http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("read the request body: %v", err), http.StatusBadRequest)
 			return
 		}
 

@@ -86,7 +86,7 @@ func JSONHandler[Q, A any](f func(ctx context.Context, from cluster.NodeName, q 
 
 func decodeRequest[Q any](request []byte) (q Q, err error) {
 	if err := json.Unmarshal(request, &q); err != nil {
-		return q, fmt.Errorf("read the request: %w", err)
+		return q, fmt.Errorf("read the request body: %w", err)
 	}
 	return q, nil
 }
@@ -127,7 +127,7 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 	}
 	at, ok := o.Nodes[o.Self]
 	if !ok {
-		return nil, fmt.Errorf("listen for the other agents: %s is not among the configured nodes", o.Self)
+		return nil, fmt.Errorf("listen for the other agents: node %s is not among the configured nodes", o.Self)
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", at.String())
 	if err != nil {
@@ -209,7 +209,7 @@ func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLost
 	request, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	_ = control.SetReadDeadline(time.Time{})
 	if err != nil {
-		http.Error(w, fmt.Sprintf("read the request: %v", err), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("read the request body: %v", err), http.StatusBadRequest)
 		return nil, "", false
 	}
 	return request, from, true
@@ -265,7 +265,7 @@ func (l *Link) Serve(ctx context.Context) error {
 	go func() { ended <- server.ServeTLS(l.listener, "", "") }()
 	select {
 	case err := <-ended:
-		return fmt.Errorf("serve the other agents: %w", err)
+		return fmt.Errorf("serve requests from the other agents: %w", err)
 	case <-ctx.Done():
 	}
 

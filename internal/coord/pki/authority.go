@@ -52,7 +52,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 		MaxPathLenZero: true,
 	}, now)
 	if err != nil {
-		return nil, fmt.Errorf("create the CA of %s: %w", cluster, err)
+		return nil, fmt.Errorf("create the CA of cluster %s: %w", cluster, err)
 	}
 	return a, nil
 }
@@ -76,7 +76,7 @@ func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) 
 	}
 	keyText, err := os.ReadFile(keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the key: %w", err)
+		return nil, fmt.Errorf("read the private key: %w", err)
 	}
 	return &Authority{cert: cert, key: key, keyPair: KeyPair{Cert: certText, Key: keyText}}, nil
 }
@@ -109,7 +109,7 @@ func (a *Authority) Issue(node string, addrs []netip.Addr, now time.Time) (KeyPa
 func (a *Authority) generateAndSign(template *x509.Certificate, now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("generate a key: %w", err)
+		return nil, fmt.Errorf("generate a private key: %w", err)
 	}
 	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = now.Add(-clockSkewAllowance), now.Add(CertLifetime), true
 	if a == nil {
@@ -124,7 +124,7 @@ func (a *Authority) generateAndSign(template *x509.Certificate, now time.Time) (
 	}
 	b, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("encode a key: %w", err)
+		return nil, fmt.Errorf("encode a private key: %w", err)
 	}
 	return &Authority{cert, key, KeyPair{
 		Cert: EncodeCertificate(cert),
@@ -136,7 +136,7 @@ func (a *Authority) generateAndSign(template *x509.Certificate, now time.Time) (
 // overwrites a file, and it leaves neither file behind if one cannot be written.
 func (p KeyPair) Write(certFile, keyFile string) error {
 	if err := writeNewFile(keyFile, p.Key, 0o600); err != nil {
-		return fmt.Errorf("write the key: %w", err)
+		return fmt.Errorf("write the private key: %w", err)
 	}
 	if err := writeNewFile(certFile, p.Cert, 0o644); err != nil {
 		return errors.Join(fmt.Errorf("write the certificate: %w", err), os.Remove(keyFile))

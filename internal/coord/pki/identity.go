@@ -233,7 +233,7 @@ func checkKeyUsage(file string, cert *x509.Certificate) error {
 func checkKeyPermissions(file string) error {
 	st, err := os.Stat(file)
 	if err != nil {
-		return fmt.Errorf("check the permissions of the key: %w", err)
+		return fmt.Errorf("check the permissions of the private key file: %w", err)
 	}
 	if open := st.Mode().Perm() & 0o077; open != 0 {
 		return fmt.Errorf("%s can be read by others (mode %04o): chmod 600 %s", file, st.Mode().Perm(), file)

@@ -184,7 +184,7 @@ func trustAnchor(ca *x509.Certificate) (*x509.Certificate, error) {
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("generate a key: %w", err)
+		return nil, fmt.Errorf("generate a private key: %w", err)
 	}
 	template := caTemplate(ca, ca.NotBefore, time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC))
 	return sign(template, template, ca.PublicKey, key)

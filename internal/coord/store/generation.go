@@ -30,7 +30,7 @@ func (s *Store) ReadLocalCopy(ctx context.Context, e *Etcd) (cluster.Record, Arc
 	record := s.fullKey(clusterRecordKey)
 	kvs, _, err := e.listPrefixes(ctx, []string{record, s.fullKey(historyPrefix), s.fullKey(notesDir)}, clientv3.WithSerializable())
 	if err != nil {
-		return cluster.Record{}, nil, fmt.Errorf("read the local copy of the store of %s: %w", s.cluster, err)
+		return cluster.Record{}, nil, fmt.Errorf("read the local copy of the store of cluster %s: %w", s.cluster, err)
 	}
 	var r cluster.Record
 	archive := Archive{}
@@ -71,7 +71,7 @@ func (s *Store) BeginGeneration(ctx context.Context, archive Archive, kind, name
 	})
 	for _, ops := range batches {
 		if _, err := s.backend.Commit(ctx, []RevisionPrecondition{{document, 0}}, ops); err != nil {
-			return fmt.Errorf("prepare the store for a new generation of %s: %w", s.cluster, err)
+			return fmt.Errorf("prepare the store for a new generation of cluster %s: %w", s.cluster, err)
 		}
 	}
 	return nil

@@ -85,7 +85,7 @@ func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 	kvs, at, err := s.backend.List(ctx, s.fullKey(clusterRecordKey), s.fullKey(leaseKey), s.fullKey(nodeFactsPrefix),
 		s.fullKey(probeViewsPrefix), s.fullKey(requestsPrefix))
 	if err != nil {
-		return Snapshot{}, fmt.Errorf("read the state of %s: %w", s.cluster, err)
+		return Snapshot{}, fmt.Errorf("read the state of cluster %s: %w", s.cluster, err)
 	}
 	snap := Snapshot{
 		Facts:    map[cluster.NodeName]Entry[cluster.Fact]{},
@@ -196,7 +196,7 @@ func checkNameMatchesKey[T any](c *Change, name string, v *T) {
 		return
 	}
 	var none T
-	*v, c.Err = none, fmt.Errorf("%s at revision %d contains the mismatched name %q: the value is corrupt or was written manually", c.Key, c.Rev, name)
+	*v, c.Err = none, fmt.Errorf("key %s at revision %d contains the mismatched name %q: the value is corrupt or was written manually", c.Key, c.Rev, name)
 }
 
 // decodeEntry decodes the value of a key. If decoding fails, the value is left zero, so that no

@@ -17,7 +17,7 @@ const (
 )
 
 // errSlowReader means that changes were discarded because the reader did not receive them in time.
-var errSlowReader = errors.New("the reader of the watch was too slow")
+var errSlowReader = errors.New("the consumer of the store watch read the events too slowly")
 
 // A WatchBatch is one notification from a watch. Exactly one of Snapshot, Changes and Err is set.
 type WatchBatch struct {
@@ -83,7 +83,7 @@ func (w *watcher) forwardChanges(ctx context.Context) error {
 			w.pendingBatch = WatchBatch{}
 		case events, ok := <-in:
 			if !ok {
-				return errors.New("the watch stream ended")
+				return errors.New("the store's watch stream ended")
 			}
 			if events.Err != nil {
 				return events.Err

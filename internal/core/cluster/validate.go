@@ -16,11 +16,11 @@ func (r Record) validate() error {
 	switch r.Phase {
 	case PhaseSteady, PhaseHandoff, PhasePromoting:
 		if !named {
-			return fmt.Errorf("corrupt record: phase %s has no primary", r.Phase)
+			return fmt.Errorf("corrupt cluster record: phase %s has no primary", r.Phase)
 		}
 	case PhaseFencing, PhaseElecting:
 		if named {
-			return fmt.Errorf("corrupt record: phase %s must have no primary, but names %s", r.Phase, r.Primary)
+			return fmt.Errorf("corrupt cluster record: phase %s must have no primary, but names %s", r.Phase, r.Primary)
 		}
 	default:
 		return fmt.Errorf("phase %q: %w", r.Phase, ErrNewerSchema)
@@ -28,11 +28,11 @@ func (r Record) validate() error {
 
 	switch {
 	case r.Epoch < 1 || r.Epoch > maxEpoch:
-		return fmt.Errorf("corrupt record: epoch %d is out of range", r.Epoch)
+		return fmt.Errorf("corrupt cluster record: epoch %d is out of range", r.Epoch)
 	case r.Phase == PhaseHandoff && r.Candidate == "":
-		return fmt.Errorf("corrupt record: phase %s has no candidate", r.Phase)
+		return fmt.Errorf("corrupt cluster record: phase %s has no candidate", r.Phase)
 	case slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.K < 0 || slices.Contains(q.Members, "") }):
-		return fmt.Errorf("corrupt record: invalid ack quorum %+v", r.Quorums)
+		return fmt.Errorf("corrupt cluster record: invalid ack quorum %+v", r.Quorums)
 	}
 	return nil
 }

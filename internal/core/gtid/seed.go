@@ -17,7 +17,7 @@ import (
 func BinlogStateAt(before, after, position string) (string, error) {
 	point, err := parsePosition(position)
 	if err != nil {
-		return "", fmt.Errorf("position: %w", err)
+		return "", fmt.Errorf("parse the GTID position: %w", err)
 	}
 	stateBefore, _, err := parseBinlogState(before)
 	if err != nil {

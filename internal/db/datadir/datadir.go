@@ -145,7 +145,7 @@ const copyMarkerFile = "baton-copy"
 // the data directory, and syncs it to disk. The host's files keep their own permissions.
 func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 	if err := os.WriteFile(filepath.Join(p.StagedCopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
-		return fmt.Errorf("write the copy's marker file: %w", err)
+		return fmt.Errorf("write the marker file of the copied data directory: %w", err)
 	}
 	// If the donor's data directory is a mount point, mariadb-backup copies its work directory and
 	// lost+found as if they were empty databases. Remove them from the copy.
@@ -174,7 +174,7 @@ func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("set the permissions of the copy and sync it: %w", err)
+		return fmt.Errorf("set the permissions of the copied data directory and sync it: %w", err)
 	}
 	return atomicfile.Sync(p.stagingPath())
 }
@@ -193,7 +193,7 @@ func (p Dir) ContainsClonedData(id string) bool {
 // as regular data.
 func (p Dir) RemoveCopyMarker() error {
 	if err := os.Remove(filepath.Join(string(p), copyMarkerFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the copy's marker file: %w", err)
+		return fmt.Errorf("remove the marker file of the copied data directory: %w", err)
 	}
 	return nil
 }

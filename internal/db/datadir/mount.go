@@ -103,7 +103,7 @@ func (p Dir) FinishDataSwap(old string) error {
 	}
 	for _, step := range p.remainingMoveSteps(from, to) {
 		if err := step(); err != nil {
-			return fmt.Errorf("move the data of %s to %s and replace it with %s: %w", p, to, from, err)
+			return fmt.Errorf("move the old data from %s to %s and replace the old data with the copy in %s: %w", p, to, from, err)
 		}
 	}
 	return nil

@@ -66,7 +66,7 @@ func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, start
 	case held.Executed.Contains(want):
 		return started, nil
 	case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
-		return started, fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
+		return started, fmt.Errorf("%w: missing transactions: %s", db.ErrNotReceived, want.Subtract(held.Received))
 	case r.Delay > 0 && r.IsReceiverStopped() && r.IsApplierRunning():
 		// The caller cannot wait for the replication delay, so restart the applier without it.
 		if err := s.Exec(ctx, "STOP SLAVE SQL_THREAD"); err != nil {

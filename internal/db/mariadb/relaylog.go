@@ -63,7 +63,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	}
 	received, err := executed.ExtendToReceivedPosition(r.receivedGTIDs)
 	if err != nil {
-		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
+		return gtid.Set{}, false, fmt.Errorf("read the received GTID position: %w", err)
 	}
 	if r.receivedGTIDs != "" && r.usingGTID || !r.IsReceiverStopped() || r.relayFile == "" {
 		return received, true, nil

@@ -81,7 +81,7 @@ func configureCloneTLS(ctx context.Context, l *sqlbase.Connection, source db.Sou
 			continue
 		}
 		if err := l.Exec(ctx, "SET GLOBAL "+variable+" = "+sqlbase.Quote(file)); err != nil {
-			return "", fmt.Errorf("set %s: %w", variable, sqlbase.ClassifyError(err))
+			return "", fmt.Errorf("set variable %s: %w", variable, sqlbase.ClassifyError(err))
 		}
 	}
 	return " REQUIRE SSL", nil

@@ -117,7 +117,7 @@ func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress 
 		case missing.IsZero():
 			return nil
 		case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
-			return fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
+			return fmt.Errorf("%w: missing transactions: %s", db.ErrNotReceived, want.Subtract(held.Received))
 		case r.Delay > 0:
 			// The caller cannot wait for the replication delay, so restart the applier without it.
 			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+defaultChannelClause, "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0"+defaultChannelClause,

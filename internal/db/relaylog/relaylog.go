@@ -66,7 +66,7 @@ func NewScanner(path string, offset uint64, executed, received gtid.Set) *Scanne
 }
 
 // errTransactionEnd stops a scan at the end of the transaction.
-var errTransactionEnd = errors.New("end of the transaction")
+var errTransactionEnd = errors.New("reached the end of the transaction")
 
 // Scan continues until the transaction ends. If ctx ends first, it returns ctx's error and can be
 // called again.
@@ -86,7 +86,7 @@ func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 			}
 			return s.result, nil
 		case err != nil:
-			return Transaction{}, fmt.Errorf("read %s at %d: %w", s.path, s.offset, err)
+			return Transaction{}, fmt.Errorf("read relay log %s at offset %d: %w", s.path, s.offset, err)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 		}
 		h := binlog.ReadHeader(head)
 		if !h.IsPlausible(info.Size() - s.offset) {
-			return errors.New("invalid event header")
+			return errors.New("invalid event header in the relay log")
 		}
 		event, err := r.Peek(int(min(h.Length, binlog.HeaderLength+maxBodyBytes)))
 		if err != nil {

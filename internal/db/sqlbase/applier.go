@@ -22,7 +22,7 @@ func (s *Server) ApplierWork(ctx context.Context) (work db.UncommittedApplierWor
 		FROM information_schema.processlist p LEFT JOIN information_schema.innodb_trx t ON p.id = t.trx_mysql_thread_id
 		WHERE p.user = 'system user'`)
 	if err != nil {
-		return work, fmt.Errorf("count the applier's rows: %w", err)
+		return work, fmt.Errorf("count the rows that the applier has changed: %w", err)
 	}
 	for _, row := range sessions {
 		work.Rows = max(work.Rows, ParseNumber(row["changed"]))

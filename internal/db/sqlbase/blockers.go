@@ -52,7 +52,7 @@ func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bo
 	var o db.BlockingSessions
 	rows, err := l.Query(ctx, l.Translate(s.dialect.RowLocksSQL))
 	if err != nil {
-		return db.BlockingSessions{}, fmt.Errorf("list the row lock holders: %w", ClassifyError(err))
+		return db.BlockingSessions{}, fmt.Errorf("list the sessions that hold row locks: %w", ClassifyError(err))
 	}
 	for _, row := range rows {
 		holder := slices.IndexFunc(sessions, func(c processEntry) bool { return c.Thread == ParseNumber(row["holds"]) && c.isKillable() })

@@ -47,7 +47,7 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 		return nil
 	})
 	if err != nil {
-		return db.Load{}, fmt.Errorf("read the load of the server at %s: %w", s.Socket, err)
+		return db.Load{}, fmt.Errorf("read the load statistics of the server at %s: %w", s.Socket, err)
 	}
 	return load, nil
 }

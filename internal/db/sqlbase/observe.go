@@ -41,7 +41,7 @@ func (s *Server) RunObservation(ctx context.Context, read func(context.Context, 
 		return s.readConnectedReplicas(ctx, l, &o.Server)
 	})
 	if err != nil {
-		return db.Observation{}, fmt.Errorf("observe the server at %s: %w", s.Socket, err)
+		return db.Observation{}, fmt.Errorf("read the state of the server at %s: %w", s.Socket, err)
 	}
 	return o, nil
 }

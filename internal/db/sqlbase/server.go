@@ -71,7 +71,7 @@ type Server struct {
 // Open returns a handle for a server. It does not connect yet.
 func Open(c db.Config, d Dialect) (*Server, error) {
 	if err := c.Validate(); err != nil {
-		return nil, fmt.Errorf("open the server at %q: %w", c.Socket, err)
+		return nil, fmt.Errorf("open a connection to the server at %q: %w", c.Socket, err)
 	}
 	s := &Server{Config: c, dialect: d}
 	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))

@@ -234,7 +234,7 @@ func TestInstanceRole_ReportsMetadataErrors(t *testing.T) {
 	for role, wantErr := range map[string]string{
 		"":                           "no role is attached to this instance",
 		`{"Code":"Failed"}`:          "no credentials returned for the role baton (\"Failed\")",
-		`{"SecretAccessKey":"s3cr3t`: "the response for the role has an unexpected format",
+		`{"SecretAccessKey":"s3cr3t`: "the metadata service's response for the instance role has an unexpected format",
 		`{"Code":"Success","AccessKeyId":"AK","SecretAccessKey":"s3cr3t"}`: "no credentials returned for the role baton",
 	} {
 		i := NewEC2Role()

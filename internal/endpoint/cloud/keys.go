@@ -136,7 +136,7 @@ func (i *InstanceRole) fetchKeys(ctx context.Context) (Keys, time.Time, error) {
 
 	// Include neither the decoder's error nor the response, because both may contain a secret.
 	if json.Unmarshal(answer, &got) != nil {
-		return Keys{}, none, errors.New("the response for the role has an unexpected format")
+		return Keys{}, none, errors.New("the metadata service's response for the instance role has an unexpected format")
 	}
 	keys := Keys{ID: got.AccessKeyID + got.TmpSecretID,
 		Secret: got.SecretAccessKey + got.AccessKeySecret + got.TmpSecretKey, Token: got.Token + got.SecurityToken}

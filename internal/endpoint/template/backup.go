@@ -25,7 +25,7 @@ func (e *Endpoint) backupPath() string {
 // saveBackup stores the previous content on disk until removeBackup is called.
 func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
 	if err := saveJSON(e.backupPath(), fileBackup{NewSum: checksum(content), Existed: before.exists, Content: before.content}); err != nil {
-		return fmt.Errorf("back up the current file: %w", err)
+		return fmt.Errorf("back up the current output file: %w", err)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func (e *Endpoint) previousContent(now fileSnapshot, loaded loadedContentState) 
 		return now, nil
 	}
 	if err != nil {
-		return fileSnapshot{}, fmt.Errorf("read the backup: %w", err)
+		return fileSnapshot{}, fmt.Errorf("read the backup of the output file: %w", err)
 	}
 	var a fileBackup
 	if json.Unmarshal(text, &a) != nil || a.NewSum != checksum(now.content) {

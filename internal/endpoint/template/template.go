@@ -123,7 +123,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	}
 	text, err := e.text.Render(data)
 	if err != nil {
-		return fmt.Errorf("render %s: %w", e.o.File, err)
+		return fmt.Errorf("render file %s: %w", e.o.File, err)
 	}
 	want := loadedContentState{target.Epoch, target.Node, checksum([]byte(text)), target.Replicas}
 	before, err := e.readCurrentFile()

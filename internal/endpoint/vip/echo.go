@@ -61,7 +61,7 @@ func (a *LinkProber) sendEchoes(ctx context.Context, ip netip.Addr, token string
 	}
 	conn, err := a.set.listenICMP(ip.Is6(), false)
 	if err != nil {
-		return nil, fmt.Errorf("send an echo to %s: %w", ip, err)
+		return nil, fmt.Errorf("send an ICMP echo request to %s: %w", ip, err)
 	}
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, echoTimeout)
@@ -75,10 +75,10 @@ func (a *LinkProber) sendEchoes(ctx context.Context, ip netip.Addr, token string
 		m := icmp.Message{Type: echoType(ip.Is6()), Body: &icmp.Echo{ID: 0xba, Seq: seq, Data: body}}
 		frame, err := m.Marshal(nil)
 		if err != nil {
-			return nil, fmt.Errorf("send an echo to %s: %w", ip, err)
+			return nil, fmt.Errorf("send an ICMP echo request to %s: %w", ip, err)
 		}
 		if _, err := conn.WriteTo(frame, &net.IPAddr{IP: ip.AsSlice()}); err != nil {
-			return r, fmt.Errorf("send an echo to %s via %s: %w", ip, via, errors.Unwrap(err))
+			return r, fmt.Errorf("send an ICMP echo request to %s via %s: %w", ip, via, errors.Unwrap(err))
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(echoInterval))
 		if awaitEchoReply(conn, ip.Is6(), body) {

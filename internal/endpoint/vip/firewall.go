@@ -25,7 +25,7 @@ func (f *firewall) withConn(do func(*nftables.Conn) error) error {
 	if f.conn == nil {
 		c, err := nftables.New(nftables.WithNetNSFd(f.namespace), nftables.AsLasting())
 		if err != nil {
-			return fmt.Errorf("open nftables: %w", err)
+			return fmt.Errorf("connect to nftables: %w", err)
 		}
 		f.conn = c
 	}

@@ -57,12 +57,12 @@ const infiniteLifetime = ^uint32(0)
 func newKernelClient(ns netns.NsHandle, m ownerMark) (*kernelClient, error) {
 	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
-		return nil, fmt.Errorf("open netlink: %w", err)
+		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	raw, err := nl.GetNetlinkSocketAt(ns, netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		h.Close()
-		return nil, fmt.Errorf("open netlink: %w", err)
+		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	k := &kernelClient{mark: m, handle: h, sockets: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: raw}}}
 	limit := unix.NsecToTimeval(int64(kernelTimeout))
@@ -139,7 +139,7 @@ func (k *kernelClient) listAddresses() ([]kernelAddress, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list addresses: %w", err)
+		return nil, fmt.Errorf("list the addresses of this host: %w", err)
 	}
 	all := make([]kernelAddress, 0, len(msgs))
 	for _, m := range msgs {

@@ -66,7 +66,7 @@ func (k *kernelClient) removeLeftoverResource(one Leftover) error {
 	of := *k
 	of.mark.metric = one.metric
 	if err := of.removeAddress(one.Address.Prefix.Addr(), one.index); err != nil {
-		return fmt.Errorf("remove %s: %w", one.Address, err)
+		return fmt.Errorf("remove address %s: %w", one.Address, err)
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func (k *kernelClient) interfaceForAddress(ip netip.Addr, all []kernelAddress) (
 func (k *kernelClient) readNeighbourCache(index int, s *LookupResult) error {
 	list, err := k.handle.NeighList(index, familyOf(s.IP))
 	if err != nil {
-		return fmt.Errorf("list the neighbours: %w", err)
+		return fmt.Errorf("list the kernel's neighbour entries: %w", err)
 	}
 	i := slices.IndexFunc(list, func(n netlink.Neigh) bool {
 		ip, ok := netip.AddrFromSlice(n.IP)

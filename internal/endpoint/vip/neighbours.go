@@ -26,7 +26,7 @@ func (k *kernelClient) listNeighbours(index int) ([]netlink.Neigh, error) {
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
 		list, err := k.handle.NeighList(index, family)
 		if err != nil {
-			return nil, fmt.Errorf("list the neighbours: %w", err)
+			return nil, fmt.Errorf("list the kernel's neighbour entries: %w", err)
 		}
 		for _, n := range list {
 			if n.State&resolvedStates != 0 && len(n.HardwareAddr) > 0 {

@@ -78,7 +78,7 @@ func (s *Set) listenForNeighbourFrames(l link, v6 bool) (*packet.Conn, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", l.name, err)
+		return nil, fmt.Errorf("listen on interface %s: %w", l.name, err)
 	}
 	return conn, nil
 }

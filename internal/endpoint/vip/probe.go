@@ -82,14 +82,14 @@ func (s *Set) probeAddress(ctx context.Context, a Address) (ProbeResult, error) 
 func (s *Set) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
 	l, err := s.kernel.usableLink(ifname)
 	if err != nil {
-		return nil, fmt.Errorf("resolve %s: %w", ip, err)
+		return nil, fmt.Errorf("resolve the MAC address of %s: %w", ip, err)
 	}
 	if l.isLoopback {
-		return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ErrNoReply) // loopback has no neighbours
+		return nil, fmt.Errorf("resolve the MAC address of %s on %s: %w", ip, ifname, ErrNoReply) // loopback has no neighbours
 	}
 	frame, err := s.kernel.buildNeighbourQuery(l, ip)
 	if err != nil {
-		return nil, fmt.Errorf("resolve %s: %w", ip, err)
+		return nil, fmt.Errorf("resolve the MAC address of %s: %w", ip, err)
 	}
 	wait, cancel := context.WithTimeout(ctx, s.cfg.QueryTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (s *Set) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net
 	case mac != nil:
 		return mac, nil
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ctx.Err())
+		return nil, fmt.Errorf("resolve the MAC address of %s on %s: %w", ip, ifname, ctx.Err())
 	}
-	return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ErrNoReply)
+	return nil, fmt.Errorf("resolve the MAC address of %s on %s: %w", ip, ifname, ErrNoReply)
 }

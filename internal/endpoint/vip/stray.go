@@ -60,7 +60,7 @@ var ErrHasSecondaries = errors.New("the kernel would remove other addresses toge
 // the address no longer exists.
 func (a *LinkProber) Remove(s StrayAddress) error {
 	if len(s.Secondaries) > 0 {
-		return fmt.Errorf("remove %s: %w: %v", s.InterfaceAddress, ErrHasSecondaries, s.Secondaries)
+		return fmt.Errorf("remove address %s: %w: %v", s.InterfaceAddress, ErrHasSecondaries, s.Secondaries)
 	}
 	err := a.set.kernel.deleteAddress(s.Prefix, s.index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
@@ -68,11 +68,11 @@ func (a *LinkProber) Remove(s StrayAddress) error {
 		left, lerr := a.FindStrayAddresses([]netip.Addr{s.Prefix.Addr()})
 		if lerr != nil || slices.ContainsFunc(left,
 			func(l StrayAddress) bool { return l.index == s.index && l.Prefix == s.Prefix }) {
-			return errors.Join(fmt.Errorf("remove %s: the kernel did not remove it; if it was added with a peer, remove it manually (ip addr del … peer …)", s.InterfaceAddress), lerr)
+			return errors.Join(fmt.Errorf("remove address %s: the kernel did not remove it; if it was added with a peer, remove it manually (ip addr del … peer …)", s.InterfaceAddress), lerr)
 		}
 	}
 	if err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) && !errors.Is(err, syscall.ENODEV) {
-		return fmt.Errorf("remove %s: %w", s.InterfaceAddress, err)
+		return fmt.Errorf("remove address %s: %w", s.InterfaceAddress, err)
 	}
 	return nil
 }

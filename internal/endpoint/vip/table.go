@@ -84,7 +84,7 @@ func areTablesInstalled(c *nftables.Conn, tables []table) (bool, error) {
 		for _, of := range t.chains {
 			rules, err := c.GetRules(there[i], &nftables.Chain{Table: there[i], Name: of.name})
 			if err != nil {
-				return false, fmt.Errorf("read table %s: %w", t.name, err)
+				return false, fmt.Errorf("read nftables table %s: %w", t.name, err)
 			}
 			others := func(r *nftables.Rule) bool { return t.version != nil && !bytes.Equal(r.UserData, t.version) }
 			if len(rules) < len(of.rules) || slices.ContainsFunc(rules, others) {

@@ -164,7 +164,7 @@ func setMacvlanSysctls(ns netns.NsHandle, name string, ip netip.Addr) error {
 				continue // this kernel has no IPv6
 			}
 			if err != nil {
-				return fmt.Errorf("set net/%s = %s: %w", s[0], s[1], err)
+				return fmt.Errorf("set sysctl net/%s = %s: %w", s[0], s[1], err)
 			}
 		}
 		return nil

@@ -40,12 +40,12 @@ func newObserver(o Options) (*observer, error) {
 	}
 	url, err := tmpl.Parse(o.Observe.URL, o.Secret)
 	if err != nil {
-		return nil, fmt.Errorf("parse the observe URL: %w", err)
+		return nil, fmt.Errorf("parse the URL in observe.url: %w", err)
 	}
 	l := &observer{url: url, jsonPointer: o.Observe.JSON}
 	if o.Observe.Match != "" {
 		if l.match, err = regexp.Compile(o.Observe.Match); err != nil {
-			return nil, fmt.Errorf("compile the observe pattern: %w", err)
+			return nil, fmt.Errorf("compile the pattern in observe.match: %w", err)
 		}
 	}
 	return l, nil
@@ -83,7 +83,7 @@ func (l *observer) extractPrimary(answer []byte) (string, error) {
 	case l.match != nil:
 		found := l.match.FindSubmatch(answer)
 		if found == nil {
-			return "", fmt.Errorf("the response does not match the pattern %s", l.match)
+			return "", fmt.Errorf("no match for the pattern %s", l.match)
 		}
 		return string(found[1]), nil
 	case l.jsonPointer != "":

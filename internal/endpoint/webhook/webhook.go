@@ -174,7 +174,7 @@ func (e *Endpoint) sendAll(ctx context.Context, target endpoint.Target) error {
 func (e *Endpoint) send(ctx context.Context, r requestTemplate, d tmpl.Data) error {
 	body, err := r.body.Render(d)
 	if err != nil {
-		return fmt.Errorf("render the body: %w", err)
+		return fmt.Errorf("render the request body: %w", err)
 	}
 	answer, err := e.doRequest(ctx, r.method, r.url, []byte(body), d)
 	if err != nil {
@@ -193,13 +193,13 @@ func (e *Endpoint) doRequest(ctx context.Context, method string, at tmpl.Templat
 	d tmpl.Data) ([]byte, error) {
 	url, err := at.Render(d)
 	if err != nil {
-		return nil, fmt.Errorf("render the URL: %w", err)
+		return nil, fmt.Errorf("render the request URL: %w", err)
 	}
 	h := http.Header{}
 	for _, x := range e.headers {
 		value, err := x.value.Render(d)
 		if err != nil {
-			return nil, fmt.Errorf("render the header %s: %w", x.name, err)
+			return nil, fmt.Errorf("render the request header %s: %w", x.name, err)
 		}
 		h.Set(x.name, value)
 	}

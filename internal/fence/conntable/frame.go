@@ -121,7 +121,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n > maxFrameSize {
-		return Frame{}, fmt.Errorf("frame has %d bytes, want no more than %d", n, maxFrameSize)
+		return Frame{}, fmt.Errorf("connection list frame has %d bytes, want no more than %d", n, maxFrameSize)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -139,14 +139,14 @@ func toUnexpectedEOF(err error) error {
 	return err
 }
 
-var errTruncatedFrame = errors.New("frame is truncated")
+var errTruncatedFrame = errors.New("connection list frame is truncated")
 
 func decodeFrame(b []byte) (f Frame, err error) {
 	if len(b) == 0 {
 		return f, errTruncatedFrame
 	}
 	if b[0]&^(flagFullSnapshot|flagMoreFrames) != 0 {
-		return f, fmt.Errorf("frame has unknown flags %#x: the sender runs another version", b[0])
+		return f, fmt.Errorf("connection list frame has unknown flags %#x: the sender runs another version", b[0])
 	}
 	f.StartsSnapshot, f.HasMoreFrames = b[0]&flagFullSnapshot != 0, b[0]&flagMoreFrames != 0
 	b = b[1:]
@@ -158,7 +158,7 @@ func decodeFrame(b []byte) (f Frame, err error) {
 	}
 
 	if counts[0] > 1<<31 || counts[1] > maxFrameConnections || counts[2] > maxFrameConnections {
-		return f, fmt.Errorf("frame has invalid counts: %d connections removed, %d added and %d omitted", counts[1], counts[2], counts[0])
+		return f, fmt.Errorf("connection list frame has invalid counts: %d connections removed, %d added and %d omitted", counts[1], counts[2], counts[0])
 	}
 	f.Overflow = int(counts[0])
 	for range counts[1] {
@@ -183,7 +183,7 @@ func decodeFrame(b []byte) (f Frame, err error) {
 	}
 
 	if len(b) > 0 {
-		return f, fmt.Errorf("frame has %d trailing bytes", len(b))
+		return f, fmt.Errorf("connection list frame has %d trailing bytes", len(b))
 	}
 	return f, nil
 }

@@ -33,7 +33,7 @@ func (s Sockets) Open(local netip.Addr) error {
 	s[local] = fd
 	wait := unix.NsecToTimeval(sendTimeout.Nanoseconds())
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &wait); err != nil {
-		return fmt.Errorf("set the send timeout: %w", err)
+		return fmt.Errorf("set the send timeout of the raw socket: %w", err)
 	}
 	return nil
 }

@@ -185,7 +185,7 @@ func (c *clusterRun) runCommand(ctx context.Context, n api.NodeStatus) error {
 	c.result.Changed, c.progress.command = true, commandState{node: n.Name, incarnation: n.ServerIncarnation}
 	err := c.run.runCommand(ctx, c.Name, n, func(line string) { c.notify(EventOutput, line) })
 	if err != nil {
-		return fmt.Errorf("the command for %s failed: %w", n.Name, err)
+		return fmt.Errorf("the command for node %s failed: %w", n.Name, err)
 	}
 	c.progress.command.hasSucceeded, c.commandEndedAt = true, time.Now()
 	return nil

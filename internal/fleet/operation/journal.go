@@ -69,7 +69,7 @@ func (j *Journal) save(st api.Status, completed []cluster.NodeName) error {
 		err = atomicfile.Write(j.file(st), text, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("save the progress of the roll (XDG_STATE_HOME selects the directory): %w", err)
+		return fmt.Errorf("save the progress of the `baton fleet roll` (XDG_STATE_HOME selects the directory): %w", err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (j *Journal) remove(st api.Status) error {
 		return nil
 	}
 	if err := os.Remove(j.file(st)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("delete the progress of the finished roll: %w", err)
+		return fmt.Errorf("delete the progress of the finished `baton fleet roll`: %w", err)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func ReadOutages(ctx context.Context, agent Agent, st api.Status, isWanted func(
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the history: %w", err)
+		return nil, fmt.Errorf("read the cluster's history: %w", err)
 	}
 	var outages []Outage
 	for _, s := range history {

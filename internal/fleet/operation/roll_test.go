@@ -114,7 +114,7 @@ func TestRoll_FailedCommandLeavesNodeInMaintenanceForAnyMachine(t *testing.T) {
 	goal := newRoll(1)
 	goal.UntilVersion = "11.8"
 	results := f.execute(t, goal, Options{Canary: "shop"})
-	assertResults(t, results, "shop failed: the command for db3 failed: exit status 7", "billing stopped")
+	assertResults(t, results, "shop failed: the command for node db3 failed: exit status 7", "billing stopped")
 	if !slices.Equal(results[0].Maintenance, []cluster.NodeName{"db3"}) {
 		t.Errorf("in maintenance: %v", results[0].Maintenance)
 	}

@@ -100,13 +100,13 @@ func (w *catalogueWriter) serverAddress(ctx context.Context) (network, address s
 	}
 	o := c.Observe(ctx)
 	if o.Err != nil {
-		return "", "", fmt.Errorf("find the primary of %s: %w", c.Name, o.Err)
+		return "", "", fmt.Errorf("find the primary of cluster %s: %w", c.Name, o.Err)
 	}
 	for _, n := range o.Status.Nodes {
 		switch {
 		case !o.Status.IsServing(n):
 		case n.Port == 0:
-			return "", "", fmt.Errorf("the agents of %s report no database port: set catalogue.address instead of catalogue.cluster", c.Name)
+			return "", "", fmt.Errorf("the agents of cluster %s report no database port: set catalogue.address instead of catalogue.cluster", c.Name)
 		default:
 			return "tcp", net.JoinHostPort(n.Address, strconv.Itoa(n.Port)), nil
 		}

@@ -101,7 +101,7 @@ func (t *clusterTokens) check(ctx context.Context, secret string) (auth.Principa
 	case known.who.Role != auth.Anonymous && t.now().Sub(known.answerAt) < sessionLifetime:
 		return known.who, nil
 	case err != nil:
-		return auth.Principal{}, fmt.Errorf("check the token: %w", err)
+		return auth.Principal{}, fmt.Errorf("cannot verify the token: %w", err)
 	}
 	return auth.Principal{}, auth.ErrUnknownToken
 }

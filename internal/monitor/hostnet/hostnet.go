@@ -131,7 +131,7 @@ func interfaceWithAddress(self netip.Addr) (string, error) {
 	for _, l := range links {
 		addrs, err := l.Addrs()
 		if err != nil {
-			return "", fmt.Errorf("list the addresses of %s: %w", l.Name, err)
+			return "", fmt.Errorf("list the addresses of interface %s: %w", l.Name, err)
 		}
 		for _, a := range addrs {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr() == self {

@@ -72,7 +72,7 @@ func ReadDiskStats(dir string) (DiskStats, error) {
 		}
 		var on unix.Stat_t
 		if name := mountSource(mountinfo, major, minor); !strings.HasPrefix(name, "/dev/") || unix.Stat(name, &on) != nil {
-			return DiskStats{}, fmt.Errorf("disk of %s: %w", dir, ErrNoDisk)
+			return DiskStats{}, fmt.Errorf("inspect the disk of %s: %w", dir, ErrNoDisk)
 		}
 		major, minor = unix.Major(uint64(on.Rdev)), unix.Minor(uint64(on.Rdev))
 	}
@@ -83,7 +83,7 @@ func ReadDiskStats(dir string) (DiskStats, error) {
 	}
 	t, err := parseDiskStats(stats, major, minor)
 	if err != nil {
-		return DiskStats{}, fmt.Errorf("disk of %s: %w", dir, err)
+		return DiskStats{}, fmt.Errorf("inspect the disk of %s: %w", dir, err)
 	}
 	return t, nil
 }

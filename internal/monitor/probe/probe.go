@@ -115,7 +115,7 @@ type Prober struct {
 // New returns a Prober for the target. It does not open any connection yet.
 func New(t Target) (*Prober, error) {
 	if err := t.Validate(); err != nil {
-		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
+		return nil, fmt.Errorf("probe server %s: %w", t.Node, err)
 	}
 	for _, d := range []*time.Duration{&t.HostTimeout, &t.PortTimeout, &t.ServerTimeout, &t.CustomQueryTimeout} {
 		if *d <= 0 {
@@ -131,7 +131,7 @@ func New(t Target) (*Prober, error) {
 	p.serverProber, errs[0] = newQueryProber(t, "SELECT 1")
 	p.customQueryProber, errs[1] = newQueryProber(t, t.CustomQuery)
 	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
+		return nil, fmt.Errorf("probe server %s: %w", t.Node, err)
 	}
 	return p, nil
 }

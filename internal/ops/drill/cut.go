@@ -22,14 +22,14 @@ func networkBlockTable(cluster string) *nftables.Table {
 func blockNetwork(cluster string, duration time.Duration) error {
 	c, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("open nftables: %w", err)
+		return fmt.Errorf("connect to nftables: %w", err)
 	}
 	table := c.AddTable(networkBlockTable(cluster))
 	while := &nftables.Set{Table: table, Name: "while", KeyType: nftables.TypeNFProto, HasTimeout: true}
 	if err := c.AddSet(while, []nftables.SetElement{
 		{Key: []byte{unix.NFPROTO_IPV4}, Timeout: duration}, {Key: []byte{unix.NFPROTO_IPV6}, Timeout: duration},
 	}); err != nil {
-		return fmt.Errorf("cut the network: %w", err)
+		return fmt.Errorf("block this host's network traffic: %w", err)
 	}
 
 	accept := nftables.ChainPolicyAccept
@@ -52,7 +52,7 @@ func blockNetwork(cluster string, duration time.Duration) error {
 		}})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("cut the network: %w", err)
+		return fmt.Errorf("block this host's network traffic: %w", err)
 	}
 	return nil
 }
@@ -61,11 +61,11 @@ func blockNetwork(cluster string, duration time.Duration) error {
 func restoreNetwork(cluster string) error {
 	c, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("open nftables: %w", err)
+		return fmt.Errorf("connect to nftables: %w", err)
 	}
 	c.DelTable(networkBlockTable(cluster))
 	if err := c.Flush(); err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("restore the network: %w", err)
+		return fmt.Errorf("unblock this host's network traffic: %w", err)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (r *Report) HTML() ([]byte, error) {
 	err := pageTemplate.Execute(&b, map[string]any{"R": r, "Headline": r.headline(), "Fault": r.describeFault(),
 		"Durations": r.durations(), "ClientsNote": r.clientsNote()})
 	if err != nil {
-		return nil, fmt.Errorf("write the report: %w", err)
+		return nil, fmt.Errorf("write the drill report: %w", err)
 	}
 	return b.Bytes(), nil
 }

@@ -132,7 +132,7 @@ func readFilesByTool(o Options) (map[string][]inputFile, error) {
 			continue
 		}
 		if o.FlagValues.Service != nil && name != "keepalived" {
-			errs = append(errs, fmt.Errorf("%s: %s manages databases, and --service imports only the files of keepalived", path, name))
+			errs = append(errs, fmt.Errorf("%s: %s manages databases, but --service imports only the files of keepalived", path, name))
 			continue
 		}
 		byTool[name] = append(byTool[name], f)

@@ -157,7 +157,7 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the files of this node for the new one: %w", err)
+		return nil, fmt.Errorf("read the files of this node for the new node: %w", err)
 	}
 	return all, nil
 }

@@ -142,7 +142,7 @@ func NewInvitation(secret string, n cluster.Node, at netip.Addr, certified KeyPa
 // DecodeInvitation parses a stored invitation.
 func DecodeInvitation(b []byte) (i Invitation, err error) {
 	if err = json.Unmarshal(b, &i); err == nil && i.Schema != schemaVersion {
-		err = fmt.Errorf("its schema is %d, but this version supports only %d", i.Schema, schemaVersion)
+		err = fmt.Errorf("the invitation's schema version is %d, but this version supports only %d", i.Schema, schemaVersion)
 	}
 	if err != nil {
 		return i, fmt.Errorf("read an invitation: %w", err)
@@ -173,7 +173,7 @@ func (i Invitation) DecryptKeyPair(secret string) (p KeyPair, err error) {
 		err = json.Unmarshal(plain, &p)
 	}
 	if err != nil {
-		return p, fmt.Errorf("decrypt the invitation of %s: %w", i.Node.Name, err)
+		return p, fmt.Errorf("decrypt the invitation of node %s: %w", i.Node.Name, err)
 	}
 	return p, nil
 }

@@ -112,7 +112,7 @@ func listInterfaces() ([]config.Interface, error) {
 		in := config.Interface{Name: l.Name, Up: l.Flags&net.FlagUp != 0}
 		addrs, err := l.Addrs()
 		if err != nil {
-			return nil, fmt.Errorf("list the addresses of %s: %w", l.Name, err)
+			return nil, fmt.Errorf("list the addresses of interface %s: %w", l.Name, err)
 		}
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {

@@ -91,7 +91,7 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 			defaultUnit, filepath.Join(p.adminUnitDir, own), file))}
 }
 
-var errMasked = errors.New("the systemd unit is masked")
+var errMasked = errors.New("it is masked")
 
 // samePath reports whether two paths name the same file, which need not exist.
 func samePath(a, b string) bool {

@@ -63,7 +63,7 @@ func (c *Conn) configure() error {
 	c.Port = sa.Pid
 	wait := unix.NsecToTimeval(responseTimeout.Nanoseconds())
 	if err := unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &wait); err != nil {
-		return fmt.Errorf("set the receive timeout: %w", err)
+		return fmt.Errorf("set the receive timeout of the netlink socket: %w", err)
 	}
 
 	// Larger buffers and short, descriptive error messages are optional. The connection also works
@@ -166,7 +166,7 @@ func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	}
 	c.discardUnread()
 	if err := c.send(wire); err != nil {
-		return fmt.Errorf("send to the kernel: %w", err)
+		return fmt.Errorf("send a netlink message to the kernel: %w", err)
 	}
 	if err = c.receive(f); err != nil {
 		c.discardUnread()

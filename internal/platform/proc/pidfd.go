@@ -33,7 +33,7 @@ func HasPidfd() bool {
 func Signal(id ID, sig syscall.Signal) error {
 	fd, err := openPidfd(id)
 	if err != nil {
-		return fmt.Errorf("signal %v to process %v: %w", sig, id, err)
+		return fmt.Errorf("send signal %v to process %v: %w", sig, id, err)
 	}
 	defer closePidfd(fd)
 	if fd != noPidfd {
@@ -46,7 +46,7 @@ func Signal(id ID, sig syscall.Signal) error {
 		err = ErrGone
 	}
 	if err != nil {
-		return fmt.Errorf("signal %v to process %v: %w", sig, id, err)
+		return fmt.Errorf("send signal %v to process %v: %w", sig, id, err)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func Signal(id ID, sig syscall.Signal) error {
 func openPidfd(id ID) (int, error) {
 	fd, err := pidfdOpen(id.PID)
 	if errors.Is(err, unix.ESRCH) {
-		return noPidfd, fmt.Errorf("open process: %w", ErrGone)
+		return noPidfd, fmt.Errorf("open a pidfd for the process: %w", ErrGone)
 	}
 
 	now, err := Identify(id.PID)

@@ -75,15 +75,15 @@ func parseStat(b []byte) (procStat, error) {
 	}
 	flags, err := strconv.ParseUint(string(fields[9-first]), 10, 64)
 	if err != nil {
-		return procStat{}, fmt.Errorf("read process state: flags: %w", err)
+		return procStat{}, fmt.Errorf("read process state: parse the flags: %w", err)
 	}
 	start, err := strconv.ParseUint(string(fields[22-first]), 10, 64)
 	if err != nil {
-		return procStat{}, fmt.Errorf("read process state: start time: %w", err)
+		return procStat{}, fmt.Errorf("read process state: parse the start time: %w", err)
 	}
 	threads, err := strconv.Atoi(string(fields[20-first]))
 	if err != nil {
-		return procStat{}, fmt.Errorf("read process state: threads: %w", err)
+		return procStat{}, fmt.Errorf("read process state: parse the number of threads: %w", err)
 	}
 	return procStat{state: fields[0][0], flags: flags, startTicks: start, threads: threads}, nil
 }

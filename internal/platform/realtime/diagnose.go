@@ -16,7 +16,7 @@ import (
 
 // explainSchedulingError adds the probable cause and the remedy to an error from setting SCHED_RR.
 func explainSchedulingError(err error) error {
-	err = fmt.Errorf("put all threads under SCHED_RR %d: %w", Priority, err)
+	err = fmt.Errorf("set SCHED_RR priority %d for all threads: %w", Priority, err)
 	if !errors.Is(err, unix.EPERM) {
 		return err
 	}

@@ -67,7 +67,7 @@ func scheduleAllThreads() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("put all threads under SCHED_RR %d: new threads without it still appeared after %d passes", Priority, maxSchedulePasses)
+	return fmt.Errorf("set SCHED_RR priority %d for all threads: new threads without it still appeared after %d passes", Priority, maxSchedulePasses)
 }
 
 func setRoundRobinPriority(tid, priority int, flags uint64) error {
@@ -100,7 +100,7 @@ func ListThreads() ([]Thread, error) {
 			continue // the thread has exited
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read scheduling of thread %d: %w", tid, err)
+			return nil, fmt.Errorf("read the scheduling policy of thread %d: %w", tid, err)
 		}
 		threads = append(threads, Thread{ID: tid, Realtime: attr.Policy == unix.SCHED_RR, Priority: int(attr.Priority)})
 	}

@@ -166,7 +166,7 @@ func (m *Member) announceNewNode(marked *memberIdentity) (stopAnnouncing func(),
 	info := m.opts.tlsInfo()
 	l, err := transport.NewListenerWithOpts(m.opts.Peers[m.opts.Self].String(), "https", transport.WithTLSInfo(&info))
 	if err != nil {
-		return nil, fmt.Errorf("listen for the other nodes: %w", err)
+		return nil, fmt.Errorf("listen for queries from the other nodes: %w", err)
 	}
 	srv := &http.Server{
 		ReadHeaderTimeout: peerQueryTimeout,

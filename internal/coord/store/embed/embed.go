@@ -109,7 +109,7 @@ func Start(ctx context.Context, o Options) (*Member, error) {
 
 func (m *Member) start(ctx context.Context) error {
 	if err := os.MkdirAll(m.opts.DataDir, 0o700); err != nil {
-		return fmt.Errorf("create the data directory: %w", err)
+		return fmt.Errorf("create the store's data directory: %w", err)
 	}
 	bootstrap, err := m.chooseBootstrapConfig(ctx)
 	if err != nil {

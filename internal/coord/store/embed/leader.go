@@ -59,7 +59,7 @@ func (m *Member) StepDown(ctx context.Context) error {
 // Ping returns nil if the member of the named node responds, and the cause otherwise.
 func (m *Member) Ping(ctx context.Context, name cluster.NodeName) error {
 	if _, err := m.peerClient.get(ctx, m.opts.peerURL(name)+membersPath); err != nil {
-		return fmt.Errorf("query the store member of %s: %w", name, err)
+		return fmt.Errorf("query the store member of node %s: %w", name, err)
 	}
 	return nil
 }
@@ -67,10 +67,10 @@ func (m *Member) Ping(ctx context.Context, name cluster.NodeName) error {
 // probeMember returns an error if another etcd member does not respond.
 func (m *Member) probeMember(ctx context.Context, p store.Member) error {
 	if len(p.PeerURLs) == 0 {
-		return fmt.Errorf("member %s has no address", p.Name)
+		return fmt.Errorf("store member %s has no address", p.Name)
 	}
 	if a := m.peerClient.queryMembers(ctx, p.PeerURLs[0]); a.state == peerUnreachable {
-		return fmt.Errorf("member %s does not respond: %w", p.Name, a.err)
+		return fmt.Errorf("store member %s does not respond: %w", p.Name, a.err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err er
 		case errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrMemberNotLearner),
 			errors.Is(err, rpctypes.ErrMemberNotFound):
 		case err != nil:
-			return admitted, fmt.Errorf("promote the store member of %s to a voting member: %w", e.Name, err)
+			return admitted, fmt.Errorf("promote the store member of node %s to a voting member: %w", e.Name, err)
 		default:
 			admitted = append(admitted, e.Name)
 			m.log.Info("promoted a new store member to a voting member", "node", e.Name, "member", formatMemberID(uint64(e.ID)))

@@ -94,14 +94,14 @@ func (m *Member) replaceWithLearner(ctx context.Context, n cluster.NodeName) (ui
 			return 0, err
 		}
 		if _, err := m.client.MemberRemove(ctx, e.ID); err != nil {
-			return 0, fmt.Errorf("remove the old member %s: %w", formatMemberID(e.ID), err)
+			return 0, fmt.Errorf("remove the old store member %s: %w", formatMemberID(e.ID), err)
 		}
 		m.log.Info("a member was removed from the store", "node", n, "member", formatMemberID(e.ID))
 	}
 
 	added, err := m.client.MemberAddAsLearner(ctx, []string{m.opts.peerURL(n)})
 	if err != nil {
-		return 0, fmt.Errorf("add the new member as a learner: %w", err)
+		return 0, fmt.Errorf("add the new store member as a learner: %w", err)
 	}
 	return added.Member.ID, nil
 }

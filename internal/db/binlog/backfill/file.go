@@ -44,7 +44,7 @@ func openEventReader(path string) (*eventReader, error) {
 	case err != nil:
 		return nil, errors.Join(fmt.Errorf("read %s: %w", path, err), f.Close())
 	case string(magic) != binlog.Magic:
-		return nil, errors.Join(unreadableError("%s is encrypted or is not a binary log", filepath.Base(path)), f.Close())
+		return nil, errors.Join(unreadableError("log file %s is encrypted or is not a binary log", filepath.Base(path)), f.Close())
 	default:
 		r.eventEnd = int64(len(binlog.Magic))
 	}
@@ -80,7 +80,7 @@ func (f *eventReader) nextEvent() (binlog.Header, error) {
 	switch {
 	case h.Kind == binlog.FormatDescription:
 	case f.eventStart == int64(len(binlog.Magic)):
-		return h, unreadableError("%s does not start with a format description event", filepath.Base(f.path))
+		return h, unreadableError("log file %s does not start with a format description event", filepath.Base(f.path))
 	default:
 		return h, nil
 	}

@@ -80,7 +80,7 @@ func (l OfflineBinlog) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 	for {
 		h, err := f.nextEvent()
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return set, fmt.Errorf("read %s: the file ends before its list of previous GTIDs: %w", path, io.ErrUnexpectedEOF)
+			return set, fmt.Errorf("read log file %s: the file ends before its list of previous GTIDs: %w", path, io.ErrUnexpectedEOF)
 		}
 		if err != nil {
 			return set, err
@@ -89,7 +89,7 @@ func (l OfflineBinlog) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 		ok := true
 		switch h.Kind {
 		case binlog.StartEncryption:
-			return set, unreadableError("%s is encrypted", filepath.Base(path))
+			return set, unreadableError("log file %s is encrypted", filepath.Base(path))
 		case binlog.GTIDList, binlog.PreviousGTIDs:
 			body, err := f.readBody(h.Length)
 			if err != nil {
@@ -110,7 +110,7 @@ func (l OfflineBinlog) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 			return set, nil
 
 		case binlog.GTID, binlog.MariaDBGTID, binlog.TaggedGTID, binlog.AnonymousGTID:
-			return set, unreadableError("%s has no list of previous GTIDs; it may have been written without GTIDs",
+			return set, unreadableError("log file %s has no list of previous GTIDs; it may have been written without GTIDs",
 				filepath.Base(path))
 		}
 	}

@@ -63,7 +63,7 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 			w.reportedBytes = w.earlierFileBytes + f.eventStart
 			w.reportProgress(w.reportedBytes)
 			if ctx.Err() != nil {
-				return fmt.Errorf("scan %s: %w", path, ctx.Err())
+				return fmt.Errorf("scan log file %s: %w", path, ctx.Err())
 			}
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -107,7 +107,7 @@ func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error
 	case w.currentTransaction.id == "" && !truncated:
 		return nil
 	case !last && (w.currentTransaction.isMissing || w.foundMissing):
-		return unreadableError("%s ends in the middle of an event or transaction, but it is not the last file", name)
+		return unreadableError("log file %s ends in the middle of an event or transaction, but it is not the last file", name)
 	case !last:
 		return nil
 	case w.currentTransaction.id == "":
@@ -127,14 +127,14 @@ func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, e
 		w.tail.Version, w.tail.Checksums, w.tail.Server = f.format.version, f.format.checksums, h.ServerID
 		return false, nil
 	case binlog.StartEncryption:
-		return false, unreadableError("%s is encrypted", name)
+		return false, unreadableError("log file %s is encrypted", name)
 	case binlog.TaggedGTID:
-		return false, unreadableError("%s contains tagged GTIDs, which backfill does not support", name)
+		return false, unreadableError("log file %s contains tagged GTIDs, which backfill does not support", name)
 	case binlog.AnonymousGTID:
-		return false, unreadableError("%s has transactions without GTIDs", name)
+		return false, unreadableError("log file %s has transactions without GTIDs", name)
 	case binlog.Incident:
 		if w.foundMissing {
-			return false, unreadableError("%s contains an incident event, so some changes were not logged", name)
+			return false, unreadableError("log file %s contains an incident event, so some changes were not logged", name)
 		}
 		return false, nil
 
@@ -206,7 +206,7 @@ func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
 		g.id = fmt.Sprintf("%s%d", g.gtidPrefix, g.sequenceNumber)
 	}
 	if !ok || err != nil {
-		return unreadableError("%s contains an unreadable GTID event", name)
+		return unreadableError("log file %s contains an unreadable GTID event", name)
 	}
 	one, err := gtid.ParseTransaction(g.id)
 	if err != nil {
@@ -253,7 +253,7 @@ func (w *logScanner) addMissingTransaction(f *eventReader) {
 func (w *logScanner) finishScan() (Tail, error) {
 	w.mergePendingGTIDs()
 	if beyond := w.receiverGTIDs.Subtract(w.scannedGTIDs.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {
-		return Tail{}, divergedError("the receiving server has %s, which the log does not contain", beyond)
+		return Tail{}, divergedError("the receiving server has the transactions %s, which the log does not contain", beyond)
 	}
 	var err error
 	if w.tail.Set, err = gtid.Parse(w.tailGTIDs.String()); err != nil {

@@ -43,7 +43,7 @@ func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Se
 	}
 	for _, p := range tail.fileRanges {
 		if err := tail.sendRange(ctx, p, w); err != nil {
-			return fmt.Errorf("send %s: %w", p.path, err)
+			return fmt.Errorf("send log file %s: %w", p.path, err)
 		}
 	}
 	return nil

@@ -104,7 +104,7 @@ func NewReplicationSource(in *TransactionReceiver, flavor string, log *slog.Logg
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("listen for the local database server: %w", err)
+	return nil, fmt.Errorf("listen for a connection from the local database server: %w", err)
 }
 
 // Addr returns the address on which the ReplicationSource listens.

@@ -25,7 +25,7 @@ var errStopParsing = errors.New("parsing of the binary log stopped early")
 func (j Job) decodeLogFile(ctx context.Context, file string, p *parser) (decoderError string, err error) {
 	scratch, err := os.MkdirTemp("", "baton-audit-") // mysqlbinlog extracts the files of LOAD DATA events here
 	if err != nil {
-		return "", fmt.Errorf("decode %s: %w", file, err)
+		return "", fmt.Errorf("decode binary log %s: %w", file, err)
 	}
 	defer os.RemoveAll(scratch)
 	args := []string{"--no-defaults", "--verify-binlog-checksum", "--base64-output=decode-rows", "--local-load=" + scratch}

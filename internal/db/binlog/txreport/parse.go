@@ -93,7 +93,7 @@ func (p *parser) parse() error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("read the decoder's output: %w", err)
+			return fmt.Errorf("read the output of the binary log decoder: %w", err)
 		}
 		if err := p.parseLine(line, cut); err != nil {
 			return err

@@ -214,7 +214,7 @@ func (r ChangedRow) QueryCurrentState(query func(query string) ([]map[string]str
 	rows, err := query(fmt.Sprintf("SELECT %s AS was, %s AS became FROM %s.%s WHERE %s",
 		is(r.BeforeCondition), is(r.AfterCondition), quoteName(r.Database), quoteName(r.Name), r.Key))
 	if err != nil {
-		return "", fmt.Errorf("read a row of %s: %w", r.Table, err)
+		return "", fmt.Errorf("read a row of table %s: %w", r.Table, err)
 	}
 	before, after := r.BeforeCondition == "", r.AfterCondition == ""
 	if len(rows) > 0 {

@@ -148,10 +148,10 @@ func TestEndpoint_RejectsUntrustedResponses(t *testing.T) {
 		"unsigned response": {"", func(m *dns.Msg) { m.Authoritative, m.Extra = true, nil },
 			"it is not signed with key baton, so it cannot be trusted"},
 		"response signed with another secret": {testZone().UnprivilegedKey.Secret, authoritative,
-			"read the response from ADDR: dns: bad signature"},
+			"read the response from DNS server ADDR: dns: bad signature"},
 		"non-authoritative response": {"", func(*dns.Msg) {}, "ADDR is not authoritative for zone shop.test"},
 		"response with a wrong ID": {"", func(m *dns.Msg) { m.Id, m.Extra = m.Id+1, nil },
-			"wait for the response from ADDR: the received message does not match the request"},
+			"wait for the response from DNS server ADDR: the received message does not match the request"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			with := testKey().Secret

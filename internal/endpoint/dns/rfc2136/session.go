@@ -141,18 +141,18 @@ func (s *session) exchange(m *dns.Msg) (*dns.Msg, error) {
 	}
 	answer, err := c.ReadMsg()
 	if answer == nil {
-		return nil, fmt.Errorf("wait for the response from %s: %w", s.server, err)
+		return nil, fmt.Errorf("wait for the response from DNS server %s: %w", s.server, err)
 	}
 	signature := answer.IsTsig()
 	switch {
 	case answer.Id != m.Id || !answer.Response || answer.Opcode != m.Opcode:
-		return nil, fmt.Errorf("wait for the response from %s: the received message does not match the request", s.server)
+		return nil, fmt.Errorf("wait for the response from DNS server %s: the received message does not match the request", s.server)
 	case signature != nil && signature.Error != dns.RcodeSuccess:
 		return nil, s.tsigError(signature)
 	case err != nil:
-		return nil, fmt.Errorf("read the response from %s: %w", s.server, err)
+		return nil, fmt.Errorf("read the response from DNS server %s: %w", s.server, err)
 	case signature == nil && (answer.Rcode == dns.RcodeSuccess || answer.Rcode == dns.RcodeNameError):
-		return nil, fmt.Errorf("read the response from %s: it is not signed with key %s, so it cannot be trusted",
+		return nil, fmt.Errorf("read the response from DNS server %s: it is not signed with key %s, so it cannot be trusted",
 			s.server, displayName(s.o.Key.Name))
 	}
 	return answer, nil

@@ -106,13 +106,13 @@ func (s *Server) sendNotify(ctx context.Context, secondary netip.AddrPort) error
 			if answer.Rcode == dns.RcodeSuccess {
 				return nil
 			}
-			err = fmt.Errorf("the secondary responded with %s: configure this node there as a primary server of zone %s",
+			err = fmt.Errorf("the secondary name server responded with %s: configure this node there as a primary server of zone %s",
 				dns.RcodeToString[answer.Rcode], s.options.Zone.Name)
 		}
 	}
 
 	if ctx.Err() != nil {
-		return fmt.Errorf("send NOTIFY: %w", ctx.Err())
+		return fmt.Errorf("send the DNS NOTIFY message: %w", ctx.Err())
 	}
 	return err
 }

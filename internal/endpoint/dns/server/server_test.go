@@ -268,7 +268,7 @@ func TestSendNotify_ReportsRejectionAndTimeout(t *testing.T) {
 	s := New(Options{Zone: testZone(), Secondaries: []netip.AddrPort{refuses}, Log: slog.New(slog.DiscardHandler)})
 	s.SetSnapshot(testSnapshot())
 	err := s.sendNotify(t.Context(), refuses)
-	if want := "the secondary responded with REFUSED: configure this node there as a primary server of zone shop.test"; err == nil ||
+	if want := "the secondary name server responded with REFUSED: configure this node there as a primary server of zone shop.test"; err == nil ||
 		err.Error() != want {
 		t.Errorf("refused: %v, want %s", err, want)
 	}

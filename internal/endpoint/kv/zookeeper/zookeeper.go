@@ -147,7 +147,7 @@ func (s *session) handshake(user, password string) error {
 		return err
 	}
 	if granted <= 0 || id == 0 {
-		return errors.New("the server refused the session")
+		return errors.New("the ZooKeeper server refused the session")
 	}
 	if user == "" {
 		return nil

@@ -118,7 +118,7 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 				return e.targetForNode(n), e.checkServerUp(s)
 			}
 		}
-		return endpoint.Target{}, endpoint.WrongTargetErrorf("%s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
+		return endpoint.Target{}, endpoint.WrongTargetErrorf("server %s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
 	}
 
 	var ready []cluster.NodeName
@@ -165,7 +165,7 @@ func (e *Endpoint) targetForNode(n cluster.NodeName) endpoint.Target {
 // receives no clients.
 func (e *Endpoint) checkServerUp(s serverState) error {
 	if s.down {
-		return endpoint.WrongTargetErrorf("%s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,
+		return endpoint.WrongTargetErrorf("server %s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,
 			cmp.Or(s.health.String(), "down"))
 	}
 	return nil

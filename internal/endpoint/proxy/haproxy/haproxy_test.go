@@ -89,7 +89,7 @@ func TestSet_ReportsConfigurationErrors(t *testing.T) {
 		"a node has no server": {with(serverPerNodeOptions(h.Socket), func(o *haproxy.Options) { o.Servers = nil }),
 			"backend each has no server db2, only db1, db3, second"},
 		"missing socket": {singleServerOptions(h.Dir + "/missing"),
-			h.Dir + "/missing: connect to the runtime API: connect: no such file or directory"},
+			h.Dir + "/missing: connect to HAProxy's runtime API: connect: no such file or directory"},
 		"socket with level operator": {singleServerOptions(low.Socket), "permission denied: the `stats socket` needs `level admin`"},
 		"socket with level user":     {singleServerOptions(lower.Socket), "permission denied: the `stats socket` needs `level admin`"},
 	} {

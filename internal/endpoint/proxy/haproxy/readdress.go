@@ -69,7 +69,7 @@ func (e *Endpoint) waitForAddress(ctx context.Context, socket string, want netip
 			return nil
 		}
 		if !clock.Sleep(ctx, pause) {
-			return fmt.Errorf("%s/%s still has the address %s, want %s: %w", e.o.Backend, e.o.Server,
+			return fmt.Errorf("server %s/%s still has the address %s, want %s: %w", e.o.Backend, e.o.Server,
 				servers[e.o.Server].addr, want, ctx.Err())
 		}
 	}

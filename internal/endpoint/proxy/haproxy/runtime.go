@@ -24,7 +24,7 @@ const maxResponseSize = 256 << 20
 func sendCommand(ctx context.Context, socket, line string) (string, error) {
 	conn, err := endpoint.Dial(ctx, socket)
 	if err != nil {
-		return "", fmt.Errorf("connect to the runtime API: %w", err)
+		return "", fmt.Errorf("connect to HAProxy's runtime API: %w", err)
 	}
 	defer conn.Close()
 	if _, err := io.WriteString(conn, line+"\n"); err != nil {

@@ -203,7 +203,7 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 	}
 	there, err := isListening(p.PID, e.o.Listen.Port())
 	if err == nil && !there {
-		err = fmt.Errorf("process %d does not listen on port %d", p.PID, e.o.Listen.Port())
+		err = fmt.Errorf("MySQL Router process %d does not listen on port %d", p.PID, e.o.Listen.Port())
 	}
 	return err
 }

@@ -39,14 +39,14 @@ func dialAdmin(ctx context.Context, at, user, password string, encrypted *tls.Co
 	c.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to the admin interface: %w", err)
+		return nil, fmt.Errorf("connect to ProxySQL's admin interface: %w", err)
 	}
 	a := &adminConn{sql.OpenDB(connector)}
 	a.db.SetMaxOpenConns(1)
 	conn, err := a.db.Conn(ctx)
 	if err != nil {
 		a.close()
-		return nil, fmt.Errorf("connect to the admin interface as %s: %w", user, addRemedyToError(err))
+		return nil, fmt.Errorf("connect to ProxySQL's admin interface as %s: %w", user, addRemedyToError(err))
 	}
 	_ = conn.Close() // returns the connection to the single-connection pool
 	return a, nil

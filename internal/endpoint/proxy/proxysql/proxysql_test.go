@@ -274,7 +274,7 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 	cancel(nil)
 	err := <-set
 	if err == nil || !strings.Contains(err.Error(), hung.Addr()) ||
-		!strings.Contains(err.Error(), gone.Addr()+": connect to the admin interface") {
+		!strings.Contains(err.Error(), gone.Addr()+": connect to ProxySQL's admin interface") {
 		t.Errorf("unexpected error: %v", err)
 	}
 }
@@ -294,7 +294,7 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 			wantErr: []string{"as baton: Error 1045 (28000): ProxySQL Error: Access denied for user 'baton'",
 				"admin-admin_credentials must list this user with this password"}},
 		"closed port": {change: func(o *proxysql.Options) { o.AdminAddresses = []string{free.Addr().String()} },
-			wantErr: []string{"connect to the admin interface as baton", "connection refused"}},
+			wantErr: []string{"connect to ProxySQL's admin interface as baton", "connection refused"}},
 		"a read-only admin interface": {before: func(s *proxysqltest.Server) {
 			s.InjectError("UPDATE", "attempt to write a readonly database")
 		}, wantErr: []string{"readonly database", "PROXYSQL READWRITE"}},

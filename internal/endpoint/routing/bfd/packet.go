@@ -78,7 +78,7 @@ const (
 // supported.
 func Parse(b []byte) (Packet, error) {
 	if len(b) < packetSize {
-		return Packet{}, fmt.Errorf("packet has %d bytes, but the minimum is %d", len(b), packetSize)
+		return Packet{}, fmt.Errorf("the BFD packet has %d bytes, but the minimum is %d", len(b), packetSize)
 	}
 	flags, length := b[1], int(b[3])
 	switch {
@@ -87,11 +87,11 @@ func Parse(b []byte) (Packet, error) {
 	case length < packetSize || length > len(b):
 		return Packet{}, fmt.Errorf("invalid length field %d in a packet of %d bytes", length, len(b))
 	case b[2] == 0:
-		return Packet{}, errors.New("detection multiplier is 0")
+		return Packet{}, errors.New("invalid BFD packet: the detection multiplier is 0")
 	case flags&flagMultipoint != 0:
-		return Packet{}, errors.New("multipoint flag is set")
+		return Packet{}, errors.New("invalid BFD packet: the multipoint flag is set")
 	case flags&flagAuthentication != 0:
-		return Packet{}, errors.New("packet uses authentication, which is not supported")
+		return Packet{}, errors.New("the BFD packet uses authentication, which is not supported")
 	}
 
 	p := Packet{
@@ -103,9 +103,9 @@ func Parse(b []byte) (Packet, error) {
 
 	switch {
 	case p.MyDiscriminator == 0:
-		return Packet{}, errors.New("the sender's discriminator is 0")
+		return Packet{}, errors.New("invalid BFD packet: the sender's discriminator (session ID) is 0")
 	case p.YourDiscriminator == 0 && p.State != Down && p.State != AdminDown:
-		return Packet{}, fmt.Errorf("session state is %s, but the receiver's discriminator is 0", p.State)
+		return Packet{}, fmt.Errorf("invalid BFD packet: the session state is %s, but the receiver's discriminator (session ID) is 0", p.State)
 	}
 
 	return p, nil

@@ -71,7 +71,7 @@ func NewSession(s Settings, discriminator uint32, now time.Time) *Session {
 // Receive processes a packet addressed to this session (RFC 5880, section 6.8.6).
 func (s *Session) Receive(p Packet, now time.Time) error {
 	if p.YourDiscriminator != 0 && p.YourDiscriminator != s.localDiscriminator {
-		return errors.New("packet belongs to another session")
+		return errors.New("the BFD packet belongs to another session")
 	}
 	before := s.txInterval()
 	s.remoteDiscriminator, s.remoteState, s.remoteDemandMode = p.MyDiscriminator, p.State, p.Demand

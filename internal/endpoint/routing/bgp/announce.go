@@ -77,14 +77,14 @@ func (s *Speaker) syncAnnouncements() error {
 		case (err != nil || !here || s.desired.role == roleWithdrawn) && isAnnounced:
 			err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, current)}})
 			if err != nil {
-				errs = append(errs, fmt.Errorf("withdraw %s: %w", a, err))
+				errs = append(errs, fmt.Errorf("withdraw the BGP route to %s: %w", a, err))
 				continue
 			}
 			delete(s.announced, a)
 		case err != nil || !here || s.desired.role == roleWithdrawn || isAnnounced && current == want:
 		default:
 			if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, want)}}); err != nil {
-				errs = append(errs, fmt.Errorf("announce %s: %w", a, err))
+				errs = append(errs, fmt.Errorf("announce the BGP route to %s: %w", a, err))
 				continue
 			}
 			s.announced[a] = want
@@ -165,7 +165,7 @@ func (s *Speaker) advertisedNeighborsByAddress() (map[netip.Addr][]netip.Addr, e
 				}
 			})
 			if err != nil {
-				return nil, fmt.Errorf("list the routes advertised to %s: %w", n.Address, err)
+				return nil, fmt.Errorf("list the routes advertised to router %s: %w", n.Address, err)
 			}
 		}
 	}

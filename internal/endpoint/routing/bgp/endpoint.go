@@ -80,9 +80,9 @@ func (e *Endpoint) checkAdvertised() error {
 			continue
 		}
 		if wrong := e.checkSessions(false); wrong != nil {
-			return fmt.Errorf("%s has not been advertised to any router: %w", a, wrong)
+			return fmt.Errorf("address %s has not been advertised to any router: %w", a, wrong)
 		}
-		return fmt.Errorf("%s has not been advertised to any router yet", a)
+		return fmt.Errorf("address %s has not been advertised to any router yet", a)
 	}
 	return nil
 }

@@ -238,7 +238,7 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 			cause = l.reason.get()
 		}
 		if cause == "" {
-			return fmt.Errorf("router %s has no session yet", label)
+			return fmt.Errorf("%s has no session yet", label)
 		}
 		return fmt.Errorf("%s has no session: %s", label, cause)
 	}

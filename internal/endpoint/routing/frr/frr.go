@@ -132,9 +132,9 @@ func (e *Endpoint) checkAdvertised(v frrStatus) error {
 			continue
 		}
 		if wrong := e.checkNeighbors(v.neighbors); wrong != nil {
-			return fmt.Errorf("%s has not been advertised to any router: %w", a, wrong)
+			return fmt.Errorf("address %s has not been advertised to any router: %w", a, wrong)
 		}
-		return fmt.Errorf("%s has not been advertised to any router: check FRR's address family, ebgp-requires-policy and filter settings", a)
+		return fmt.Errorf("address %s has not been advertised to any router: check FRR's address family, ebgp-requires-policy and filter settings", a)
 	}
 	return nil
 }

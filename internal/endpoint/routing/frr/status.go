@@ -33,7 +33,7 @@ type frrStatus struct {
 func (v frrStatus) checkWithdrawn() error {
 	for a, p := range v.announcements {
 		if p.active {
-			return fmt.Errorf("FRR still announces %s", a)
+			return fmt.Errorf("FRR still announces address %s", a)
 		}
 	}
 	return nil
