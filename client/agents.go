@@ -68,8 +68,8 @@ func (a *Agents) Close() error {
 	return nil
 }
 
-// lastPrimaryTimeout is how long the previous primary has to confirm its role before all nodes are
-// polled. While the cluster is healthy, the other nodes get no requests.
+// lastPrimaryTimeout is how long the last known primary has to confirm its role. After that, all
+// nodes are polled. While the cluster is healthy, only the primary is polled.
 const lastPrimaryTimeout = 50 * time.Millisecond
 
 // Primary implements [Source].
@@ -85,7 +85,7 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 		return host, a.checkRoleEndpoint(ctx, host, "primary")
 	})
 	a.mu.Lock()
-	a.lastPrimary = host // Without a primary, host is empty, so the next poll queries all nodes.
+	a.lastPrimary = host // If no primary was found, host is empty and the next poll queries all nodes.
 	a.mu.Unlock()
 	if err != nil {
 		return "", fmt.Errorf("no agent reports that its node is the primary: %w", err)

@@ -20,10 +20,10 @@ type driverConn interface {
 	driver.Validator
 }
 
-// pool opens connections, either to the primary or to replicas.
+// A pool opens connections, either to the primary or to replicas.
 type pool interface {
 	openConnection(ctx context.Context) (openConn, error)
-	canReuse(*trackedSocket) bool // reports whether the connection's server still belongs to this pool
+	canReuse(*trackedSocket) bool // canReuse reports whether the socket's server still has the required role.
 	isForWrites() bool
 	requestPoll()
 	emitEvent(Event)
@@ -87,7 +87,7 @@ func (c *conn) QueryContext(ctx context.Context, query string, args []driver.Nam
 			return nil, err
 		}
 		if found, err = s.QueryContext(ctx, args); err != nil {
-			_ = s.Close() // The error is not joined to err, because applications assert err's type.
+			_ = s.Close() // Ignore this error: joining it would break applications that assert err's type.
 		}
 		return c.wrapRows(found, s, err)
 	})
@@ -137,8 +137,8 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	}
 	c.hasNoStatementYet = true
 	if c.session.hasTransactionState() {
-		// The application began a transaction with Exec on the pool. If the connection were
-		// replaced silently, the rest of that transaction would run in autocommit mode.
+		// The application began a transaction with Exec on the sql.DB. Keep the connection. On a
+		// new connection, the rest of the transaction would silently run in autocommit mode.
 		return nil
 	}
 	if !c.pool.canReuse(c.socket) {
@@ -147,7 +147,7 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if err := c.driverConn.ResetSession(ctx); err != nil || c.session.status.known {
 		return err
 	}
-	if c.driverConn.Ping(ctx) != nil { // A ping fetches the transaction status, which error packets lack.
+	if c.driverConn.Ping(ctx) != nil { // Error packets lack the transaction status, so fetch it with a ping.
 		return driver.ErrBadConn
 	}
 	c.session.recordSuccess(request{}, serverStatus(c.driverConn))
@@ -194,8 +194,8 @@ func (t *tx) Rollback() error {
 
 var errReadOnly = errors.New("the server is read-only")
 
-// writableQuery returns a row if the server is writable. MariaDB 12 reports read_only as a word,
-// other servers as a number.
+// writableQuery returns a row if the server is writable. MariaDB 12 reports read_only as a word
+// such as OFF, and other servers report it as a number.
 const writableQuery = "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
 
 // checkWritable returns an error unless the server is writable.

@@ -24,7 +24,7 @@ type Connector struct {
 	backgroundCtx    context.Context // Close cancels this context to stop the background goroutines.
 	cancelBackground context.CancelFunc
 	goroutines       sync.WaitGroup
-	pollRequests     chan struct{} // signals a failed connection, so that the source is polled early
+	pollRequests     chan struct{} // A failed connection sends on this channel to poll the source early.
 
 	mu             sync.Mutex
 	current        primaryState
@@ -40,8 +40,8 @@ type primaryState struct {
 
 var _ driver.Connector = (*Connector)(nil)
 
-// NewConnector validates the options and starts to poll the source in the background. It does
-// not wait for a primary; the first connection does.
+// NewConnector validates the options and starts to poll the source in the background. It does not
+// wait for a primary. The first connection attempt waits instead.
 func NewConnector(o Options) (*Connector, error) {
 	login, err := o.validateAndApplyDefaults()
 	if err != nil {
@@ -132,7 +132,7 @@ func (c *Connector) requestPoll() {
 // certificate, is returned at once.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, c) }
 
-// openConn is an authenticated connection.
+// openConn is a driver connection that has logged in, together with its socket.
 type openConn struct {
 	driverConn
 	socket          *trackedSocket

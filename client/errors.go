@@ -16,15 +16,16 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// ErrNoPrimary is wrapped by the error that is returned when no writable primary is found
-// within [Options.Wait], or before the context ends.
+// ErrNoPrimary means that no writable primary was found within [Options.Wait], or before the
+// context ended. It is returned wrapped in another error.
 var ErrNoPrimary = errors.New("no primary")
 
 // ErrClosed is returned by a connector that has been closed.
 var ErrClosed = errors.New("client: the connector is closed")
 
-// Error is returned by a statement or commit that was not resent after its connection was lost
-// or its server became read-only. The connection is closed, and an open transaction is rolled back.
+// Error is returned by a statement or commit that failed because its connection was lost or its
+// server became read-only, and that was not resent. The connection is closed, and an open
+// transaction is rolled back.
 type Error struct {
 	// Err is the driver or server error that ended the request.
 	Err error
@@ -46,18 +47,20 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// MayHaveActed reports whether the operation that returned err may have changed data, completely
-// or in part. It returns true unless the opposite is known, so it is true for a nil error.
+// MayHaveActed reports whether the operation that returned err may have changed data, completely or
+// in part. It returns false only if the data is known to be unchanged, so it returns true for a nil
+// error.
 //
-// It is false if nothing was sent, if the server rejected a single statement, and if the
-// connection ended inside a transaction of which nothing was committed. It is true for every
-// error of a procedure, a compound statement, a multi-statement request or DDL that reached the
-// server, and for a connection that ended later in the same transaction, because these can
-// commit.
+// The result is false if nothing was sent, if the server rejected a single statement, or if the
+// connection ended inside a transaction of which nothing was committed.
 //
-// A false result does not cover non-transactional tables (MyISAM, Aria, MEMORY) when the
-// connection is lost inside a transaction, or when a statement fails after some of its rows.
-// [Retry] checks for such tables before it repeats a transaction.
+// A procedure, a compound statement, a multi-statement request and DDL can commit. Once such a
+// request has reached the server, the result is true for every error of the request. The result is
+// also true if the connection ends later in the same transaction.
+//
+// Non-transactional tables (MyISAM, Aria, MEMORY) may have changed despite a false result in two
+// cases: the connection was lost inside a transaction, or a statement failed after it had changed
+// some rows. [Retry] checks for such tables before it repeats a transaction.
 func MayHaveActed(err error) bool {
 	var failure *Error
 	var server *mysql.MySQLError
@@ -87,8 +90,8 @@ func mayHaveChangedData(err error) bool {
 	return true
 }
 
-// markMaybeAppliedIf returns err unchanged if acted is false. Otherwise it returns an equivalent
-// error for which [MayHaveActed] reports that data may have changed.
+// markMaybeAppliedIf returns err unchanged if mayHaveActed is false. Otherwise it returns an
+// equivalent error for which [MayHaveActed] reports that data may have changed.
 func markMaybeAppliedIf(acted bool, err error) error {
 	if !acted || MayHaveActed(err) {
 		return err
@@ -102,9 +105,10 @@ func markMaybeAppliedIf(acted bool, err error) error {
 	return &Error{Err: err, MayHaveActed: true}
 }
 
-// maybeAppliedErrors is the set of server errors that followed a possible commit. These errors
-// cannot be wrapped, because applications and libraries assert the type *mysql.MySQLError.
-var maybeAppliedErrors sync.Map // maps an error's address to a weak pointer, because addresses are reused
+// maybeAppliedErrors is the set of server errors that were returned after data may have been
+// committed. A wrapper cannot mark these errors, because applications and libraries assert the type
+// *mysql.MySQLError.
+var maybeAppliedErrors sync.Map // It maps a memory address to a weak pointer, because addresses are reused.
 
 // copyAsMaybeApplied returns a copy of err and registers the copy in maybeAppliedErrors until it is
 // garbage collected.
@@ -128,9 +132,9 @@ func isReadOnlyError(err error) bool {
 		return false
 	}
 	switch refused.Number {
-	case 1290: // ER_OPTION_PREVENTS_STATEMENT, which other options cause as well
+	case 1290: // ER_OPTION_PREVENTS_STATEMENT; options other than read_only also cause it.
 		return strings.Contains(refused.Message, "read-only") || strings.Contains(refused.Message, "read_only")
-	case 1836: // ER_READ_ONLY_MODE
+	case 1836: // This code is ER_READ_ONLY_MODE.
 		return true
 	}
 	return false

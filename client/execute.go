@@ -9,18 +9,19 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// maxResends limits how often one request is resent, because the request itself may be what breaks
-// the connection.
+// maxResends limits how often one request is resent, because the request itself may cause the
+// connection to break.
 const maxResends = 3
 
-// prepareError is a failure to prepare a statement, which therefore was not executed.
+// prepareError means that a statement could not be prepared, and so was not executed.
 type prepareError struct{ error }
 
-// execute sends a request and translates its error. It is the only function that decides to resend.
-// A resend requires that the request is idempotent or certainly had no effect, and that the
-// connection can be replaced without losing a transaction or session state.
+// execute sends a request and translates its error. It is the only function that decides to resend
+// a request. A resend has two conditions. The request must be idempotent or known to have had no
+// effect. Replacing the connection must not lose a transaction or session state.
 //
-// The caller reports the end of a successful response with [conn.recordRequestSuccess].
+// After it has read a successful response completely, the caller must call
+// [conn.recordRequestSuccess].
 func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
 	clean, pinned := c.session.isInInitialState(), !c.hasNoStatementYet
 	if s.dataEffect != effectNone {
@@ -62,9 +63,10 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 	}
 }
 
-// hideBadConnIfRetryUnsafe controls whether database/sql finds [driver.ErrBadConn] in the cause of an
-// [Error]. On a sql.Conn or sql.Tx, ErrBadConn only discards the connection, which is harmless. On
-// the pool, it would make database/sql resend the request.
+// hideBadConnIfRetryUnsafe removes [driver.ErrBadConn] from the cause of an [Error] if it is not
+// harmless, and adds it if it is harmless and the session is clean. On a sql.Conn or sql.Tx,
+// ErrBadConn is harmless, because it only discards the connection. On a sql.DB, it would make
+// database/sql resend the request.
 func hideBadConnIfRetryUnsafe(err error, harmless, clean bool) error {
 	switch isBadConn := errors.Is(err, driver.ErrBadConn); {
 	case isBadConn && !harmless:
@@ -87,7 +89,8 @@ func (c *conn) translateStreamError(err error) error {
 	return c.reportFailure(c.closeAfterFatalError(err, true))
 }
 
-// isFatal reports whether err ends the connection: it is lost, or its server is no longer writable.
+// isFatal reports whether err ends the connection, because the connection is lost or its server is
+// no longer writable.
 func (c *conn) isFatal(err error) bool {
 	var server *mysql.MySQLError
 	switch {

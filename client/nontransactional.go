@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// rollbackTimeout limits the ROLLBACK and its warning check, because the server may be about to be
-// fenced.
+// rollbackTimeout limits the time for a ROLLBACK and for reading its warnings, because Baton may be
+// about to fence the server.
 const rollbackTimeout = time.Second
 
-// rollbackIsIncomplete rolls back the open transaction and reports whether the server warns
-// that it has changed a non-transactional table.
+// rollbackIsIncomplete rolls back the open transaction. It reports whether the server warns that
+// changes to a non-transactional table could not be rolled back.
 func rollbackIsIncomplete(c driverConn) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
-	if hasRollbackWarning(ctx, c) { // if COMMIT was rejected, the server has already rolled back
+	if hasRollbackWarning(ctx, c) { // If COMMIT was rejected, the server has already rolled back.
 		return true
 	}
 	_, err := c.ExecContext(ctx, "ROLLBACK", nil)
@@ -46,7 +46,7 @@ type writtenTables struct {
 	names []string // The names include tables, schemas and some SQL keywords.
 }
 
-// newWrittenTables returns nil for a transaction without writes.
+// newWrittenTables returns the tables that a transaction wrote to, or nil if there are none.
 func newWrittenTables(p pool, targets map[string]bool) *writtenTables {
 	if len(targets) == 0 {
 		return nil

@@ -33,9 +33,10 @@ type Options struct {
 	Every time.Duration
 
 	// DeadHostTimeout is the time after which TCP closes a connection to a host that does not
-	// respond, even if Source reports no change. The default is 5 s, and the minimum is 2 s. On
-	// Linux it also aborts a LOAD DATA LOCAL whose data the server does not read for that long,
-	// for example during a lock wait; raise it for such statements.
+	// respond, even if Source reports no change. The default is 5 s, and the minimum is 2 s.
+	//
+	// On Linux, this timeout also aborts a LOAD DATA LOCAL if the server reads no data for that
+	// long, for example during a lock wait. Raise the timeout for such statements.
 	DeadHostTimeout time.Duration
 
 	// OnEvent, if not nil, receives every [Event], for example for metrics. It is called
@@ -51,7 +52,7 @@ const (
 	defaultPollInterval = 500 * time.Millisecond
 
 	defaultDeadHostTimeout = 5 * time.Second
-	minDeadHostTimeout     = 2 * time.Second // the idle time and one keepalive probe
+	minDeadHostTimeout     = 2 * time.Second // The minimum covers the keepalive idle time and one probe.
 
 	// defaultTimeout limits one connection attempt if the DSN sets no timeout.
 	defaultTimeout = time.Second
@@ -124,8 +125,9 @@ func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
 	return cfg, errors.Join(errs...)
 }
 
-// hasDefaultTLSServerName reports whether the driver took the TLS server name from its default
-// address, as opposed to a configuration that the application registered.
+// hasDefaultTLSServerName reports whether the driver derived the TLS server name from its default
+// address. It returns false if the name comes from a TLS configuration that the application
+// registered.
 func hasDefaultTLSServerName(cfg *mysql.Config) bool {
 	const host = "derived.invalid" // This host name is only parsed and never resolved.
 	probe, err := mysql.ParseDSN("tcp(" + host + ")/?tls=" + url.QueryEscape(cfg.TLSConfig))

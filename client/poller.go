@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// stragglerTimeout is how much longer than usual a host may take to respond after another host has
-// failed. An unreachable host must not delay the next poll of the other hosts, which may soon know
-// the primary.
+// stragglerTimeout is the extra time that a host gets to respond after the query to another host
+// has failed. It is added to the host's latency allowance. It is short because an unreachable host
+// must not delay the next poll of the other hosts, which may soon know the primary.
 const stragglerTimeout = 20 * time.Millisecond
 
 // A poller remembers how long each host of a source takes to respond, so that polls wait for a
 // distant host but not for an unreachable one. The zero value is ready to use.
 type poller struct {
 	mu          sync.Mutex
-	latency     map[string]time.Duration // zero if the last measured query failed
+	latency     map[string]time.Duration // A host's latency is zero if its last measured query failed.
 	isMeasuring map[string]bool
 }
 
@@ -28,8 +28,9 @@ func (p *poller) latencyAllowance(host string) time.Duration {
 	return 2 * p.latency[host]
 }
 
-// measure runs a query. For each host, one query at a time may continue after ctx has ended, until
-// pollTimeout. If that query succeeds, its duration becomes the host's latency.
+// measure runs a query and, if the query succeeds, records its duration as the host's latency. Only
+// one query per host is measured at a time. The measured query may continue after ctx has ended,
+// until it has run for pollTimeout.
 func (p *poller) measure(ctx context.Context, host string, query func(context.Context) (succeeded bool)) {
 	p.mu.Lock()
 	if p.latency == nil {
@@ -68,7 +69,7 @@ func firstSuccess[T any](ctx context.Context, p *poller, hosts []string, query f
 		err   error
 	}
 	answers := make(chan answer, len(hosts))
-	allowances := map[string]time.Duration{} // of the hosts that have not responded yet
+	allowances := map[string]time.Duration{} // It holds only the hosts that have not responded yet.
 	for _, host := range hosts {
 		allowances[host] = p.latencyAllowance(host)
 		go p.measure(ctx, host, func(ctx context.Context) bool {

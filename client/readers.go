@@ -17,7 +17,7 @@ type replicaConnector struct {
 	mu          sync.Mutex
 	replicas    []string
 	nextReplica int
-	pollFailed  bool // the last poll of the source failed
+	pollFailed  bool // True if the last poll of the source failed.
 }
 
 // Readers returns a connector for read-only statements. Pass it to [database/sql.OpenDB]. It

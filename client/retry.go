@@ -10,12 +10,13 @@ import (
 
 type idempotentKey struct{}
 
-// Idempotent returns a context that marks requests as safe to execute more than once, such as a
-// SELECT, or an INSERT IGNORE with a unique key. After a lost connection or a read-only error,
-// such a request is resent up to three times, whatever the server has done with it.
+// Idempotent returns a context that marks requests as safe to execute more than once. Examples are
+// a SELECT, and an INSERT IGNORE with a unique key. After a lost connection or a read-only error, a
+// marked request is resent up to three times, even if the server may have executed it.
 //
-// It is not resent inside a transaction, after the first statement on a [database/sql.Conn], or
-// once its rows are being read. Pass the context to [Retry] for these cases.
+// The request is not resent inside a transaction, after the first statement on a
+// [database/sql.Conn], or once its rows are being read. For these cases, pass the context to
+// [Retry].
 func Idempotent(ctx context.Context) context.Context {
 	return context.WithValue(ctx, idempotentKey{}, true)
 }
@@ -25,19 +26,21 @@ func isIdempotent(ctx context.Context) bool { return ctx.Value(idempotentKey{}) 
 // maxAttempts is the maximum number of attempts that [Retry] makes.
 const maxAttempts = 8
 
-// Retry calls do, which is typically one transaction, and calls it again if it fails with an
-// [Error] or [ErrNoPrimary] and has changed nothing. With an [Idempotent] context it does so even
-// if data may have changed. Any other error is returned at once.
+// Retry calls the function do, which typically runs one transaction. It calls do again if do fails
+// with an [Error] or [ErrNoPrimary] and has changed no data. With an [Idempotent] context, it calls
+// do again even if data may have changed. Any other error is returned at once.
 //
-// Retry makes at most eight attempts, each of which can wait [Options.Wait] for a primary. The
-// pause between them starts at about 10 ms and doubles, with jitter. It returns the last error,
-// for which [MayHaveActed] covers all attempts.
+// Retry makes at most eight attempts, and each attempt can wait [Options.Wait] for a primary. The
+// pause between attempts starts at about 10 ms and doubles, with jitter. Retry returns the last
+// error. For that error, [MayHaveActed] reports on all attempts together.
 //
-// do must pass the context that it receives to every statement and to BeginTx. That is how Retry
-// learns that an earlier statement or transaction of the same call has committed, after which it
-// does not call do again. Nor does it repeat a transaction whose INSERT, REPLACE, UPDATE or DELETE
-// names a non-transactional table. It cannot see such a table behind a trigger, a view or a
-// stored function once the connection is lost.
+// do must pass the context that it receives to every statement and to BeginTx. Through this
+// context, Retry learns that an earlier statement or transaction of the same call has committed.
+// Retry then does not call do again.
+//
+// Retry also does not repeat a transaction whose INSERT, REPLACE, UPDATE or DELETE names a
+// non-transactional table. After the connection is lost, Retry cannot detect that a trigger, a view
+// or a stored function has written to such a table.
 func Retry(ctx context.Context, do func(context.Context) error) error {
 	outer, _ := ctx.Value(attemptKey{}).(*retryAttempt)
 	a := &retryAttempt{enclosingAttempt: outer, idempotent: isIdempotent(ctx)}
@@ -92,15 +95,16 @@ type retryAttempt struct {
 
 type attemptKey struct{}
 
-// untrackedRequestError marks an [ErrNoPrimary] of a request that did not use the context that Retry
-// passed to its callback. Retry then cannot know whether earlier statements of the callback have
+// untrackedRequestError wraps the [ErrNoPrimary] of a request that did not use the context from
+// Retry. Without that context, Retry cannot know whether earlier statements of its callback have
 // committed.
 type untrackedRequestError struct{ error }
 
 func (e untrackedRequestError) Unwrap() error { return e.error }
 
-// retryAttemptFromContext returns the Retry attempt that a request belongs to, or nil. It returns nil for an
-// idempotent request in a non-idempotent callback, so that such a request does not prevent a retry.
+// retryAttemptFromContext returns the Retry attempt that a request belongs to, or nil. It also
+// returns nil if the request is idempotent but the Retry callback is not. A commit by an idempotent
+// request therefore does not prevent a retry.
 func retryAttemptFromContext(ctx context.Context) *retryAttempt {
 	a, _ := ctx.Value(attemptKey{}).(*retryAttempt)
 	if a != nil && isIdempotent(ctx) && !a.idempotent {
@@ -109,7 +113,8 @@ func retryAttemptFromContext(ctx context.Context) *retryAttempt {
 	return a
 }
 
-// markCommitted records a possible commit in a and in all enclosing attempts. a may be nil.
+// markCommitted records a possible commit in this attempt and in all enclosing attempts. The
+// receiver may be nil.
 func (a *retryAttempt) markCommitted() {
 	for ; a != nil; a = a.enclosingAttempt {
 		a.committed.Store(true)

@@ -16,9 +16,9 @@ import (
 // Servers is a [Source] that queries read_only on the database servers. It does not depend on
 // Baton, and works with any other failover tool.
 //
-// It logs in with the DSN of the connector that polls it. A Source that wraps it must therefore
-// pass on the context that it receives, and should pass on Close. Without a connector its
-// methods return an error.
+// Servers logs in with the DSN of the connector that polls it, and receives that DSN through the
+// context. A Source that wraps Servers must therefore forward the context, and should forward calls
+// to Close. Without a connector, the methods of Servers return an error.
 type Servers struct {
 	// Addresses are all servers of the cluster, as host:port.
 	Addresses []string
@@ -40,8 +40,8 @@ var (
 
 type loginKey struct{}
 
-// withLogin returns a context that carries a connector's login to Servers, through any Source
-// that wraps it.
+// withLogin returns a context that carries a connector's login configuration. Servers reads the
+// configuration from the context, even if another Source wraps Servers.
 func withLogin(ctx context.Context, login *mysql.Config) context.Context {
 	return context.WithValue(ctx, loginKey{}, login)
 }
@@ -141,7 +141,7 @@ func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Durat
 	rows, err := db.QueryContext(ctx, "SHOW REPLICA STATUS")
 	const erParseError = 1064
 	var refused *mysql.MySQLError
-	if errors.As(err, &refused) && refused.Number == erParseError { // MySQL before 8.0.22 has only the old statement
+	if errors.As(err, &refused) && refused.Number == erParseError { // MySQL before 8.0.22 knows only SHOW SLAVE STATUS.
 		rows, err = db.QueryContext(ctx, "SHOW SLAVE STATUS")
 	}
 	if err != nil {
@@ -170,7 +170,7 @@ func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Durat
 	return 0, false, nil
 }
 
-// pollDB returns the cached connection that is used to poll a server.
+// pollDB returns the cached pool, with one connection, that is used to poll a server.
 func (s *Servers) pollDB(server string) (*sql.DB, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +179,7 @@ func (s *Servers) pollDB(server string) (*sql.DB, error) {
 	}
 
 	cfg := s.login.Clone()
-	cfg.Addr, cfg.DBName = server, "" // the database may not exist yet
+	cfg.Addr, cfg.DBName = server, "" // Select no database, because it may not exist yet.
 	cfg.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {

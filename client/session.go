@@ -15,12 +15,12 @@ type txStatus struct {
 	known, inTransaction, autocommit bool
 }
 
-// serverStatus returns the status flags of the last response on a connection.
+// serverStatus returns the transaction status flags of the last response on a connection.
 //
 // Only the server knows whether a procedure, a script or completion_type has left a transaction
-// open. The driver keeps the flags but does not export them, and MySQL has no variable for
-// them, so they are read by reflection. With a driver that lacks the field the status is
-// unknown, and nothing is resent.
+// open. The driver keeps the flags in an unexported field, and MySQL has no variable for them, so
+// they are read by reflection. If the driver lacks that field, the status is unknown and no request
+// is resent.
 func serverStatus(c driver.Conn) txStatus {
 	const serverStatusInTrans, serverStatusAutocommit = 1, 2
 	v := reflect.Indirect(reflect.ValueOf(c))
@@ -33,11 +33,11 @@ func serverStatus(c driver.Conn) txStatus {
 	return txStatus{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
 }
 
-// defersCommit reports whether it is certain that a write takes effect only at a later COMMIT: a
-// transaction is open, or autocommit is off.
+// defersCommit reports whether writes are known to take effect only at a later COMMIT. That is the
+// case if a transaction is open or autocommit is off.
 func (s txStatus) defersCommit() bool { return s.known && (s.inTransaction || !s.autocommit) }
 
-// isAutocommit reports whether it is certain that no transaction is open.
+// isAutocommit reports whether autocommit is known to be on, with no open transaction.
 func (s txStatus) isAutocommit() bool { return s.known && !s.defersCommit() }
 
 // session tracks the transaction state of one connection, and whether its requests may have
@@ -58,8 +58,8 @@ type transaction struct {
 	targets   map[string]bool // The tables and schemas that the transaction wrote to.
 }
 
-// request is an SQL statement with the transaction status and the Retry attempt at the time it was
-// sent.
+// request is an SQL statement, together with the transaction status and the Retry attempt that were
+// current when it was sent.
 type request struct {
 	statement
 	statusBefore txStatus
@@ -143,11 +143,12 @@ func (s *session) recordFailure(r request, err error) {
 	case r.statusBefore.isAutocommit():
 		s.recordSuccess(r, r.statusBefore)
 	case !rollsBackStatementOnly(err):
-		s.status = txStatus{} // the error may have ended the transaction, as a deadlock does
+		s.status = txStatus{} // The error may have ended the transaction, as a deadlock does.
 	}
 }
 
-// rollsBackStatementOnly reports whether err is a data, constraint or syntax error.
+// rollsBackStatementOnly reports whether err is a data, constraint or syntax error. These errors
+// roll back only the statement, not the transaction.
 func rollsBackStatementOnly(err error) bool {
 	var server *mysql.MySQLError
 	if !errors.As(err, &server) {

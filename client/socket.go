@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// trackedSocket is the TCP connection below the driver. It can be closed regardless of the driver's
-// state, and it counts the bytes sent.
+// trackedSocket is the TCP connection that the driver uses. It can be closed regardless of the
+// driver's state, and it counts the bytes sent.
 type trackedSocket struct {
 	*net.TCPConn
 	server     string
@@ -35,7 +35,7 @@ func (w *trackedSocket) Close() error {
 
 // socketSet holds all open sockets.
 type socketSet struct {
-	deadHostTimeout time.Duration // see Options.DeadHostTimeout
+	deadHostTimeout time.Duration // This is the value of Options.DeadHostTimeout.
 
 	mu      sync.Mutex
 	sockets map[*trackedSocket]bool
@@ -44,8 +44,8 @@ type socketSet struct {
 // maxKeepaliveProbes is the largest number of keepalive probes that Linux accepts.
 const maxKeepaliveProbes = 127
 
-// dial opens a socket. TCP detects a dead host through unacknowledged data while a request is sent,
-// and through keepalive probes otherwise.
+// dial opens a TCP connection that detects a dead host. While a request is being sent, TCP notices
+// that the data is not acknowledged. At other times, TCP uses keepalive probes.
 func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*trackedSocket, error) {
 	d := net.Dialer{Control: ws.setSocketOptions, KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: time.Second, Interval: time.Second, Count: min(int(ws.deadHostTimeout/time.Second)-1, maxKeepaliveProbes)}}

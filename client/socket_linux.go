@@ -9,7 +9,7 @@ import (
 )
 
 // setSocketOptions sets TCP_USER_TIMEOUT, so that the kernel closes a connection whose data is not
-// acknowledged. By default that takes about 15 minutes.
+// acknowledged. Without this option, the kernel waits about 15 minutes.
 func (ws *socketSet) setSocketOptions(_, _ string, c syscall.RawConn) error {
 	var set error
 	err := c.Control(func(fd uintptr) {

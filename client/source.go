@@ -37,8 +37,8 @@ func validateHostPort(s string) error {
 	return nil
 }
 
-// validateHosts checks that list is not empty and has no duplicates, and validates every entry with
-// each.
+// validateHosts checks that list is not empty and has no duplicates, and calls validateEntry for
+// every entry.
 func validateHosts(field string, list []string, each func(string) error) error {
 	if len(list) == 0 {
 		return fmt.Errorf("%s is empty: list all servers of the cluster", field)

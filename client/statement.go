@@ -14,24 +14,26 @@ const (
 	// multi-statement requests. Such a request can commit at any point, and can begin or end a
 	// transaction.
 	effectUnknown statementEffect = iota
-	// effectNone is a ping, or the preparation of a statement.
+	// effectNone is the effect of a ping, or of preparing a statement.
 	effectNone
-	// effectRead is a single statement that changes at most the session.
+	// effectRead is the effect of a single statement that changes no stored data. The statement may
+	// change the session.
 	effectRead
-	// effectWrite is a single statement that cannot commit an enclosing transaction. A
-	// read-only server rejects it as a whole.
+	// effectWrite is the effect of a single statement that can write but cannot commit an enclosing
+	// transaction. A read-only server rejects the whole statement.
 	effectWrite
-	// effectCommit commits the open transaction, if there is one, and writes nothing itself.
+	// effectCommit is the effect of a statement that commits the open transaction, if there is one,
+	// and writes nothing itself.
 	effectCommit
-	// effectRollback rolls the open transaction back.
+	// effectRollback is the effect of a statement that rolls back the open transaction.
 	effectRollback
 )
 
 // statement is the classification of a request's SQL text.
 type statement struct {
 	dataEffect statementEffect
-	// targets are the identifiers between the verb of a write statement and its values or
-	// conditions. They include the written tables and their schemas.
+	// targets are the identifiers between the first keyword of a write statement, such as INSERT,
+	// and its values or conditions. They include the written tables and their schemas.
 	targets []string
 }
 
@@ -55,7 +57,7 @@ func classifyStatement(query string, multi bool) statement {
 		result.dataEffect = effectCommit
 	case verb.matchesAny("BEGIN"):
 		if next := s.nextToken(); next.kind == tokenEnd || next.matchesAny("WORK") && s.nextToken().kind == tokenEnd {
-			result.dataEffect = effectCommit // Any other BEGIN starts a compound statement.
+			result.dataEffect = effectCommit // A BEGIN followed by other text starts a compound statement.
 		}
 	case verb.matchesAny("START"):
 		if s.nextToken().matchesAny("TRANSACTION") {
@@ -76,8 +78,8 @@ func classifyStatement(query string, multi bool) statement {
 	return result
 }
 
-// scanWriteTargets returns the identifiers between the verb of a write statement and its values or
-// conditions.
+// scanWriteTargets returns the identifiers between the first keyword of a write statement, such as
+// INSERT, and its values or conditions.
 func scanWriteTargets(s *scanner) (names []string) {
 	depth := 0
 	for t := s.nextToken(); t.kind != tokenEnd; t = s.nextToken() {
@@ -125,8 +127,8 @@ func classifyReadStatement(s *scanner, verb token) statement {
 	return result
 }
 
-// builtinNames are the keywords and common built-in functions that precede a parenthesis. Any other
-// name in that position is treated as a stored function.
+// builtinNames are the keywords and common built-in functions that can precede an opening
+// parenthesis. Any other name before an opening parenthesis is treated as a stored function.
 var builtinNames = strings.Fields(`SELECT FROM WHERE JOIN ON USING AND OR NOT IN EXISTS AS BY HAVING UNION ALL ANY DISTINCT
 	OVER WHEN THEN ELSE LIKE BETWEEN VALUES ROW INDEX KEY COUNT SUM MIN MAX AVG GROUP_CONCAT ROW_NUMBER COALESCE IF IFNULL
 	NULLIF CAST CONVERT CHAR DECIMAL CONCAT LOWER UPPER LENGTH SUBSTRING TRIM REPLACE ROUND ABS GREATEST LEAST NOW DATE
@@ -201,7 +203,8 @@ func (s *scanner) consumeToken(kind tokenKind, n int) token {
 	return t
 }
 
-// scanQuoted reads up to the closing quote. A doubled quote yields two tokens, which is harmless.
+// scanQuoted reads a quoted text up to the closing quote. A doubled quote inside the text splits it
+// into two tokens, which does not affect the classification.
 func (s *scanner) scanQuoted(kind tokenKind) token {
 	quote := s.remainingSQL[0]
 	for i := 1; i < len(s.remainingSQL); i++ {

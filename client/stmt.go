@@ -69,7 +69,7 @@ type driverRows interface {
 	driver.RowsColumnTypeScanType
 }
 
-// rows translates the errors that arrive while a response is read.
+// rows wraps the driver's rows, and translates the errors that arrive while they are read.
 type rows struct {
 	driverRows
 	conn      *conn
@@ -77,7 +77,8 @@ type rows struct {
 	failed    bool
 }
 
-// wrapRows wraps the result of a query, unless the query has failed with err.
+// wrapRows wraps the driver's result of a query in the type rows. If the query has failed with err,
+// it returns err instead.
 func (c *conn) wrapRows(found driver.Rows, statement io.Closer, err error) (driver.Rows, error) {
 	if err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func (r *rows) NextResultSet() error { return r.translateError(r.driverRows.Next
 func (r *rows) Close() error {
 	err := r.driverRows.Close()
 	if r.failed {
-		err = nil // an earlier error of this result was already returned to the caller
+		err = nil // The caller has already received an earlier error of this result.
 	}
 	if err = r.translateError(err); !r.failed {
 		r.conn.recordRequestSuccess()

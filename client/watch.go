@@ -6,7 +6,8 @@ import (
 )
 
 // fastPollPeriod is how long the source is polled at [fastPollInterval] while it reports no
-// primary. No failover or switchover should take longer, so the normal interval applies afterwards.
+// primary. A failover or switchover should finish within this period, so the normal interval
+// applies afterwards.
 const fastPollPeriod = 15 * time.Second
 
 // watchPrimary polls the source for the primary until ctx is done. When the primary changes, it
@@ -56,9 +57,9 @@ func (c *Connector) pollPrimary(ctx context.Context) (string, error) {
 	return c.options.Source.Primary(ctx)
 }
 
-// waitForNextPoll waits for pause or for an early poll request, and returns false if ctx is done.
-// After a request it still waits briefly, because a client that has hit a dead server immediately
-// hits it again.
+// waitForNextPoll waits until pause has passed or an early poll is requested. It returns false if
+// ctx is done. An early poll is still delayed briefly, because a client that fails on a dead server
+// fails again immediately and requests another poll.
 func (c *Connector) waitForNextPoll(ctx context.Context, pause time.Duration) bool {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()

@@ -12,12 +12,12 @@ import (
 )
 
 // Zone is a [Source] that queries the name servers in Baton's agents directly, bypassing DNS
-// caches. It needs the dns section in their configuration. It returns IP addresses, so with
-// verified TLS the servers' certificates must contain these.
+// caches. The agents' configuration must have a dns section. Zone returns IP addresses, so if TLS
+// certificates are verified, the servers' certificates must contain those addresses.
 type Zone struct {
-	// Name is the zone, as in dns.zone.
+	// Name is the DNS zone, as set in dns.zone in the agents' configuration.
 	Name string
-	// NameServers are the agents, as host:port.
+	// NameServers are the addresses of the agents' name servers, as host:port.
 	NameServers []string
 	// PrimaryLabel and ReplicasLabel are the values of dns.primary and dns.replicas. The defaults
 	// are "primary" and "replicas".
@@ -55,8 +55,9 @@ func (z *Zone) Replicas(ctx context.Context) ([]string, error) {
 	return z.resolveServers(ctx, cmp.Or(z.ReplicasLabel, "replicas"), nil)
 }
 
-// resolveServers returns the servers that a name resolves to, according to the name server that
-// responds first. An empty result counts as the error errIfEmpty, unless that is nil.
+// resolveServers returns the servers that a name resolves to, using the first successful response
+// of a name server. If errIfEmpty is not nil, an empty response counts as a failure with that
+// error.
 func (z *Zone) resolveServers(ctx context.Context, name string, errIfEmpty error) ([]string, error) {
 	return firstSuccess(ctx, &z.poller, z.NameServers, func(ctx context.Context, at string) ([]string, error) {
 		found, err := z.queryNameServer(ctx, at, name)
