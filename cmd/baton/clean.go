@@ -18,7 +18,7 @@ func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error)
 		return cli.CleanResult{}, err
 	}
 	for _, other := range all {
-		// An agent whose cluster is unknown may be using any of the resources.
+		// A running agent whose cluster name is unknown may be using any of the network resources.
 		if other.PID != 0 && (c.Cluster == "" || other.Name == c.Cluster || other.Name == "") {
 			return cli.CleanResult{}, cli.AgentRunningError(other)
 		}

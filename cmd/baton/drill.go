@@ -11,7 +11,7 @@ import (
 func runDrill(ctx context.Context, o cli.DrillOptions) (cli.DrillReport, error) {
 	r, err := drill.Run(ctx, drill.Options(o))
 	if r == nil {
-		return nil, err // a nil *Report would make a non-nil DrillReport interface
+		return nil, err // returning the nil *Report pointer would give the caller a non-nil interface value
 	}
 	return r, err
 }

@@ -1,7 +1,7 @@
 // Command baton provides automatic failover for MySQL and MariaDB clusters. See `baton --help`.
 //
-// It wires together packages that may not import each other: the command line, which has no access
-// to databases or the host's network, and the packages that do.
+// This package connects two groups of packages that may not import each other: the command-line
+// packages, and the packages that access databases or the host's network.
 package main
 
 import (
@@ -71,7 +71,7 @@ func runAgent(ctx context.Context, c *config.Config) error {
 	case isRemoved && hasStarted:
 		return cli.NodeRemovedError(err)
 	case isRemoved:
-		return cli.UsageErrorf("%w", err) // With exit code 1, systemd would restart the agent forever.
+		return cli.UsageErrorf("%w", err) // Exit as for a usage error: with exit code 1, systemd would restart the agent forever.
 	}
 	return err
 }
@@ -111,8 +111,9 @@ func newLogHandler(l config.Log, level slog.Leveler) slog.Handler {
 	return slog.NewTextHandler(os.Stderr, o)
 }
 
-// runStartupChecks runs the agent's startup checks. If there is no error, it logs the warnings;
-// otherwise the command reports all findings.
+// runStartupChecks runs the agent's startup checks and returns the findings. If no finding is an
+// error, it logs the warnings. Otherwise it logs nothing, because the calling command reports all
+// findings.
 func runStartupChecks(ctx context.Context, c *config.Config) config.Findings {
 	found := preflight.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {

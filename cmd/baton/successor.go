@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// restartExecutable is the executable from which this process was started. A package manager may have
-// replaced the file by the time it is executed again.
+// restartExecutable is the executable file from which this process was started, and which a restart
+// runs again. A package manager may have replaced the file with a new version by then.
 type restartExecutable struct{ program, config string }
 
 // findRestartExecutable returns the executable for an in-place restart, or nil if its path is unknown.
@@ -37,8 +37,8 @@ func findRestartExecutable(config string) agent.SuccessorBinary {
 // successorCheckTimeout limits how long the new executable may take to read the configuration.
 const successorCheckTimeout = 10 * time.Second
 
-// Check verifies that the new executable can read the configuration and that its embedded store can
-// use the current store's data.
+// Check verifies that the new executable can read the configuration, and that its embedded etcd
+// version can use the current etcd data.
 func (r restartExecutable) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, successorCheckTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func (r restartExecutable) Check(ctx context.Context) error {
 		return fmt.Errorf("run %s version: %w", r.program, err)
 	}
 	if next.Store == "" {
-		return nil // Baton's first release reports no etcd version; it uses the same etcd as the second release.
+		return nil // Only the first release reports no etcd version. Its etcd is that of the second release.
 	}
 	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
 		return fmt.Errorf("program %s is version %s: %w", r.program, next.Version, err)
