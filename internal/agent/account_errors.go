@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// setAccountError records that a server rejects one of Baton's accounts or its statement. An empty
-// reason clears the error. The operator must fix it: the server has responded, so the error is not
-// evidence of a server failure.
+// setAccountError records that a server rejects one of Baton's database accounts, or a statement
+// run by that account. An empty reason clears the error. The operator must fix such an error. It is
+// not evidence of a server failure, because the server has responded.
 func (l *loop) setAccountError(operation, why string) {
 	if l.accountErrors == nil {
 		l.accountErrors = map[string]string{}

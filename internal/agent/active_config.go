@@ -7,8 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// activeConfig is the configuration that the agent currently runs with. Options.Config is the
-// configuration at startup, and remains valid for everything that cannot change at run time.
+// activeConfig is the configuration that the agent currently runs with, including reloaded changes.
+// Options.Config is the configuration at startup, and remains valid for all settings that cannot
+// change at run time.
 type activeConfig struct {
 	config    *config.Config
 	passwords config.Passwords
@@ -20,8 +21,8 @@ func (a *Agent) activeConfig() *activeConfig { return a.runningConfig.Load() }
 // currentConfig returns the active configuration without its passwords.
 func (a *Agent) currentConfig() *config.Config { return a.activeConfig().config }
 
-// activateConfig makes c the active configuration. No component is notified, because each one reads
-// a value when it needs it.
+// activateConfig makes c the active configuration. It notifies no component, because components
+// read the active configuration whenever they need a value.
 func (a *Agent) activateConfig(c *config.Config) error {
 	passwords, findings := c.Passwords()
 	if err := findings.Err(); err != nil {
@@ -49,9 +50,10 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 		a.Reloaded(next)
 	}
 
-	// Passwords are reloaded even if no key changed, because their files may have changed.
+	// The passwords are reloaded even if no configuration key changed, because the password files
+	// may have changed.
 	select {
-	case <-a.watcherUpdates: // discard an update that has not been received yet
+	case <-a.watcherUpdates: // discard the previous watchers if watchNodes has not received them yet
 	default:
 	}
 	a.watcherUpdates <- watchers
@@ -63,7 +65,8 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	})
 }
 
-// watchNodes runs the watchers of the other nodes, and replaces them after every reload.
+// watchNodes runs the goroutines that probe the other nodes, and replaces them after every
+// configuration reload.
 func (a *Agent) watchNodes(ctx context.Context) {
 	all := a.watchers
 	for ctx.Err() == nil {

@@ -1,6 +1,6 @@
-// Package agent runs one node and connects the pure decision core to the store, the database server
-// and the kernel. It observes the cluster, updates the cluster record by compare-and-swap, and
-// executes the steps for its own host.
+// Package agent runs one node. It connects Baton's decision logic, which does no I/O, to the store,
+// the database server and the kernel. It observes the cluster, updates the cluster record by
+// compare-and-swap, and executes the steps for its own host.
 //
 // The agent makes no decisions itself: package decide computes the next cluster record, and package
 // reconcile computes the steps for this host. Two rules must always hold: the main loop never waits
@@ -44,19 +44,20 @@ type Options struct {
 	Config *config.Config
 	Build  string // Baton's version, used only for display
 	Log    *slog.Logger
-	// CheckPrerequisites returns the problems that would prevent an active agent from starting on
-	// this host. It is called periodically in observe mode. It may be nil.
+	// CheckPrerequisites returns the problems that would prevent the agent from starting in active
+	// mode on this host. It is called periodically in observe mode. It may be nil.
 	CheckPrerequisites func(context.Context) []string
-	// Successor is the program that can replace this process in place. If nil, in-place restarts
-	// are not possible.
+	// Successor is the executable that replaces this process when the agent restarts itself. If it
+	// is nil, the agent cannot restart itself.
 	Successor SuccessorBinary
-	// UpdateAccounts updates database accounts when nodes change. If nil, the operator must do so.
+	// UpdateAccounts updates the database accounts when nodes are added or removed. If it is nil,
+	// the operator must update them.
 	UpdateAccounts membership.AccountUpdater
-	// FailpointFile is used by tests: the file names the point at which this agent kills itself. If
-	// empty, failpoints are disabled.
+	// FailpointFile is used only by tests. The file's content names the point at which this agent
+	// kills itself (see failpoints). If FailpointFile is empty, failpoints are disabled.
 	FailpointFile string
-	// Wall reads the wall clock. It is used for display and for the limits on automatic failovers,
-	// where the nodes agree on a common time. If nil, time.Now is used.
+	// Wall reads the wall clock. It is used for display, and for the rate limits on automatic
+	// failovers, which need a time that all nodes share. If it is nil, time.Now is used.
 	Wall func() time.Time
 	// Ready is called once the firewall gate is installed and the API server is running, before the
 	// agent joins the store.
@@ -84,7 +85,7 @@ type Agent struct {
 	voter            *leaseVoter
 	peerConns        *peerConns
 	heartbeat        atomic.Pointer[node.Heartbeat] // latest heartbeat built by the main loop
-	storeMu          sync.Mutex                     // guards store: the API starts before store is set
+	storeMu          sync.Mutex                     // guards the field store, which API requests may read before it is set
 	store            *storeClient
 	host             *hostComponents
 	listener         net.Listener
@@ -117,7 +118,7 @@ func Run(ctx context.Context, o Options) error {
 // newIncarnationID returns a random ID for one run of an agent.
 func newIncarnationID() string {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // rand.Read never returns an error
 	return hex.EncodeToString(b[:])
 }
 
@@ -229,8 +230,8 @@ func (a *Agent) newLoop(m persistentState) *loop {
 // postEvent sends an event to the main loop.
 func (a *Agent) postEvent(e event) { a.events <- e }
 
-// tryPostEvent is like postEvent, but drops the event if the queue is full. Use it for events that
-// are repeated soon.
+// tryPostEvent is like postEvent, but drops the event if the queue is full. Use it only for events
+// that will soon be sent again.
 func (a *Agent) tryPostEvent(e event) {
 	select {
 	case a.events <- e:
@@ -257,8 +258,9 @@ func (a *Agent) onRecordCASResult(s recordCASRequest, rev cluster.Revision, err 
 	a.postEvent(func(l *loop) { l.onRecordWrittenByThisNode(s, rev) })
 }
 
-// onRecordWrittenByThisNode applies this node's own write before the watch reports it. The same transaction
-// has deleted the completed requests; if they stayed in the cache, the node would execute them again.
+// onRecordWrittenByThisNode updates the cache after this node has written the cluster record,
+// without waiting for the store's watch event. It also removes the completed requests, which the
+// same store transaction deleted. Otherwise the node would execute those requests again.
 func (l *loop) onRecordWrittenByThisNode(s recordCASRequest, rev cluster.Revision) {
 	for _, id := range s.completedRequests {
 		delete(l.Cache.Requests, id)
@@ -279,7 +281,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.serveHTTP(work, listenRetryInterval) })
 	a.startGoroutine(func() { a.serveDNS(work, listenRetryInterval) })
 	if a.Ready != nil {
-		a.Ready() // the firewall gate is closed and the API is up, so the database server may start
+		a.Ready() // the firewall blocks clients and the API is up, so the database server may start
 	}
 	if err := a.joinStore(ctx); err != nil {
 		stop()
@@ -342,7 +344,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.goroutines.Wait()
 	end, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	a.history.save(end) // no other node has the timeline events of this node's final switchover
+	a.history.save(end) // save now: only this node has its timeline events of the final switchover
 	err := context.Cause(ctx)
 	if errors.Is(err, context.Canceled) {
 		err = nil // a requested stop is not an error
@@ -350,7 +352,7 @@ func (a *Agent) run(ctx context.Context) error {
 	return errors.Join(err, a.store.close(end), a.host.close(end))
 }
 
-// joinStore starts this node's member of the store, or connects to an external store, and creates
+// joinStore starts this node's embedded etcd member, or connects to an external etcd, and creates
 // the main loop. On the first start of a cluster, it waits for all nodes.
 func (a *Agent) joinStore(ctx context.Context) error {
 	if err := a.recovery.LeaveOldStore(ctx); err != nil {

@@ -40,14 +40,15 @@ func (a *Agent) newAPIServer() *server.Server {
 		Now: a.Wall, Log: a.Log})
 }
 
-// apiAgent implements server.Agent. Requests about nodes and store members go to package membership.
+// apiAgent implements server.Agent by combining Agent with membership.Manager, which handles the
+// requests about nodes and etcd members.
 type apiAgent struct {
 	*Agent
 	*membership.Manager
 }
 
-// sharedKVStore implements auth.DocumentStore, the small key-value entries that all agents share through
-// the store. Its methods fail until this node has joined the store.
+// sharedKVStore gives access to the small key-value entries that all agents share through the
+// store. It implements auth.DocumentStore. Its methods fail until this node has joined the store.
 type sharedKVStore struct{ *Agent }
 
 // withStore runs a store operation with the timeout for API requests.
@@ -75,8 +76,8 @@ func (n sharedKVStore) PutDocument(ctx context.Context, kind, name string, value
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutDocument(ctx, kind, name, value, keep) })
 }
 
-// DeleteDocumentIfPresent deletes a shared authentication entry from the store. If several callers claim the same
-// entry, only the first succeeds.
+// DeleteDocumentIfPresent deletes a shared authentication entry from the store. If several callers
+// try to delete the same entry, only the first succeeds.
 func (n sharedKVStore) DeleteDocumentIfPresent(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteDocumentIfPresent(ctx, kind, name) })
 }
@@ -89,7 +90,7 @@ func (n sharedKVStore) DeleteDocument(ctx context.Context, kind, name string) er
 // apiStoreTimeout is how long an API request waits for the store to respond.
 const apiStoreTimeout = 3 * time.Second
 
-// Submit writes a request into the store. It implements server.Agent.
+// Submit writes a request, such as one for a switchover, to the store. It implements server.Agent.
 func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in observe mode and does not submit requests: use another node")
@@ -104,7 +105,7 @@ func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	return err
 }
 
-// RefuseRequest implements server.Agent.
+// RefuseRequest marks a pending request in the store as refused. It implements server.Agent.
 func (a *Agent) RefuseRequest(ctx context.Context, q cluster.Request) error {
 	s, err := a.joinedStore()
 	if err != nil {
@@ -128,7 +129,8 @@ func (a *Agent) joinedStore() (*storeClient, error) {
 	return a.store, nil
 }
 
-// NodeTimelines implements server.Agent.
+// NodeTimelines reads the timeline events that all nodes have saved in the store. It implements
+// server.Agent.
 func (a *Agent) NodeTimelines(ctx context.Context) ([]timeline.NodePart, error) {
 	s, err := a.joinedStore()
 	if err != nil {
@@ -149,7 +151,7 @@ func (a *Agent) DeleteRequest(ctx context.Context, id string) error {
 }
 
 // After a failover or switchover, nodes may add timeline events to the history for as long as
-// historyUpdateWindow. Outside that window, the agent reads the history only every
+// historyUpdateWindow. The agent reads the history often during that time, and otherwise only every
 // historyRefreshInterval.
 const (
 	historyUpdateWindow    = 30 * time.Second
@@ -161,8 +163,8 @@ const (
 const externalStorePollInterval = 15 * time.Second
 
 // pollStoreStatus periodically reads the store's status, such as its leader, and the last failover
-// or switchover. The latter requires reading the whole history, so it is read often only while
-// nodes may still add to it.
+// or switchover. Finding the last failover or switchover requires reading the whole history. The
+// history is therefore read often only while nodes may still add events to it.
 func (a *Agent) pollStoreStatus(ctx context.Context) {
 	var epoch cluster.Epoch
 	var updatesUntil, read, polledAt cluster.Instant
@@ -207,12 +209,12 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 	})
 }
 
-// timelineCompleteAfter is the time after a failover or switchover by which all nodes have saved
-// their timeline events. The nodes save them twice per second.
+// timelineCompleteAfter is how long after a failover or switchover all nodes can be expected to
+// have saved their timeline events. The nodes save them twice per second.
 const timelineCompleteAfter = time.Second
 
 // lastOutage returns how long writes were unavailable in the failover or switchover that started
-// the current epoch. It returns nil until the history is complete.
+// the current epoch. It returns nil until all nodes have saved their timeline events.
 func (l *loop) lastOutage() *time.Duration {
 	if s := l.lastPrimaryChange; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
 		l.lastPrimaryChangeReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
@@ -222,8 +224,9 @@ func (l *loop) lastOutage() *time.Duration {
 	return nil
 }
 
-// storeDegradedDetail describes how many store members are healthy. It returns "" if all are, or if
-// the status is unknown; this node's renewals then show any problem.
+// storeDegradedDetail describes how many store members are healthy. It returns "" if all members
+// are healthy or the status is unknown. If the status is unknown, a store problem shows in this
+// node's lease renewals instead.
 func storeDegradedDetail(status api.StoreStatus) string {
 	if status.Members == 0 || status.Healthy >= status.Members {
 		return ""

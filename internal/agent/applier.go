@@ -29,22 +29,24 @@ const (
 	relayScanTimeLimit = 100 * time.Millisecond
 )
 
-// applierMonitor connects the observer, which notices that the applier stays in one transaction, with
-// the goroutine that then samples it. A replica that keeps up is never sampled.
+// applierMonitor passes the server's state from the observer to the goroutine that samples the
+// replication applier. It wakes that goroutine when the applier stays in one transaction. A replica
+// without lag is never sampled.
 type applierMonitor struct {
 	self cluster.NodeName
 	wake chan struct{}
 
 	mu                sync.Mutex
 	server            cluster.ServerFact // latest observed state of the database server
-	transactionSeenAt cluster.Instant    // when this transaction was first seen; 0 if the applier is idle
+	transactionSeenAt cluster.Instant    // when the applier's current transaction was first seen; 0 if it is idle
 	isLongRunning     bool               // the transaction has run long enough to be sampled
 	longTransaction   cluster.LongTransaction
 }
 
-// addApplierState saves the observed server state s and adds to it what is known about the
-// applier's current transaction. If a promotion or a commit is waiting for this server, a
-// transaction that is still being received also counts.
+// addApplierState saves the observed server state s, and adds to s what is known about the
+// replication applier's current transaction. Normally only a completely received transaction is
+// tracked. If a promotion or a commit is waiting for this server, a partly received one is tracked
+// too.
 func (w *applierMonitor) addApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -75,8 +77,8 @@ func (w *applierMonitor) latestServerState() (cluster.ServerFact, cluster.Instan
 	return w.server, w.transactionSeenAt
 }
 
-// setLongTransaction stores the description of the transaction that began at since, unless that
-// transaction has ended.
+// setLongTransaction stores the description of the applier's transaction that was first seen at the
+// time since. It does nothing if that transaction has ended.
 func (w *applierMonitor) setLongTransaction(since cluster.Instant, t cluster.LongTransaction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -85,12 +87,14 @@ func (w *applierMonitor) setLongTransaction(since cluster.Instant, t cluster.Lon
 	}
 }
 
-// isAckMemberNotYetRepointed reports whether this server is in the ack set and does not replicate from the primary yet.
+// isAckMemberNotYetRepointed reports whether this server is one of the primary's semi-sync replicas
+// (the ack set) but does not replicate from the primary yet.
 func isAckMemberNotYetRepointed(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
 	return r.HasPrimary() && slices.Contains(r.CurrentAckQuorum().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
 
-// isPromotionWaitingForApplier reports whether a promotion waits for this server to apply what it has received.
+// isPromotionWaitingForApplier reports whether the promotion of a new primary is waiting for this
+// server to apply its relay log.
 func isPromotionWaitingForApplier(self cluster.NodeName, r cluster.Record, s cluster.ServerFact) bool {
 	return r.Phase == cluster.PhasePromoting && (r.Primary == self || r.Source == self) && !s.Executed.Contains(r.Required)
 }
@@ -108,8 +112,9 @@ func (h *databaseHost) reportApplierProgress(ctx context.Context, a *Agent) {
 	}
 }
 
-// sampleTransaction samples the applier until its position changes. During a promotion it also
-// reports progress: without that the candidate would count as stalled.
+// sampleTransaction samples the replication applier until its position changes. During a promotion
+// it also reports the applier's progress, so that the candidate for primary is not considered
+// stalled.
 func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latestServerState()
 	if since == 0 {
@@ -125,7 +130,7 @@ func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 			return
 		}
 		interval := min(a.activeConfig().settings.PromoteStallTimeout/minApplierSamples, applierSampleInterval)
-		if !started { // delay the first sample: it could slow a short transaction that clients wait for
+		if !started { // delay the first sample: sampling could slow a short transaction while clients wait
 			started = true
 			next.Reset(interval / 5)
 			continue

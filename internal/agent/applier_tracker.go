@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// An applier counts as working if its threads use at least this much CPU time or disk I/O
-	// within applierWorkWindow. A thread that waits for a lock uses less.
+	// The replication applier counts as working if, within applierWorkWindow, its threads use at
+	// least applierMinimumCPU of CPU time or applierMinimumIO bytes of disk I/O. A thread that
+	// waits for a lock uses less.
 	applierMinimumCPU = 25 * time.Millisecond
 	applierMinimumIO  = 256 << 10
 	applierWorkWindow = 2 * time.Second
@@ -43,9 +44,9 @@ type transactionTracker struct {
 	state          cluster.ApplierState
 }
 
-// addSample records a sample and the transaction as read from the relay log. It reports whether the
-// applier has made progress since the last reported progress. The returned description is zero
-// until the state is known.
+// addSample records a sample of the applier; logged is the transaction as read from the relay log.
+// It returns a description of the transaction, and whether the applier has made new progress. The
+// description is the zero value until the applier's state is known.
 func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
 	if len(t.samples) == 0 {
 		t.samples, t.lastProgressAt = append(t.samples, s), s.at
@@ -55,7 +56,7 @@ func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transact
 	last := t.samples[len(t.samples)-1]
 	progressed = s.Rows != last.Rows || t.hasApplierUsedResources(s, logged)
 	switch {
-	case progressed && logged.RebuildsTable: // during a table rebuild, only data dictionary rows are counted
+	case progressed && logged.RebuildsTable: // during a table rebuild, the row count covers only data dictionary rows
 		t.state = cluster.ApplierStatement
 	case s.Rows < last.Rows && s.Rows > 0:
 		t.state = cluster.ApplierRollback
@@ -87,8 +88,8 @@ func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transact
 	return current, progressed
 }
 
-// hasApplierUsedResources reports whether the applier did work that changes no row count, such as DDL, a
-// table scan or a commit.
+// hasApplierUsedResources reports whether the applier has used enough CPU time or disk I/O to count
+// as working. This detects work that changes no row count, such as DDL, a table scan or a commit.
 func (t *transactionTracker) hasApplierUsedResources(s applierSample, logged relaylog.Transaction) bool {
 	base := t.samples[len(t.samples)-1]
 	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.lastProgressAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {

@@ -11,16 +11,18 @@ import (
 )
 
 const (
-	// logReadProgressWindow is how long the primary counts as scanning its binary log after a
-	// binlog dump thread last advanced.
+	// logReadProgressWindow is how long after the last progress of a binlog dump thread the primary
+	// still counts as searching its binary log.
 	logReadProgressWindow = time.Second
-	// logSearchNetTimeout is a receiver's network timeout while its source searches the binary log.
+	// logSearchNetTimeout is the network timeout of a replica's I/O thread while the source
+	// searches its binary log for the replica's position.
 	logSearchNetTimeout = time.Minute
 )
 
-// watchBinlogPositionSearch handles the period in which a primary reads its binary log up to a reconnected
-// replica's position and sends nothing. The primary reports its progress, so that the replica stays
-// in the ack set. The replica extends its network timeout, because a timeout would restart the
+// watchBinlogPositionSearch handles the period after a replica reconnects, in which the primary
+// searches its binary log for the replica's position and sends no events. On the primary, it
+// reports the progress of the search, so that the replica stays in the ack set (the semi-sync
+// replicas). On the replica, it extends the network timeout, because a timeout would restart the
 // search.
 func (h *databaseHost) watchBinlogPositionSearch(ctx context.Context, a *Agent) {
 	self := a.Config.Node

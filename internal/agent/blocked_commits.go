@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// commitProgress detects commits that wait for an acknowledgement in a hung server. The zero value
-// is ready to use.
+// commitProgress detects commits that are stuck waiting for a semi-sync acknowledgement while the
+// server is hung. The zero value is ready to use.
 type commitProgress struct {
 	blockedSince cluster.Instant
 }
@@ -25,8 +25,9 @@ func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
 	}
 }
 
-// describeBlockedCommits returns a description if commits in a hung server have made no progress for limit, or ""
-// otherwise. The agent cannot release such commits, because it cannot read the server's position.
+// describeBlockedCommits describes the problem if commits in a hung server have made no progress
+// for at least limit. Otherwise it returns "". The agent cannot unblock those commits, because it
+// cannot read the server's GTID position.
 func (p *commitProgress) describeBlockedCommits(now cluster.Instant, limit time.Duration) string {
 	if p.blockedSince == 0 || now.Sub(p.blockedSince) < limit {
 		return ""

@@ -14,18 +14,18 @@ import (
 // blockerPollInterval is how often the server of the next primary is checked for blocking sessions.
 const blockerPollInterval = 200 * time.Millisecond
 
-// blockingSessionKiller kills the sessions that prevent this host's server from accepting writes while the
-// cluster waits for it. Examples are a backup's lock, a report, or a client that hangs in a
-// transaction. Such sessions are acceptable on a replica, but must not leave the cluster without a
-// primary.
+// blockingSessionKiller kills the sessions that prevent this host's server from accepting writes
+// while the cluster waits for that server. Examples are a backup that holds a lock, a reporting
+// query, or a client that hangs in a transaction. Such sessions are acceptable on a replica, but
+// must not leave the cluster without a primary.
 type blockingSessionKiller struct {
 	isClusterWaiting  func() bool
-	killAfter         func() time.Duration // wait before sessions are killed; 0 disables killing
+	killAfter         func() time.Duration // delay before blocking sessions are killed; 0 disables killing
 	findBlockers      func(ctx context.Context, all bool) (db.BlockingSessions, error)
 	killSession       func(ctx context.Context, thread uint64) error
 	recordEvent       func(timeline.Step, timeline.Outcome, string)
 	log               *slog.Logger
-	blockedSince      cluster.Instant // since when sessions have blocked the server; 0 if none does
+	blockedSince      cluster.Instant // when sessions began to block the server; 0 if none blocks it
 	hasKilledSessions bool            // sessions were killed, but the server is still blocked
 }
 
@@ -41,8 +41,10 @@ func newBlockingSessionKiller(h *databaseHost, a *Agent) *blockingSessionKiller 
 }
 
 // isClusterWaitingForNode reports whether the cluster has no writable primary and is waiting for
-// this server. The server must either start its epoch, apply the transactions that the candidate
-// fetches from it, or make its election promise.
+// this server. That happens in three cases:
+//   - This server is the new primary and has not committed its first transaction yet.
+//   - This server must apply transactions that the new primary needs.
+//   - This node has not voted in the election yet.
 func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
 	switch r.Phase {
 	case cluster.PhasePromoting:
@@ -63,7 +65,8 @@ func (c *blockingSessionKiller) run(ctx context.Context) {
 	})
 }
 
-// poll checks once for blocking sessions, and kills them if the server has been blocked for limit.
+// poll checks once for blocking sessions, and kills them if the server has been blocked for at
+// least limit.
 func (c *blockingSessionKiller) poll(ctx context.Context, now cluster.Instant, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

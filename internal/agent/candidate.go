@@ -11,7 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/probe"
 )
 
-// candidatePositionReader reads the position of a switchover's candidate with the probe account.
+// candidatePositionReader reads the GTID position of a switchover's candidate. It logs in with the
+// account that Baton uses for health probes.
 type candidatePositionReader struct{ *probe.GTIDPositionReader }
 
 func (a *Agent) newCandidatePositionReader(n cluster.NodeName) executor.ReplicaPositionReader {
@@ -21,7 +22,8 @@ func (a *Agent) newCandidatePositionReader(n cluster.NodeName) executor.ReplicaP
 	return candidatePositionReader{probe.NewGTIDPositionReader(target, server.Flavor)}
 }
 
-// Executed implements executor.ReplicaPositionReader.
+// Executed returns the GTIDs that the candidate has applied. It implements
+// executor.ReplicaPositionReader.
 func (c candidatePositionReader) Executed(ctx context.Context) (gtid.Set, error) {
 	position, r := c.Read(ctx)
 	switch {

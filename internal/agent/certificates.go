@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// watchCertificates loads replaced certificate files, and raises a condition before a certificate
-// expires. It runs until ctx is cancelled.
+// watchCertificates reloads the certificate files, which the operator may have replaced, and shows
+// a warning before a certificate expires. It runs until ctx is cancelled.
 func (a *Agent) watchCertificates(ctx context.Context) {
 	clock.RunEvery(ctx, time.Minute, func() {
 		a.certificates.Reload()
@@ -26,8 +26,8 @@ func (a *Agent) reportCertificateExpiry() {
 	a.tryPostEvent(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, warning) })
 }
 
-// certificateManager returns the component behind `baton certificate`, or nil if the nodes have no
-// certificates.
+// certificateManager returns the component that implements `baton certificate`, or nil if the nodes
+// have no certificates.
 func (a *Agent) certificateManager() server.CertificateManager {
 	if !a.Config.HasPeerTLS() {
 		return nil
@@ -35,8 +35,8 @@ func (a *Agent) certificateManager() server.CertificateManager {
 	return a.certificates
 }
 
-// storeCAFile returns the file with the CAs that the embedded store trusts. etcd reads it only at
-// startup, so it must remain valid after a renewal of the CA certificate.
+// storeCAFile returns the file with the CAs that the embedded etcd trusts. etcd reads the file only
+// at startup, so its content must remain valid after a renewal of the CA certificate.
 func (a *Agent) storeCAFile() string {
 	file := filepath.Join(a.Config.StateDir(), "trusted-ca.pem")
 	trusted, err := pki.ReadTrustedCAs(a.Config.TLS.CA)

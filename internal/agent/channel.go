@@ -26,8 +26,8 @@ import (
 // channelState is what the agent stores about its server's replication channel.
 type channelState struct {
 	channel.TLSState
-	// Password is a digest of the password that Baton last set on the channel, because the server
-	// does not show it. It is empty if unknown.
+	// Password is a digest of the password that Baton last set on the replication channel. It is
+	// stored because the server does not show the password. It is empty if unknown.
 	Password string `json:"password,omitempty"`
 	// Names maps the host names in the servers' certificates to their nodes.
 	Names map[string]cluster.NodeName `json:"names,omitempty"`
@@ -42,12 +42,13 @@ func passwordDigest(password string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// tlsRetryInterval is the delay before TLS options that failed are tried again, unless the
-// configuration is reloaded or a server's TLS support changes. Each attempt interrupts replication.
+// tlsRetryInterval is the delay before failed TLS options are tried again. The delay is long
+// because each attempt interrupts replication. It ends early if the configuration is reloaded or a
+// server's TLS support changes.
 const tlsRetryInterval = 10 * time.Minute
 
-// channelManager provides the connection settings of this server's replication channel, and
-// reports when the channel differs from them. Package channel decides on the TLS options.
+// channelManager provides the connection settings that this server's replication channel should
+// have, and reports when its actual settings differ. Package channel decides on the TLS options.
 type channelManager struct {
 	agent     *Agent
 	server    db.ConnectivityChecker
@@ -121,7 +122,7 @@ func (m *channelManager) tlsPolicy() channel.TLSPolicy {
 	return channel.TLSPolicy{TLS: r.TLS, CA: r.CA}
 }
 
-// wasEncrypted reports whether this server's channel has worked with TLS.
+// wasEncrypted reports whether this server's replication channel has worked with TLS.
 func (m *channelManager) wasEncrypted() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -166,15 +167,16 @@ func (m *channelManager) prepareSource(n cluster.NodeName) db.Source {
 	return s
 }
 
-// desiredSource returns the settings that the channel should have with n as its source.
+// desiredSource returns the settings that the replication channel should have with node n as its
+// source.
 func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
 	c := m.agent.Config
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
-	if !m.observedServer.Replica.Denied { // if the source denies the login, check only its TLS support
+	if !m.observedServer.Replica.Denied { // if the source denies the login, ignore the TLS support of the other servers
 		for _, node := range c.Nodes {
 			support := facts[node.Name].Server.Connection.Support
 			if support == cluster.TLSUnknown && m.observedServer.Replica.Receiver {
-				support = cluster.TLSNone // enabling TLS is permanent, so wait until every server's support is known
+				support = cluster.TLSNone // TLS cannot be disabled again, so wait until every server's TLS support is known
 			}
 			if node.Role == cluster.DataRole && !node.Never {
 				supports = append(supports, support)
@@ -194,9 +196,9 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 	return s
 }
 
-// minimumTLS returns the TLS options below which the channel must not fall. These are the options
-// that the channel had when Baton found it. If this server has no channel and never had an
-// encrypted one, they are the options of the other nodes.
+// minimumTLS returns the weakest TLS options that the replication channel may use. These are the
+// options that the channel had when Baton first saw it. If this server has no channel and never had
+// an encrypted one, the strictest options of the other nodes are used.
 func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
 	found := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted}
 	if found.BaselineTLS.Enabled || m.observedServer.Replica.Source != "" {
@@ -214,9 +216,9 @@ func (m *channelManager) peerConnections(facts map[cluster.NodeName]cluster.Fact
 	return all
 }
 
-// withLocalTLSFiles adapts another node's TLS options to this host: files that are missing here are
-// replaced by those of the local server. A missing CA without a replacement is kept, so that the
-// channel fails instead of skipping verification.
+// withLocalTLSFiles adapts another node's TLS options to this host. It replaces files that do not
+// exist on this host with the local server's files. If the CA file is missing and the local server
+// has none, the path is kept, so that replication fails instead of skipping verification.
 func withLocalTLSFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 	isMissing := func(path string) bool {
 		if !filepath.IsAbs(path) {
@@ -234,7 +236,8 @@ func withLocalTLSFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 	return t
 }
 
-// observe records an observation of the server and returns the state of its channel.
+// observe records the server's observed state, and returns the TLS and login state of its
+// replication channel.
 func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	facts := m.nodeFacts()
 	m.mu.Lock()
@@ -258,8 +261,8 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	return f
 }
 
-// deniedRetryInterval is the delay before the same settings are applied again to a channel that the
-// source still rejects.
+// deniedRetryInterval is how long the agent waits before it sets the same settings again on a
+// replication channel whose login the source still rejects.
 const deniedRetryInterval = 5 * time.Second
 
 // detectSettingsDrift returns the desired settings of the replication channel, and whether the running
@@ -279,8 +282,8 @@ func sameLogin(a, b db.Source) bool {
 	return a.Node == b.Node && a.Account == b.Account && a.TLS == b.TLS
 }
 
-// tlsProblems returns the detail of the condition ReplicationTLS, and why this server should
-// not become the primary.
+// tlsProblems returns the detail text of the ReplicationTLS condition, and the reason why TLS makes
+// this server unfit to become the primary. Each is empty if there is no such problem.
 func (m *channelManager) tlsProblems(facts map[cluster.NodeName]cluster.Fact) (problem, unfit string) {
 	var all []string
 	policy, r := m.tlsPolicy(), m.observedServer.Replica

@@ -17,7 +17,7 @@ import (
 // Intervals and timeouts of the channelManager's checks.
 const (
 	channelPollInterval      = 200 * time.Millisecond
-	certificateCheckInterval = 10 * time.Second // a server can load another certificate without a restart
+	certificateCheckInterval = 10 * time.Second // repeated because a server can load a new certificate without a restart
 	maxLoginRetryDelay       = time.Minute
 	channelCallTimeout       = 3 * time.Second
 )
@@ -85,10 +85,10 @@ func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certi
 	return c, nil
 }
 
-// watchSettingsDrift tries to log in to the source with the desired settings whenever the channel differs
-// from them. The channel is repaired only after a successful login: during a password rotation the
-// source may still have the old password, which the channel must keep. It runs until ctx is
-// cancelled.
+// watchSettingsDrift runs until ctx is cancelled. Whenever the replication channel's settings
+// differ from the desired ones, it tries to log in to the source with the desired settings. The
+// channel is changed only after that login has succeeded. The reason is that, during a password
+// rotation, the source may still have the old password.
 func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 	var tried db.Source
 	var fingerprint, refusal string
@@ -136,8 +136,8 @@ func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 	m.saveState()
 }
 
-// loginRetryKey returns a string that changes whenever a failed login or failed TLS options
-// should be tried again.
+// loginRetryKey returns a summary of the state that affects the login to the source. When the
+// string changes, a failed login and failed TLS options are tried again.
 func (m *channelManager) loginRetryKey(facts map[cluster.NodeName]cluster.Fact) string {
 	r := m.observedServer.Replica
 	text := fmt.Sprintf("%p %s %t", m.agent.activeConfig(), facts[r.Source].Agent, r.Denied)

@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// newClientConnectionLedger creates the ledger of client connections, or returns nil if no connections are
-// tracked.
+// newClientConnectionLedger creates the tracker of client connections, or returns nil if no
+// connections are tracked.
 func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.ConnectionTracker {
 	services := serviceAddresses(c)
 	if len(services) == 0 || c.Conns.Limit == 0 {
@@ -33,8 +33,9 @@ func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Connectio
 	return clientconn.NewConnectionTracker(o)
 }
 
-// serviceAddresses returns the addresses and ports that move to this node with the primary role. Clients
-// of a node's own address cannot be reset after a failover, because that address is lost with its host.
+// serviceAddresses returns the VIPs, with their client ports, that this node binds when it is the
+// primary. The node's own address is left out: it is lost with the host, so connections to it
+// cannot be reset after a failover.
 func serviceAddresses(c *config.Config) []netip.AddrPort {
 	var all []netip.AddrPort
 	for _, a := range c.AddressesOf(c.Node) {
@@ -45,7 +46,8 @@ func serviceAddresses(c *config.Config) []netip.AddrPort {
 	return all
 }
 
-// ConnectionTable implements server.Agent.
+// ConnectionTable returns the primary's client connections as far as this node knows them. It
+// implements server.Agent.
 func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	l := api.ConnectionTable{Connections: []api.Connection{}}
 	k := a.host.clientLedger

@@ -21,13 +21,14 @@ import (
 
 const (
 	commitDelayFile = "commit-delay.json"
-	// commitDelayTimeout limits one change of the group commit delay. It is also the time between
-	// attempts to restore the original delay.
+	// commitDelayTimeout is the time limit for one change of the group commit delay. It is also the
+	// time between attempts to restore the original delay.
 	commitDelayTimeout = 2 * time.Second
 )
 
-// commitDelay throttles writers before a switchover, using the server's group commit delay. It
-// saves the operator's values before it changes them, so that the next agent can restore them.
+// commitDelay slows down writers before a switchover by raising the server's group commit delay. It
+// first saves the operator's settings to disk, so that they can be restored even after an agent
+// restart.
 type commitDelay struct {
 	server db.GroupCommitter
 	path   string
@@ -43,8 +44,8 @@ type commitDelay struct {
 
 type savedGroupCommitSettings struct {
 	Original db.GroupCommit `json:"original"`
-	// Waits are the group commit delays that Baton has set. Any other delay comes from the operator
-	// or a server restart, and is kept.
+	// Waits are the group commit delays that Baton has set. If the server has any other delay, the
+	// operator or a server restart has set it, and Baton keeps it.
 	Waits []time.Duration `json:"waits"`
 }
 
@@ -83,8 +84,8 @@ func (c *commitDelay) setAllowed(allowed bool) {
 	}
 }
 
-// run restores the operator's group commit settings whenever no commit delay is allowed, and when
-// ctx is cancelled.
+// run restores the operator's group commit settings whenever the commit delay is no longer allowed,
+// and again when ctx is cancelled.
 func (c *commitDelay) run(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, c.wake) {
 		if c.isAllowed.Load() {
@@ -101,15 +102,16 @@ func (c *commitDelay) run(ctx context.Context) {
 	}
 }
 
-// Current implements executor.CommitDelay.
+// Current returns the commit delay that Baton has set, or 0 if there is none.
 func (c *commitDelay) Current() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.currentDelay
 }
 
-// Set implements executor.CommitDelay. It ignores the cancellation of ctx, because a cancelled
-// statement could take effect after the statement that restores the settings.
+// Set delays every commit by d; 0 restores the operator's settings. Set ignores the cancellation of
+// ctx, because a cancelled statement could take effect after the statement that restores the
+// settings.
 func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

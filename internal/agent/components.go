@@ -35,7 +35,7 @@ func (a *Agent) attachComponents(l *loop) {
 
 	addComponent(l, afterSteps, h.clientTakeover)
 	addComponent(l, afterSteps, h.vipVerifier)
-	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // announce first, because updating endpoints takes time
+	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // announce the primary before updating the endpoints, which is slow
 	addComponent(l, afterSteps, h.endpoints)
 
 	addComponent(l, afterStoreContact, a.dnsZone)
@@ -46,7 +46,8 @@ func (a *Agent) attachComponents(l *loop) {
 	}
 }
 
-// addComponent appends c to a stage. A nil pointer means that the node does not have the component.
+// addComponent adds the component c to a stage of the main loop. It does nothing if c is a nil
+// pointer, which means that the node does not have the component.
 func addComponent[C interface {
 	comparable
 	component
@@ -63,8 +64,8 @@ func (l *loop) runComponents(ctx context.Context, s loopStage, tick node.TickRes
 	}
 }
 
-// notifierComponent gives the notifier the duration of the last outage, which only the main loop
-// knows.
+// notifierComponent passes the result of each main loop iteration to the notifier, together with
+// the duration of the last outage, which only the main loop knows.
 type notifierComponent struct {
 	notifier *notify.Notifier
 	loop     *loop

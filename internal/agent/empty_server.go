@@ -7,8 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// emptyServerCheck determines whether this host's server has no user data yet. Once the server has
-// data, it is not queried again until it restarts, because the data may have been replaced then.
+// emptyServerCheck determines whether this host's server has no user data yet. After user data has
+// been found, the server is queried again only after it restarts, because its data may have been
+// replaced during the restart.
 type emptyServerCheck struct {
 	canReclone func() bool // whether this host can copy another server's data
 	query      func(context.Context) (bool, error)

@@ -13,11 +13,13 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// failpoints kill this agent with SIGKILL at a named point: before or after a step ("before
+// failpoints lets tests kill this agent with SIGKILL at a named point, to check that an agent can
+// crash at any step of a failover or switchover. A point is before or after a step ("before
 // promote", "after promote"), or before or after a compare-and-swap of the cluster record ("before
-// swap promoting", "after swap promoting"). The file names the point and is used once. Tests use
-// failpoints to check that an agent can crash at any step of a failover or switchover. Without a
-// file, as in production, they do nothing.
+// swap promoting", "after swap promoting").
+//
+// A file contains the name of the point, and is deleted when the point is reached. Without a file,
+// as in production, nothing happens.
 type failpoints struct {
 	file string
 	log  *slog.Logger
@@ -33,7 +35,7 @@ func (i failpoints) trigger(point string) {
 		return
 	}
 	if err := os.Remove(i.file); err != nil {
-		return // do not kill the agent: the file would trigger the failpoint after every restart
+		return // do not kill: a file that stays would kill the agent again after every restart
 	}
 	i.log.Warn("test failpoint reached: killing this agent", "point", point)
 	_ = unix.Kill(os.Getpid(), unix.SIGKILL)

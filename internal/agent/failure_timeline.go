@@ -32,8 +32,8 @@ func (a *lastResponseTimes) get(n cluster.NodeName) cluster.Instant {
 }
 
 // recordMissedRenewals records in the timeline that the primary has stopped renewing its lease. The
-// event starts at the last renewal, because a failed host cannot report when its clients began to
-// wait.
+// event starts at the time of the last renewal, because the failed host cannot report when its
+// clients began to wait.
 func (l *loop) recordMissedRenewals() {
 	r, lease := l.Cache.Record, l.Cache.Lease
 	seen := l.voter.currentVote().LastContact(lease)
@@ -57,9 +57,11 @@ func (l *loop) clearSuspectedPrimaryFailure() {
 }
 
 // recordPrimaryFailure records in the timeline that the primary is being replaced because the other
-// nodes cannot reach it. It also records the server's last response: a server keeps serving without
-// its agent while the firewall gate is open, and an agent may keep renewing its lease after the
-// clients' network has failed.
+// nodes cannot reach it.
+//
+// It also records when the primary's server last responded, because the last lease renewal may not
+// show when the outage began. A server keeps serving without its agent while the firewall admits
+// clients. And an agent may keep renewing its lease after the clients' network has failed.
 func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason) {
 	missed, unreachable := l.missedRenewalsEvent != nil, why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 	if primary == l.Self || !missed && !unreachable {
@@ -73,9 +75,9 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 	l.missedRenewalsEvent = nil
 }
 
-// renewLease writes the lease and records the time. The timeline uses that time to align this
-// node's clock with the others if this node is later partitioned. The renewal does not wait for the
-// timeline.
+// renewLease writes the lease to the store and records the time of the write in the timeline,
+// without waiting for the timeline. If this node is later partitioned, the timeline uses that time
+// to align this node's clock with the other nodes' clocks.
 func (a *Agent) renewLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
 	rev, err := a.store.writeLease(ctx, r)
 	if err == nil {

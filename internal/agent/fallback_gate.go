@@ -13,9 +13,10 @@ import (
 )
 
 // fallbackGate replaces the firewall gate on a host without nftables. It blocks no traffic and only
-// remembers the requested mode, so that steps run in the same order. Clients are blocked by
-// read_only and socket destruction instead, and only while this agent is running. A service without
-// a VIP also uses it, because it has no traffic to block.
+// remembers the requested mode, so that steps run in the same order as with a firewall. Baton
+// instead stops clients by setting read_only and destroying their sockets, which works only while
+// this agent is running. A service without a VIP also uses a fallbackGate, because it has no
+// traffic to block.
 type fallbackGate struct {
 	mu              sync.Mutex
 	mode            reconcile.GateMode
@@ -66,7 +67,8 @@ func (g *fallbackGate) ResumeClientTraffic(context.Context) error {
 	return g.transition(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
-// transition sets the gate's mode to the new value, but only if the current mode equals from.
+// transition changes the gate's mode to the argument to, but only if the current mode equals the
+// argument from.
 func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -76,8 +78,9 @@ func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 	return nil
 }
 
-// BlockReplicas always fails, because replication cannot be blocked without a firewall. A replica
-// therefore cannot be removed from the ack set while its server is running.
+// BlockReplicas always fails, because replication cannot be blocked without a firewall. As a
+// result, a replica whose server is running cannot be removed from the set of semi-sync replicas
+// (the ack set).
 func (g *fallbackGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// unmanagedReplicaBlockTime is how long the firewall drops the packets of an unmanaged replica that
-// was disconnected. It is longer than the default replica_net_timeout, after which the replica
-// gives up the connection.
+// unmanagedReplicaBlockTime is how long the firewall drops the packets of a connection from a
+// replica outside the cluster after Baton has ended that connection. It is longer than the default
+// replica_net_timeout, after which the replica gives up the connection.
 const unmanagedReplicaBlockTime = 2 * time.Minute
 
 // unmanagedReplicaConn is a replication connection from a host that is not a node.
@@ -28,8 +28,9 @@ type unmanagedReplicaConn struct {
 	remote netip.AddrPort
 }
 
-// watchUnmanagedReplicas finds the addresses of replicas outside the cluster while one of them
-// acknowledges, and disconnects it if durability.disconnect_foreign_replicas is set.
+// watchUnmanagedReplicas watches for replicas outside the cluster that send semi-sync
+// acknowledgements. While there is one, it reports the addresses of the replicas outside the
+// cluster. It also disconnects them if durability.disconnect_foreign_replicas is set.
 func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	dropped := map[netip.AddrPort]time.Time{}
 	var shown string
@@ -65,12 +66,12 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	if len(dropped) > 0 {
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = fence.DropConnections(call, a.Config.Cluster, 0, nil) // the rules expire even if this fails
+		_ = fence.DropConnections(call, a.Config.Cluster, 0, nil) // the firewall rules expire by themselves, even if this call fails
 	}
 }
 
-// canUnmanagedReplicaAckCommit reports whether the acknowledgement of an unmanaged replica alone can
-// currently complete a commit.
+// canUnmanagedReplicaAckCommit reports whether a commit can currently complete with only the
+// acknowledgement of a replica outside the cluster.
 func (a *Agent) canUnmanagedReplicaAckCommit(ctx context.Context) bool {
 	unprotected, err := callInMainLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
 	return err == nil && unprotected

@@ -16,8 +16,8 @@ import (
 const reasonAgentStopping = "its agent is being stopped"
 
 // handOverPrimaryRole performs a switchover before this agent stops or is replaced. It submits the
-// same request as an operator would, so that no client is refused and no failure is counted. It
-// returns when the switchover is complete or not possible.
+// same request as an operator would, so that no client is refused and the change does not count as
+// a failure of the primary. It returns when the switchover is complete or not possible.
 func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 	if a.Config.Mode == cluster.ModeObserve || a.host.isWitness {
 		return
@@ -38,7 +38,7 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 			if s.refusalReason != "" && requestID != "" {
 				_ = a.DeleteRequest(ctx, requestID) // an error is harmless: the refused request stays in the store
 			}
-			a.store.transferLeadership(ctx, s.storeLeaders) // transfer store leadership now, to avoid more elections when this member stops
+			a.store.transferLeadership(ctx, s.storeLeaders) // transfer the store's leadership now, to avoid more elections when this node stops
 			return
 
 		case s.request != nil:
@@ -78,7 +78,7 @@ type handoverState struct {
 	request       *cluster.Request // switchover request to submit now, if any
 	done          bool             // the handover has finished or is not possible
 	refusalReason string
-	storeLeaders  []cluster.NodeName // candidates for store leader, if this node is the leader
+	storeLeaders  []cluster.NodeName // nodes that could take over the store's leadership from this node
 }
 
 func handoverStateOf(l *loop, requestID, why string) handoverState {
@@ -93,8 +93,8 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		if r.Previous != l.Self || !r.Planned {
 			return handoverState{done: true}
 		}
-		// The handover is complete once the clients are reset and a database server replicates from
-		// the new primary.
+		// The handover is complete once the client connections are reset and, in a database
+		// cluster, this server replicates from the new primary.
 		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateClientsPaused
 		leaders := storeLeaderPolicy{record: r, settings: l.Settings}.successors(l.Self)
 		return handoverState{done: clientsMoved && (requestID == "" || l.Settings.Service || l.Server.Replica.Started), storeLeaders: leaders}
@@ -105,18 +105,18 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		return handoverState{request: &cluster.Request{
 			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
 			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wallClock().UTC().Format(time.RFC3339Nano),
-			SlowWriters: !l.Settings.Service, // throttle writers, because a failover would block them until the backlog is applied
+			SlowWriters: !l.Settings.Service, // slow down writers: the alternative, a failover, blocks them until replicas catch up
 		}}
 	}
 
 	if q, exists := l.Cache.Requests[requestID]; exists {
 		return handoverState{done: q.Value.Refused != "", refusalReason: q.Value.Refused}
 	}
-	return handoverState{done: r.Request == requestID, refusalReason: r.Detail} // the switchover was rolled back
+	return handoverState{done: r.Request == requestID, refusalReason: r.Detail} // the request is gone but this node is still the primary: a rollback
 }
 
-// resignPrimaryRole gives up the primary role if this node has it. It waits for at most two lease
-// periods until the cluster record shows the change.
+// resignPrimaryRole gives up the primary role if this node has it. It waits until the cluster
+// record shows the change, for at most about two lease periods.
 func (a *Agent) resignPrimaryRole(ctx context.Context) {
 	left := make(chan struct{})
 	var once sync.Once

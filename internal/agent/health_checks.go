@@ -24,7 +24,8 @@ func runHealthChecks(ctx context.Context, a *Agent, host healthcheck.Host) {
 		}})
 }
 
-// healthCheckHost implements healthcheck.Host for a database server.
+// healthCheckHost gives the health checks access to the measurements of a database server. It
+// implements healthcheck.Host.
 type healthCheckHost struct {
 	host *databaseHost
 	self cluster.NodeName
@@ -41,8 +42,9 @@ func (h healthCheckHost) ServerLoad(ctx context.Context) (db.Load, error) {
 	return h.host.database.Load(ctx)
 }
 
-// serviceHealthCheckHost implements healthcheck.Host for a service. It has no data directory and no
-// server to measure, so only the checks of the host and the Prometheus queries have values.
+// serviceHealthCheckHost implements healthcheck.Host for a service. A service has no data directory
+// and no database server to measure, so only the checks of the host and the Prometheus queries have
+// values.
 type serviceHealthCheckHost struct{}
 
 func (serviceHealthCheckHost) IsPrimary() bool                  { return false }

@@ -21,7 +21,7 @@ type historyWriter struct {
 	log      *slog.Logger
 
 	mu                sync.Mutex
-	hasLoadedPrevious bool // the previous run's events were loaded, so saving will not overwrite them
+	hasLoadedPrevious bool // events saved before the agent started are loaded, so saving keeps them
 }
 
 // run saves new timeline events periodically until ctx is cancelled.

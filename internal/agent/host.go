@@ -36,9 +36,10 @@ type hostComponents struct {
 	executor    *executor.Host // nil on a witness
 
 	kernel         cluster.Kernel
-	gateSupportErr error // why the kernel cannot have a firewall gate
-	// discoveredPorts are all client ports that the server has reported, at first those of the
-	// adopted firewall gate; nil while none are known.
+	gateSupportErr error // why the kernel does not support the firewall gate; nil if it does
+	// discoveredPorts holds all client ports that the server has reported. Before the server has
+	// reported any, it holds the ports found in the existing firewall rules. It is nil while no
+	// ports are known.
 	discoveredPorts atomic.Pointer[[]uint16]
 
 	gate       Gate
@@ -52,7 +53,7 @@ type hostComponents struct {
 	clusterState   atomic.Pointer[clusterState]  // owned by the main loop; nil until the store is joined
 	endpoints      *endpointmgr.Manager          // proxies and DNS names to update; empty in observe mode
 	clientLedger   *clientconn.ConnectionTracker // nil if client connections are not tracked
-	clientTakeover *clientconn.StaleConnResetter // resets old clients; nil without clientLedger or in observe mode
+	clientTakeover *clientconn.StaleConnResetter // resets the old primary's clients; nil without clientLedger or in observe mode
 
 	linkProber  *vip.LinkProber       // nil if no VIPs are configured
 	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
@@ -66,12 +67,13 @@ type hostComponents struct {
 // workload is what a data node runs for its clients: a database server (databaseHost) or a service
 // (serviceHost). Everything else on the host is the same for both.
 type workload interface {
-	// openGate returns the gate that keeps clients away from the workload.
+	// openGate sets up and returns the firewall gate, which blocks or admits the clients of the
+	// server or service.
 	openGate(ctx context.Context, a *Agent) (Gate, error)
 	attachToLoop(a *Agent, l *loop)
 	startWorkers(ctx context.Context, a *Agent)
 	registerPeerHandlers(link *peer.Link)
-	// addHostInfo adds the workload's part to the description of this host.
+	// addHostInfo adds the details of the server or service to the description of this host.
 	addHostInfo(ctx context.Context, info *convergence.Host)
 	// prepareGateRemoval is called when the agent stops. It reports whether the firewall gate can be
 	// removed.
@@ -79,8 +81,9 @@ type workload interface {
 	close() error
 }
 
-// initHostComponents opens the host resources that the agent needs. Only the firewall gate changes the host,
-// and only if Baton manages the host or has managed it before.
+// initHostComponents opens the host resources that the agent needs. The only change to the host is
+// the installation of the firewall gate, and that happens only if Baton manages the host or has
+// managed it before.
 func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	c := a.Config
 	h = &hostComponents{isWitness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
@@ -126,7 +129,7 @@ func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err e
 	return h, h.initReaderVIPs(a)
 }
 
-// initWorkload opens the database server or the service of a data node.
+// initWorkload creates the components for a data node's database server or service.
 func initWorkload(a *Agent, h *hostComponents) (workload, error) {
 	if a.Config.IsService() {
 		return newServiceHost(a, h), nil
@@ -134,7 +137,8 @@ func initWorkload(a *Agent, h *hostComponents) (workload, error) {
 	return newDatabaseHost(a, h)
 }
 
-// newExecutor returns the executor with the parts that every workload needs.
+// newExecutor returns an executor with the fields that are needed for both a database server and a
+// service.
 func newExecutor(a *Agent, h *hostComponents) *executor.Host {
 	c := a.Config
 	return &executor.Host{
@@ -257,8 +261,8 @@ func (h *hostComponents) close(ctx context.Context) error {
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {
-		// Stopping the agent must not expose a writable server or a VIP, so the firewall gate stays in
-		// place and its timers keep running.
+		// Stopping the agent must not let clients reach a writable server or a VIP. So the firewall
+		// rules stay in place, and their timeouts keep running.
 		f.Detach()
 	}
 

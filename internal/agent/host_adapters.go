@@ -46,7 +46,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 
 func (g firewallGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	if len(nodes) == 0 {
-		return nil // this is the only data node that has survived
+		return nil // there is no other data node to block, for example after a recovery
 	}
 	return g.Gate.BlockReplicationSources(ctx, g.serverAddrs(nodes)...)
 }
@@ -93,7 +93,8 @@ func (noopGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) 
 	return executor.ErrNoGate
 }
 
-// clientSockets destroys client connections, but not the connections between nodes.
+// clientSockets destroys the clients' connections to this host. Connections from the other nodes
+// are not affected.
 type clientSockets struct {
 	configured      fence.TrafficScope
 	discoveredPorts *atomic.Pointer[[]uint16]
@@ -115,8 +116,8 @@ func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
 	return fence.CountConnsWithUnreadData(ctx, s.scope())
 }
 
-// fencedTrafficScope returns the ports and addresses that define the traffic to be fenced. For a service,
-// that is only the traffic to the VIPs.
+// fencedTrafficScope returns the ports and addresses of the client traffic that fencing blocks. For
+// a service, that is only the traffic to the VIPs.
 func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	self := c.Self()
 	scope := fence.TrafficScope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
@@ -172,13 +173,14 @@ func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
 	}
 }
 
-// vipAdapter adapts vip.Set to the Addresses interface. It keeps the findings of Probe for the
-// following Bind.
+// vipAdapter adapts vip.Set to the ExpiringVIPSet interface. It keeps the results of Probe for the
+// next call of Bind.
 type vipAdapter struct {
 	*vip.Set
 	setCondition func(cluster.Reason, string)
 	log          *slog.Logger
-	// knownFree returns the VIPs if they need no probe, and otherwise nil. The function is optional.
+	// knownFree returns the VIPs if no other host can be answering for them, so that they need no
+	// probe. Otherwise it returns nil. The field may be nil.
 	knownFree func() []netip.Addr
 
 	mu           sync.Mutex
@@ -218,10 +220,10 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 			a.RouteDuration, "announce", a.AnnounceDuration, "err", a.Err)
 		switch a.Reason {
 		case cluster.AddressDuplicate:
-			// A duplicate is expected while the old primary's kernel still holds the VIP: there the
-			// VIP is silenced or about to expire. Announcements continue. If the VIP has its own
-			// MAC address, all nodes respond with that address, so the responding node cannot be
-			// identified.
+			// A duplicate is expected while the old primary's kernel still has the VIP. The VIP is
+			// silenced or about to expire there, and this host keeps announcing it. If the VIP has
+			// its own MAC address, all nodes respond with that address, so the responding node
+			// cannot be identified.
 			v.log.Warn("a former primary still answers on a VIP", "address", a.Address.String(), "node",
 				a.Node, "mac", a.Owner.String())
 		case cluster.AddressOnUnmanagedHost:
@@ -238,8 +240,8 @@ func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
 	return o.BoundIPs(), o.ARPSilenced, err
 }
 
-// observedVIPs implements Addresses in observe mode. It reports the VIPs that any program has bound
-// on this host, and binds none itself.
+// observedVIPs implements ExpiringVIPSet in observe mode. It reports the VIPs that any program has
+// bound on this host, and binds none itself.
 type observedVIPs struct {
 	noopVIPs
 	configuredVIPs []netip.Addr
@@ -261,7 +263,7 @@ func (l observedVIPs) Observe(context.Context) (bound []string, muted bool, err 
 	return bound, false, nil
 }
 
-// noopVIPs implements Addresses for a cluster without VIPs.
+// noopVIPs implements ExpiringVIPSet for a cluster without VIPs. Its methods do nothing.
 type noopVIPs struct{}
 
 func (noopVIPs) Probe(context.Context) error { return nil }

@@ -9,13 +9,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// minHostCacheFlushInterval is the shortest time between two flushes of the host cache. A flush also
-// unblocks hosts outside the cluster.
+// minHostCacheFlushInterval is the shortest time between two flushes of the server's host cache.
+// Flushes are limited because they also unblock hosts outside the cluster.
 const minHostCacheFlushInterval = 5 * time.Second
 
 // flushHostCacheForBlockedNodes flushes the server's host cache when another node reports that this
-// server blocks its connections. It runs until ctx is cancelled. Each node report causes at most
-// one flush, so that the last report of a dead node does not disable max_connect_errors in effect.
+// server blocks its connections. It runs until ctx is cancelled. Each report causes at most one
+// flush. Otherwise the last report of a dead node would cause endless flushes, which would make
+// max_connect_errors ineffective.
 func (h *databaseHost) flushHostCacheForBlockedNodes(ctx context.Context, a *Agent) {
 	type version struct {
 		agent string

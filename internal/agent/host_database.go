@@ -33,7 +33,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// databaseHost is the workload of a data node that runs a database server.
+// databaseHost holds the components that a data node needs to manage its database server. It
+// implements workload.
 type databaseHost struct {
 	*hostComponents
 	database   db.Server
@@ -47,19 +48,19 @@ type databaseHost struct {
 	portDiscovery portDiscovery
 
 	cloner           *reclone.Cloner
-	errantData       *errant.Manager    // manages errant transactions
-	preheater        *preheat.Preheater // warms up the buffer pool; nil if the server cannot, or in observe mode
+	errantData       *errant.Manager    // reports and undoes errant transactions
+	preheater        *preheat.Preheater // warms up the buffer pool; nil if unsupported or in observe mode
 	commitDelay      *commitDelay       // throttles writers before a switchover
 	binlogSender     *binlogfetch.Sender
 	keepaliveMonitor *clientconn.KeepaliveMonitor // checks the clients' TCP keepalive
 
-	wasManagedBefore bool // a previous agent on this host has seen a cluster record
+	wasManagedBefore bool // this host had seen a cluster record before this agent started
 
 	progress          progressMonitor
 	cpuQueue          hoststat.RunQueue
 	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
-	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
-	isScanningBinlog  atomic.Bool                 // the primary searches its binary log for a replica's position
+	lastWriteDuration atomic.Int64                // duration of the last successful write probe in ns; 0 if none in this epoch
+	isScanningBinlog  atomic.Bool                 // true while the primary searches its binary log for a replica's position
 	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
 }
 
@@ -68,7 +69,8 @@ func newDatabaseHost(a *Agent, host *hostComponents) (*databaseHost, error) {
 	return h, h.initDatabaseServer(a)
 }
 
-// localDatabase returns this node's database workload, or an error if the node has none.
+// localDatabase returns the components that manage this node's database server, or an error if the
+// node has no database server.
 func (a *Agent) localDatabase() (*databaseHost, error) {
 	if h, ok := a.host.workload.(*databaseHost); ok {
 		return h, nil
@@ -190,7 +192,8 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	return nil
 }
 
-// openGate returns the firewall gate. A host without nftables relies on read_only instead.
+// openGate sets up and returns the firewall gate. On a host without nftables it returns a
+// substitute, and Baton relies on read_only instead.
 func (h *databaseHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 	gate, err := h.initFirewallGate(ctx, a)
 	if errors.Is(err, fence.ErrUnavailable) {
@@ -221,7 +224,7 @@ func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
 	if h.preheater != nil {
 		a.startGoroutine(func() { h.preheater.Run(ctx) })
 	}
-	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in observe mode, this only undoes an earlier agent's commit delay
+	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in observe mode, this only undoes a commit delay set before the agent started
 	if !h.observeOnly {                                 // observe mode skips the workers that change the server
 		a.startGoroutine(func() { h.runWriteProbes(ctx, a) })
 		a.startGoroutine(func() { h.flushHostCacheForBlockedNodes(ctx, a) })
@@ -278,7 +281,8 @@ func (h *databaseHost) initBufferPoolPreheater(a *Agent) {
 		}}
 }
 
-// readServerState observes the server and adds the state that the server itself cannot report.
+// readServerState queries the server's state, and adds what the agent knows but the server cannot
+// report.
 func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact, string, error) {
 	r := h.clusterRecord()
 	o, err := h.steps.gtidHistory.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.wasManagedBefore || r.Epoch != 0))
@@ -296,16 +300,16 @@ func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact,
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
 	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {
-		// The server is not supported. After a host boot, the agent starts before the server, so it
-		// finds that out only now. The agent exits, because it would otherwise treat the server as
-		// hung and kill it.
+		// The server is not supported. After a host boot, the agent starts before the server, so
+		// the startup checks could not detect this. The agent exits, because it would otherwise
+		// treat the server as hung and kill it.
 		h.stopAgent(no)
 	}
 	return o.Server, o.ReceiveToken, err
 }
 
-// prepareGateRemoval reports whether the server cannot accept writes even without the firewall
-// gate: it is read-only right now, or it has no process.
+// prepareGateRemoval reports whether the firewall gate can be removed safely. That is the case if
+// the server is read-only right now or has no process.
 func (h *databaseHost) prepareGateRemoval(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

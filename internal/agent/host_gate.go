@@ -12,12 +12,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// initFirewallGate takes control of the firewall gate. The gate is closed unless it is still open
-// for a valid lease. The error is fence.ErrUnavailable on a host without nftables.
+// initFirewallGate takes control of Baton's firewall rules on this host. The rules block clients,
+// unless they still admit clients under a valid lease. On a host without nftables, the error is
+// fence.ErrUnavailable.
 func (h *hostComponents) initFirewallGate(ctx context.Context, a *Agent) (Gate, error) {
 	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
-		err = h.gateSupportErr // if the gate is installed later and that fails, there is no fallback
+		err = h.gateSupportErr // check kernel support now: a later installation has no fallback
 	}
 	if err != nil {
 		return nil, err
@@ -42,7 +43,8 @@ func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, a *Age
 	h.fence = g
 	h.fenceMu.Unlock()
 	if adopted := g.DiscoveredPorts(); len(adopted) > 0 {
-		// The server may have restarted too, and may not report all of its ports yet.
+		// Keep the ports from the existing firewall table. The server may have restarted too, and
+		// may not report all of its ports yet.
 		h.discoveredPorts.CompareAndSwap(nil, &adopted)
 	}
 	if err := h.gateDiscoveredPorts(ctx); err != nil {
@@ -78,8 +80,8 @@ func (h *hostComponents) initVIPSet(a *Agent) error {
 	return nil
 }
 
-// extendKernelLease passes the lease's expiry time to the kernel, as the timeout of the firewall
-// gate and of the VIPs.
+// extendKernelLease sets the timeouts of the firewall gate and of the VIPs in the kernel to the
+// lease's expiry time.
 func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.Instant) error {
 	if err := h.gate.OpenUntil(ctx, until); err != nil {
 		return err
@@ -103,7 +105,7 @@ func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 	})
 }
 
-// watchFirewallTampering raises a condition when another program changes Baton's firewall table.
+// watchFirewallTampering shows a warning when another program changes Baton's firewall table.
 func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 	poll := time.NewTimer(0)
 	defer poll.Stop()

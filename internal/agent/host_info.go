@@ -17,10 +17,11 @@ import (
 // hostInfoPath is the agent-to-agent request path that returns a node's host and network settings.
 const hostInfoPath = "surroundings"
 
-// fanOutTimeout is how long an API request waits for the slowest agent.
+// fanOutTimeout is how long an API request that queries all agents waits for the slowest one.
 const fanOutTimeout = 2 * time.Second
 
-// InspectClientPath implements server.Agent. All agents inspect their hosts concurrently.
+// InspectClientPath collects the host and network settings that determine how fast clients reach a
+// new primary. All agents inspect their hosts concurrently. It implements server.Agent.
 func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
@@ -41,8 +42,8 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	return s
 }
 
-// queryAllAgents sends a request to all given nodes concurrently, and calls local for this node.
-// For a node that does not respond in time, the result comes from onError.
+// queryAllAgents sends a request to all given nodes concurrently. For this node, it calls the
+// function local instead. For a node that does not respond in time, the result comes from onError.
 func queryAllAgents[T any](ctx context.Context, a *Agent, nodes []config.Node, path string, local func(context.Context) T,
 	onError func(cluster.NodeName, error) T) []T {
 	ctx, cancel := context.WithTimeout(ctx, fanOutTimeout)
@@ -82,7 +83,7 @@ func registerQueryHandler[T any](link *peer.Link, path string, local func(contex
 	}))
 }
 
-// localHostInfo inspects this host.
+// localHostInfo collects this host's network settings, endpoint latencies and connection limits.
 func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	c := a.Config
 	var addresses []hostnet.VIPBinding

@@ -17,11 +17,12 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// serviceHost is the workload of a node that runs a service. Baton only observes the service, and
-// never starts, stops or kills it.
+// serviceHost holds the components of a node that runs a service instead of a database. It
+// implements workload. Baton only observes the service, and never starts, stops or kills it.
 //
-// The firewall gate and the connection resets cover the service's ports on the VIPs. Without a VIP
-// they cover nothing: every node answers on its own address, and only the endpoints move.
+// The firewall rules and the connection resets apply to traffic that goes to a VIP and to one of
+// the service's ports. Without a VIP they apply to no traffic: every node answers on its own
+// address, and a failover only updates the endpoints.
 type serviceHost struct {
 	*hostComponents
 	scope fence.TrafficScope
@@ -30,7 +31,7 @@ type serviceHost struct {
 func newServiceHost(a *Agent, host *hostComponents) *serviceHost {
 	h := &serviceHost{hostComponents: host, scope: fencedTrafficScope(a.Config)}
 	if !h.hasVIPs() {
-		h.executor.Sockets = noopSockets{} // an empty scope would cover all local addresses
+		h.executor.Sockets = noopSockets{} // an empty scope would match the connections on all local addresses
 		return h
 	}
 	h.executor.CountActiveConns = func(ctx context.Context, period time.Duration) (int, error) {
@@ -41,8 +42,9 @@ func newServiceHost(a *Agent, host *hostComponents) *serviceHost {
 
 func (h *serviceHost) hasVIPs() bool { return len(h.scope.Only) > 0 }
 
-// openGate returns the firewall gate. A host without nftables is refused: if its agent died, it
-// would answer on the VIP for up to two seconds after another node has taken over.
+// openGate sets up and returns the firewall gate. It fails on a host without nftables. If the agent
+// died on such a host, the service would answer on the VIP for up to two seconds after another node
+// has taken over.
 func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 	if !h.hasVIPs() {
 		return &fallbackGate{}, nil
@@ -76,10 +78,10 @@ func (h *serviceHost) isManagedByBaton() bool {
 	return h.clusterRecord().Epoch != 0 && h.firewall() != nil
 }
 
-// vipsOfFencedNode returns the VIPs if the previous active node of the current failover is fenced
-// and still has all of them. That node no longer answers ARP, so a probe for another owner would
-// only add its whole timeout to the outage. As in a switchover, the other nodes check the VIPs after
-// they are bound.
+// vipsOfFencedNode returns the VIPs if, during a failover, the previous active node is fenced and
+// still has all of them. Otherwise it returns nil. A fenced node does not answer ARP, so probing
+// for another owner of these VIPs would only add the probe's timeout to the outage. As in a
+// switchover, the other nodes check the VIPs after this node has bound them.
 func (h *serviceHost) vipsOfFencedNode() []netip.Addr {
 	r, facts := h.executor.ClusterState()
 	previous := facts[r.Previous]
@@ -113,8 +115,9 @@ func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
 		}})
 }
 
-// onListeningPortsChange handles a change of the ports on which the service listens. In the timeline, an
-// outage begins when the listener was first missed, which is before its absence is confirmed.
+// onListeningPortsChange handles a change of the ports on which the service listens. In the
+// timeline, the outage begins when a port was first found closed, not when a later check confirmed
+// it.
 func (l *loop) onListeningPortsChange(ports, listening []uint16, missingSince cluster.Instant) {
 	wasUp := l.Server.State == cluster.ServerUp
 	l.UpdateServicePorts(ports, listening)
@@ -129,13 +132,14 @@ func (h *serviceHost) registerPeerHandlers(*peer.Link) {}
 // addHostInfo adds nothing, because the connection limits of a service are not known.
 func (h *serviceHost) addHostInfo(context.Context, *convergence.Host) {}
 
-// prepareGateRemoval resets the clients and removes the VIPs. It reports whether no VIP is left on
-// this host, because the service would answer on it without the firewall gate.
+// prepareGateRemoval resets the client connections and removes the VIPs. It reports whether the
+// firewall gate can now be removed safely. That requires that no VIP is left on this host, because
+// the service would answer on the VIP.
 func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 	if h.writerVIPs == nil {
 		return false
 	}
-	_, _ = h.executor.Sockets.DestroyClients(ctx) // without a reset, a client only has to wait for its timeout
+	_, _ = h.executor.Sockets.DestroyClients(ctx) // ignore errors: clients then just wait for their timeout
 	if err := h.writerVIPs.Drop(ctx); err != nil {
 		return false
 	}
@@ -145,9 +149,10 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 
 func (h *serviceHost) close() error { return nil }
 
-// adoptableVIPs extends Addresses: until Baton manages this host, it also reports the VIPs that
-// another program, such as keepalived, has bound here. The node that has the VIPs becomes the first
-// active node. The other nodes do not replace that node while it has the VIPs but no firewall gate.
+// adoptableVIPs wraps an ExpiringVIPSet. Until Baton manages this host, it also reports the VIPs
+// that another program, such as keepalived, has bound here. The node that has the VIPs becomes the
+// first active node. The other nodes do not replace that node while it has the VIPs but no firewall
+// rules yet.
 type adoptableVIPs struct {
 	Addresses
 	onHost    Addresses
@@ -162,7 +167,8 @@ func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool,
 	return bound, muted, err
 }
 
-// noopSockets implements executor.ClientSockets for a host whose client connections are left alone.
+// noopSockets implements executor.ClientSockets for a host whose client connections are never
+// reset. Its methods do nothing.
 type noopSockets struct{}
 
 func (noopSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }

@@ -90,7 +90,7 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 	l.statusCache.observation.Store(observation)
 }
 
-// serveDNS serves the DNS zone until ctx is cancelled.
+// serveDNS runs the built-in DNS server until ctx is cancelled.
 func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
 	if a.dnsZone == nil {
 		return
@@ -146,8 +146,9 @@ func (a *Agent) newAuthenticator() *auth.Authenticator {
 		CertificateRoles: config.ParseRoles(h.Certificates), ListedCertificatesOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
 }
 
-// serveWithRetry serves on the addresses until ctx is cancelled. If an address fails, it raises a
-// condition and retries; the cluster keeps running without that address.
+// serveWithRetry calls serve for each address until ctx is cancelled. If serving on an address
+// fails, it shows a warning with the given reason code and retries. The cluster keeps running
+// meanwhile.
 func (a *Agent) serveWithRetry(ctx context.Context, addresses []string, retryInterval time.Duration, reason cluster.Reason,
 	serve func(ctx context.Context, address string, listening func()) error) {
 	var all sync.WaitGroup
@@ -185,8 +186,9 @@ func (a *Agent) serveHTTPOn(ctx context.Context, address string, h http.Handler,
 	return public.Serve(ctx, l, secure, plain, h, a.Log)
 }
 
-// httpTLSConfig returns the TLS configuration from http.tls. If http.tls is not set, TLS clients
-// get the agent's own certificate, and plain is true: clients without TLS are served as well.
+// httpTLSConfig returns the TLS configuration from http.tls. If http.tls is not set, the agent's
+// own certificate is used, and the result plain is true, which means that clients without TLS are
+// served as well.
 func httpTLSConfig(c *config.Config) (secure *tls.Config, plain bool, err error) {
 	files := c.HTTP.TLS
 	if plain = files.Cert == ""; plain {

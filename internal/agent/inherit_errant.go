@@ -6,9 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// restoreErrantGTIDs copies the errant transactions from the last state that the previous agent
-// published, if that agent's version did not persist them. Otherwise the node would not be on hold,
-// and could be elected, until it is compared with the primary again.
+// restoreErrantGTIDs reads this server's errant transactions from the node state that the previous
+// agent published in the store. This is needed if the previous agent's version did not save them to
+// disk. Without them, the node could be promoted until its server is compared with the primary
+// again.
 func (a *Agent) restoreErrantGTIDs(ctx context.Context) {
 	if a.state.Epoch == 0 || a.state.HasErrant || !a.state.Errant.IsZero() || a.Config.Mode != cluster.ModeActive {
 		return

@@ -11,13 +11,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// detectIntentionalStop returns the evidence that an operator or a package upgrade stopped the
-// server's systemd unit, which is named in the start command. It returns "" if the server crashed
-// or the cause is unknown.
+// detectIntentionalStop checks whether an operator or a package upgrade stopped the server's
+// systemd unit, which is named in the start command. If so, it returns an explanation. It returns
+// "" if the server crashed or the cause is unknown.
 //
 // Only systemd knows the cause: after `systemctl stop` or SHUTDOWN the unit is inactive, and after
-// a crash or kill it is failed. Starting a server that was stopped on purpose could use files that
-// an operator is working on. If systemd does not respond, that is an error, not a crash.
+// a crash or kill it is failed. Baton must not start a server that was stopped on purpose, because
+// an operator may be working on its files. If systemd does not respond, the function returns an
+// error and does not assume a crash.
 func detectIntentionalStop(ctx context.Context, start []string) (string, error) {
 	i := slices.Index(start, "start")
 	if len(start) == 0 || !strings.HasSuffix(start[0], "systemctl") || i < 0 || i+1 >= len(start) {

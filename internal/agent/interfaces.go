@@ -17,7 +17,7 @@ type Gate interface {
 	OpenUntil(ctx context.Context, until cluster.Instant) error
 }
 
-// Addresses are the cluster's VIPs on this host.
+// Addresses manages the cluster's VIPs on this host, and can extend their lifetime.
 type Addresses interface {
 	executor.VIPSet
 	Extend(ctx context.Context, until cluster.Instant) error
@@ -26,8 +26,8 @@ type Addresses interface {
 // Process is the database server's process on this host.
 type Process interface {
 	executor.Process
-	// ExitState reports whether a process that is no longer alive still exists, and whether its
-	// exit began as a requested shutdown.
+	// ExitState describes a process that is no longer alive. isExiting means that the process still
+	// exists. wasShutDown means that its exit began as a requested shutdown.
 	ExitState() (ending, ordered bool)
 	Start(ctx context.Context) error
 }

@@ -33,8 +33,9 @@ type stepQueueRunner struct {
 	runningSteps sync.WaitGroup
 }
 
-// setDesiredSteps starts the desired steps and cancels those that are no longer needed. It returns
-// when to call it again for a step that has to wait, or 0 if there is no such step.
+// setDesiredSteps starts the desired steps and cancels those that are no longer needed. If a step
+// has to wait, it returns the time at which setDesiredSteps must be called again. Otherwise it
+// returns 0.
 func (l *stepQueueRunner) setDesiredSteps(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
 	turn := l.Schedule(steps, now)
 	for _, lane := range turn.Cancel {
@@ -50,7 +51,7 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.cancelFuncs[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.RunningStep
-	if s.RequestID == "" { // a rejoin is not part of a failover or switchover, and can take hours
+	if s.RequestID == "" { // a rejoin gets no timeline event: it can take hours and is no failover or switchover
 		span = l.timeline.BeginStep(timelineStep(s), s.String())
 	}
 	l.log.Debug("step started", "step", s.String(), "epoch", s.Epoch)

@@ -10,9 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// lazyGate is the firewall gate of a host that Baton has never managed. The real gate is created
-// only when a step needs it, in the mode that the step requests. An agent that starts next to a
-// running server therefore blocks no clients while it waits for the other nodes' agents.
+// lazyGate delays the installation of Baton's firewall rules on a host that Baton has never
+// managed. The rules are installed only when a step needs them, in the mode that the step requests.
+// An agent that starts next to a running server therefore blocks no clients while it waits for the
+// other nodes' agents.
 type lazyGate struct {
 	open func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error)
 

@@ -18,12 +18,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// leaseRenewer acquires and renews the primary's lease, and passes its remaining time to the
-// kernel.
+// leaseRenewer acquires and renews the primary's lease, and sets the timeouts of the firewall gate
+// and the VIPs to the lease's remaining time.
 //
 // It runs independently of the main loop, so that the loop cannot delay a renewal. Its lock is held
 // while the firewall gate's timeout is extended. Revoking the lease waits for that lock, so a late
-// renewal cannot reopen the gate of a server that has just been fenced.
+// renewal cannot let clients reach a server that has just been fenced.
 type leaseRenewer struct {
 	renew          func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
 	extendInKernel func(ctx context.Context, until cluster.Instant) error // extends the timeouts of the firewall gate and the VIPs
@@ -38,22 +38,23 @@ type leaseRenewer struct {
 
 	mu             sync.Mutex
 	holder         node.LeaseHolder
-	votesWantedAt  cluster.Instant           // when a voter change last triggered a request to the voters
+	votesWantedAt  cluster.Instant           // when prepareVoterChange last triggered a vote request
 	onRenewed      func(now cluster.Instant) // called when the store accepts a lease renewal
 	onLateRenewal  func(detail string)       // called when a lease renewal was late
 	publishedState atomic.Pointer[public.LeaseState]
 }
 
-// publishStateAndUnlock publishes the state of the lease and of the firewall gate for readers that must
-// not wait for the lock, and then releases the lock. Use it after any change to either state.
+// publishStateAndUnlock stores a copy of the lease and firewall gate state for goroutines that must
+// not wait for the lock, and then releases the lock. Use it instead of Unlock after any change to
+// that state.
 func (k *leaseRenewer) publishStateAndUnlock() {
 	k.publishedState.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
 		LowestRemaining: k.holder.MinTimeLeftAtRenewal(clock.Now())})
 	k.mu.Unlock()
 }
 
-// setDesiredEpoch sets the epoch whose lease this node should hold, together with the latest state
-// read from the store.
+// setDesiredEpoch sets the epoch whose lease this node should hold. It also passes on the latest
+// cluster record and lease key that were read from the store.
 func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache) {
 	k.releasedLease.Store(b.Record.Released)
 	k.mu.Lock()
@@ -74,8 +75,8 @@ func (k *leaseRenewer) RevokeLease(epoch cluster.Epoch) {
 	k.holder.Revoke(epoch)
 }
 
-// OpenGate opens the firewall gate for the remaining time of the epoch's lease. From then on, every
-// renewal extends the gate's timeout.
+// OpenGate lets clients through the firewall for the remaining time of the epoch's lease. From then
+// on, every lease renewal extends that time.
 func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
@@ -89,15 +90,16 @@ func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error 
 	return nil
 }
 
-// OnGateClosed records that the firewall gate has been closed, so that lease renewals stop
-// extending its timeout.
+// OnGateClosed records that the firewall no longer admits clients under the lease, so that lease
+// renewals stop extending the firewall's timeout.
 func (k *leaseRenewer) OnGateClosed() {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
 	k.holder.GateOpen = false
 }
 
-// isKeepingGateOpen reports whether lease renewals currently keep the firewall gate open.
+// isKeepingGateOpen reports whether lease renewals currently extend the time for which the firewall
+// admits clients.
 func (k *leaseRenewer) isKeepingGateOpen() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -206,11 +208,12 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 	}
 }
 
-// prepareVoterChange prepares a change of the lease's voters. If the new voters have not granted
-// the lease yet, it returns false and triggers an immediate request to them.
+// prepareVoterChange prepares a change of the nodes that vote on the lease. If the new voters have
+// not granted the lease yet, it returns false and triggers an immediate vote request to them.
 //
 // It triggers at most one request per interval. Every vote wakes the main loop, which calls this
-// function again, so this node's own vote would otherwise cause a busy loop until the others arrive.
+// function again. Without the limit, this node's own vote would cause a busy loop until the other
+// votes arrive.
 func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -223,7 +226,8 @@ func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.
 	return value, ok
 }
 
-// finishVoterChange records the result of the compare-and-swap that changes the lease voters.
+// finishVoterChange records the result of the store write that changes which nodes vote on the
+// lease.
 func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error) {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()

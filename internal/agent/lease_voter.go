@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// leaseVoter is this node's vote on the lease. It has its own lock and never waits for the disk,
-// the store or the main loop, because the age of the lease when a host fails affects the length of
-// every outage.
+// leaseVoter casts this node's vote on the primary's lease. It has its own lock and never waits for
+// the disk, the store or the main loop. Votes must be fast, because the length of an outage depends
+// on how old the lease is when the primary's host fails.
 type leaseVoter struct {
 	settings         cluster.Settings
 	startedAt        cluster.Instant
@@ -30,7 +30,7 @@ type leaseVoter struct {
 }
 
 // update saves the current cluster record and lease key from the store. It must be called before
-// any decision uses them.
+// any decision is based on that record or key.
 func (v *leaseVoter) update(r cluster.Record, key lease.Observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -65,8 +65,8 @@ func (v *leaseVoter) handleRequest(q lease.VoteRequest) (response lease.VoteResp
 	return response
 }
 
-// isLeaseExpired reports whether the lease with the given token has expired from this node's point
-// of view.
+// isLeaseExpired reports whether a lease has expired from this node's point of view. token is the
+// store revision of the lease key, which identifies the lease.
 func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
 	now := clock.Now()
 	v.mu.Lock()
@@ -107,7 +107,8 @@ func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
 	return b
 }
 
-// peerConns holds the connections to the other voters. It is empty if there is no peer link.
+// peerConns holds the connections over which this agent sends lease votes, heartbeats and expiry
+// queries to the other agents. It is empty if the agents have no direct link.
 type peerConns struct {
 	localVoter *leaseVoter
 	localNode  cluster.NodeName
@@ -115,8 +116,8 @@ type peerConns struct {
 	log        *slog.Logger
 }
 
-// newPeerConns creates the connections to all other nodes. up is called whenever a connection is
-// established.
+// newPeerConns creates the connections to all other nodes. onConnect is called whenever a
+// connection is established.
 func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *peerConns {
 	s := a.settings
 	l := &peerConns{localVoter: a.voter, localNode: a.Config.Node, conns: map[cluster.NodeName]*peer.MessageClient{}, log: a.Log}
@@ -163,7 +164,7 @@ func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerRep
 	})
 }
 
-// queryLeaseExpiry asks all other nodes whether a lease has also expired for them.
+// queryLeaseExpiry asks all other nodes whether they also consider the primary's lease expired.
 func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
 	for n := range a.peerConns.conns {
 		a.peerConns.send(n, peerMessage{ExpiryQuery: &q}, func(r peerReply) {
@@ -206,8 +207,8 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// renewByQuorum repeatedly requests lease renewals from the voting nodes, whenever they grant the
-// lease instead of the store. It runs until ctx is cancelled.
+// renewByQuorum repeatedly requests lease renewals from the voting nodes. It sends requests only
+// while the lease is granted by those nodes and not by the store. It runs until ctx is cancelled.
 func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()
@@ -226,7 +227,8 @@ func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
 	}
 }
 
-// onVote handles a voter's response to the request that was sent at sent.
+// onVote handles a voter's response to a lease request. sentAt is the time at which the request was
+// sent.
 func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()

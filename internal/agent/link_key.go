@@ -18,14 +18,15 @@ import (
 
 const linkKeyFile = "link.pem"
 
-// peerLinkForLease returns the peer link for lease requests and heartbeats, or nil if there is none.
+// peerLinkForLease returns the direct link to the other agents for lease requests and heartbeats,
+// or nil if there is none.
 func (a *Agent) peerLinkForLease(ctx context.Context) *peer.Link {
 	if a.peerLink != nil {
 		return a.peerLink
 	}
 
-	// A configuration without certificates does not require the peer port, so the agent also runs
-	// without it.
+	// A configuration without certificates does not require the peer port, so the agent keeps
+	// running if it cannot listen on that port.
 	link, err := a.listenForPeersWithoutCA(ctx)
 	if err != nil {
 		a.Log.Warn("no direct link to the other agents: the lease is renewed through the store", "err", err)
@@ -35,10 +36,11 @@ func (a *Agent) peerLinkForLease(ctx context.Context) *peer.Link {
 	return link
 }
 
-// listenForPeersWithoutCA opens the peer link of a cluster without certificates. Each agent publishes its
-// key's fingerprint in the store, as part of its node state. An attacker who can forge that state
-// can also write the cluster record, but cannot read the databases, so neither data nor passwords
-// are sent over this link.
+// listenForPeersWithoutCA opens the direct link to the other agents in a cluster without
+// certificates. Each agent publishes its key's fingerprint in the store, as part of its node state.
+//
+// Neither data nor passwords are sent over this link. An attacker who can forge a node's state can
+// already write the cluster record, but must not gain access to the databases.
 func (a *Agent) listenForPeersWithoutCA(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if slices.Contains(fencedTrafficScope(c).Ports, uint16(c.PeerLink.Port)) {
@@ -63,8 +65,9 @@ func (a *Agent) listenForPeersWithoutCA(ctx context.Context) (*peer.Link, error)
 	return link, nil
 }
 
-// loadOrCreatePeerTLSKey returns the previous agent's key, so that the other nodes recognize this
-// agent immediately. An unusable key is replaced by a new one, because nothing else depends on it.
+// loadOrCreatePeerTLSKey returns the self-signed key saved on this host, so that the other nodes
+// recognize a restarted agent immediately. If the key is missing or unusable, it creates a new one.
+// That is safe, because nothing else depends on the key.
 func loadOrCreatePeerTLSKey(dir string, node cluster.NodeName, now time.Time) (pki.SelfSigned, error) {
 	file := filepath.Join(dir, linkKeyFile)
 	if text, err := os.ReadFile(file); err == nil {

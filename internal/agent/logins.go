@@ -14,7 +14,8 @@ import (
 // server.
 const loginsPath = "logins"
 
-// ConnectedClients implements server.Agent.
+// ConnectedClients lists the clients that are connected to each data node's server. It implements
+// server.Agent.
 func (a *Agent) ConnectedClients(ctx context.Context) []convergence.NodeLogins {
 	servers := slices.DeleteFunc(slices.Clone(a.activeConfig().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })

@@ -22,7 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// loop is the agent's main loop. It collects observations, calls the decision core, updates the
+// loop is the agent's main loop. It collects observations, calls the decision logic, updates the
 // cluster record and starts steps. One goroutine owns it, and it never waits for the store, the
 // server or the kernel. All slow work runs in other goroutines, which send their results back as
 // events.
@@ -53,7 +53,7 @@ type loop struct {
 
 	readProbeErrors         map[cluster.NodeName]string // errors of server.business.read on other nodes
 	conditionSources        map[cluster.Reason]map[string]string
-	transientConditionCount int    // counts the transient conditions shown so far
+	transientConditionCount int    // counts the calls of raiseTransientCondition, so that only the last timer clears it
 	onResigned              func() // called once a stopping node is no longer the primary
 
 	hooks                   *hooks.Set
@@ -71,7 +71,7 @@ type loop struct {
 	clusterState            clusterState
 	observeMode             observeModeState
 	loggedReason            cluster.Reason
-	accountErrors           map[string]string       // account errors, keyed by the rejected operation
+	accountErrors           map[string]string       // why the server rejects one of Baton's accounts, keyed by operation
 	loggedConditions        map[cluster.Reason]bool // conditions that have been logged as raised
 }
 
@@ -215,7 +215,7 @@ func (l *loop) logConditionChanges() {
 }
 
 // logLevel returns the level at which a reason is logged. Waits that occur in every failover or
-// switchover are logged at info level, even if they would be serious if they lasted.
+// switchover are logged at info level, although a long wait would be a serious problem.
 func logLevel(why cluster.Reason) slog.Level {
 	if isWaitReason(why) {
 		return slog.LevelInfo
@@ -227,8 +227,8 @@ func logLevel(why cluster.Reason) slog.Level {
 	return slog.LevelInfo
 }
 
-// onClusterRecord handles a cluster record from the store's watch or from this node's own
-// compare-and-swap.
+// onClusterRecord handles a new cluster record, which comes from the store's watch or from this
+// node's own write to the store.
 func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	if l.SupersededBy != 0 {
 		return
@@ -282,8 +282,8 @@ func (l *loop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 	l.UpdateServerStatus(s, began)
 }
 
-// onProcessEvent handles a state change of the server's process, which is known before any query
-// could detect it.
+// onProcessEvent handles a state change of the server's process, such as its exit. The agent learns
+// of such a change before any SQL query could detect it.
 func (l *loop) onProcessEvent(k proc.Kind) {
 	switch k {
 	case shuttingDown:
@@ -299,8 +299,8 @@ func (l *loop) onProcessEvent(k proc.Kind) {
 	l.observeNow()
 }
 
-// clusterState holds the latest cluster record and node states that the main loop acted on, for use
-// by steps.
+// clusterState holds the latest cluster record and node states that the main loop has acted on.
+// Steps read it from their own goroutines.
 type clusterState struct {
 	mu     sync.Mutex
 	record cluster.Record

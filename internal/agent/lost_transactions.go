@@ -19,10 +19,10 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// updateErrantState starts the handling of this server's errant transactions. It saves them to
-// disk, together with information about this node's last epoch as primary. After a power loss there
-// may be no primary to compare with, but there may be an election in which this server must not
-// take part.
+// updateErrantState starts the handling of this server's errant transactions. It saves their GTIDs
+// to disk, together with information about this node's last epoch as primary. The saved state keeps
+// this server out of an election after a power loss, when there may be no primary to compare the
+// server with.
 func (l *loop) updateErrantState() {
 	m := l.state
 	if l.Mode == cluster.ModeActive {
@@ -42,14 +42,16 @@ func (l *loop) updateErrantState() {
 	}
 }
 
-// onAuditResult handles the result of an audit of errant transactions.
+// onAuditResult stores the summary of a report on errant transactions, unless the node's errant
+// transactions have changed meanwhile.
 func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 	if errant.Equal(l.Divergence.Errant) {
 		l.ErrantReport, l.AuditedErrant = lost, errant
 	}
 }
 
-// LostTransactionReports implements server.Agent.
+// LostTransactionReports lists this node's reports on lost (errant) transactions. It implements
+// server.Agent.
 func (a *Agent) LostTransactionReports(context.Context) ([]api.LostReport, error) {
 	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
@@ -62,7 +64,7 @@ func (a *Agent) LostTransactionReports(context.Context) ([]api.LostReport, error
 	return all, nil
 }
 
-// errantAuditToAPI converts an audit of errant transactions to its API representation.
+// errantAuditToAPI converts a report on errant transactions to its API representation.
 func errantAuditToAPI(a errant.TransactionReport) api.LostReport {
 	s := a.Summary
 	one := api.LostReport{
@@ -84,7 +86,8 @@ func errantAuditToAPI(a errant.TransactionReport) api.LostReport {
 	return one
 }
 
-// CheckLostTransactionReport implements server.Agent.
+// CheckLostTransactionReport compares the rows in the named report with the primary's current rows,
+// and returns the updated report. It implements server.Agent.
 func (a *Agent) CheckLostTransactionReport(ctx context.Context, name string) (api.LostReport, error) {
 	found, err := errant.ListTransactionReports(a.Config.LostTransactionsDir())
 	if err != nil {
@@ -118,7 +121,8 @@ func errAuditNotFound(name string) error {
 		Hint: "`baton lost` lists this node's audits; every node keeps its own"}
 }
 
-// OpenLostTransactionReport implements server.Agent.
+// OpenLostTransactionReport opens the text of the named report or, if wantTransactionsFile is set,
+// its file of transactions. It implements server.Agent.
 func (a *Agent) OpenLostTransactionReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	file := txreport.ReportFile
 	if transactions {

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// newMembershipManager connects package membership to this agent.
+// newMembershipManager creates the component that adds and removes nodes.
 func (a *Agent) newMembershipManager() *membership.Manager {
 	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.currentConfig, Build: a.Build,
 		Agent: membershipAgent{a}, Settings: a.settingsManager, LostNodes: a.recovery, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,

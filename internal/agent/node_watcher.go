@@ -24,8 +24,9 @@ type nodeProber interface {
 	Close()
 }
 
-// nodeWatcher probes one other data node. Each layer (host, port, server, user query) has its own
-// interval, which is shorter after a failure. The verdicts are sent to the main loop.
+// nodeWatcher probes one other data node. Each kind of probe (host, port, server, user-defined
+// query) has its own interval, which is shorter after a failure. The results are sent to the main
+// loop.
 type nodeWatcher struct {
 	node    cluster.NodeName
 	prober  nodeProber
@@ -169,7 +170,7 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 		}
 
 		wait := track.NextInterval()
-		if wait == w.limits.Normal && response.Responded() { // after a failure, wait a full interval
+		if wait == w.limits.Normal && response.Responded() { // align with the common tick only after a response; otherwise wait a full interval
 			wait = clock.TimeUntilNextTick(wait)
 		}
 		next.Reset(wait)

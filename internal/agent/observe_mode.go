@@ -14,15 +14,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// observeModeState holds what a node in observe mode would do if it were active.
+// observeModeState holds what a node in observe mode would do in active mode.
 type observeModeState struct {
 	plan                 *api.ObserveModePlan
 	missingPrerequisites []string // problems that would prevent an active agent from starting
 	lastLogged           string
 }
 
-// updateObserveModePlan computes what the cluster would do now if all nodes were active. The result
-// is only shown to operators and never acted on.
+// updateObserveModePlan computes what the cluster would do now if all nodes were in active mode.
+// The result is only shown to operators and never acted on.
 func (l *loop) updateObserveModePlan(w decide.World, in reconcile.Input, now cluster.Instant) {
 	if l.Mode != cluster.ModeObserve {
 		return
@@ -65,7 +65,7 @@ func observeModePlanOf(e decide.Explanation) *api.ObserveModePlan {
 		Failover: electionPlanOf(e.Election), IfLost: electionPlanOf(e.IfPrimaryLost),
 	}
 
-	if w.IfLost != nil { // omit the lost primary, which is obviously no candidate
+	if w.IfLost != nil { // the failed primary is obviously no candidate, so do not list it as rejected
 		w.IfLost.Rejected = slices.DeleteFunc(w.IfLost.Rejected, func(a api.RejectedCandidate) bool { return a.Node == r.Primary })
 	}
 	if f := e.Bootstrap; f != nil {
@@ -97,8 +97,9 @@ func electionPlanOf(o *decide.Outcome) *api.SwitchPlan {
 	return &p
 }
 
-// dryRunSteps lists the steps that this host would execute in the failover that would start now or,
-// without a failover, when Baton takes the host over.
+// dryRunSteps lists the steps that this host would execute in active mode. If a failover would
+// start now, these are the steps of that failover. Otherwise they are the steps with which Baton
+// starts to manage the host.
 func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
 	w := e.World
 	in.LocalFact.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
@@ -137,7 +138,7 @@ func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) 
 	return slices.Compact(descriptions)
 }
 
-// activeModeBlockers returns the problems that prevent mode: active on this host.
+// activeModeBlockers returns the problems that prevent this host from running with `mode: active`.
 func (l *loop) activeModeBlockers() []string {
 	all := slices.Clone(l.observeMode.missingPrerequisites)
 	if same := (decide.World{Settings: l.Settings, Facts: l.Cache.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
@@ -150,9 +151,9 @@ func (l *loop) activeModeBlockers() []string {
 // problems that prevent active mode.
 const prerequisiteCheckInterval = 30 * time.Second
 
-// watchPrerequisites periodically checks what would prevent an active agent from starting on this
-// host. It also reports a firewall gate left by a previous agent: that gate still filters clients,
-// because an agent in observe mode does not change it.
+// watchPrerequisites periodically checks what would prevent an agent in active mode from starting
+// on this host. It also reports firewall rules left by a previous agent. Those rules may still
+// block clients, because an agent in observe mode does not change them.
 func (a *Agent) watchPrerequisites(ctx context.Context) {
 	clock.RunEvery(ctx, prerequisiteCheckInterval, func() {
 		var missing []string

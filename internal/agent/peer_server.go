@@ -13,8 +13,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// listenPeers opens the port for the other agents and registers its handlers. Without cluster
-// certificates it returns nil, and only peerLinkForLease is available.
+// listenPeers starts to listen for requests from the other agents, and registers the handlers.
+// Without cluster certificates it returns nil; the agents can then only exchange lease requests and
+// heartbeats (see peerLinkForLease).
 func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if !c.HasPeerTLS() {

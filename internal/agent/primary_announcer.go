@@ -13,21 +13,21 @@ import (
 )
 
 // announcementPath is the agent-to-agent request path on which a new primary announces that its
-// firewall gate is open to clients.
+// firewall admits clients.
 const announcementPath = "word"
 
-// primaryAnnouncement is the message that a new primary sends to the other agents. It is also sent
-// before the firewall gate opens, to establish the connection, so that the real announcement does
-// not wait for a handshake.
+// primaryAnnouncement is the message that a new primary sends to the other agents. An extra message
+// is sent before the firewall gate opens. It establishes the connection, so that the real
+// announcement does not wait for a handshake.
 type primaryAnnouncement struct {
 	Epoch cluster.Epoch `json:"epoch"`
 	Open  bool          `json:"open"`
 }
 
-// primaryAnnouncer notifies the other nodes directly as soon as this node starts to point endpoints
-// to itself. They would learn the same from its published state, but this way they update their
-// local endpoints, such as a proxy's file on a witness, sooner. Each node is notified once; a node
-// that misses the message learns it from the store.
+// primaryAnnouncer notifies the other nodes directly as soon as this node, as the new primary,
+// starts to point endpoints to itself. The other nodes can then update their local endpoints, such
+// as a proxy's file on a witness, sooner than if they waited for the store. Each node is notified
+// once. A node that misses the message learns about the new primary from the store.
 type primaryAnnouncer struct {
 	self    cluster.NodeName
 	peers   []cluster.NodeName
@@ -38,7 +38,7 @@ type primaryAnnouncer struct {
 	lastSent primaryAnnouncement // latest announcement sent; only the main loop accesses it
 }
 
-// newPrimaryAnnouncer returns nil if there is no peer link.
+// newPrimaryAnnouncer returns a primaryAnnouncer, or nil if the agents have no direct link.
 func newPrimaryAnnouncer(a *Agent) *primaryAnnouncer {
 	if a.peerLink == nil {
 		return nil

@@ -10,13 +10,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// fitnessCheckInterval is how often the local server is checked for settings that would make
-// clients miss data or features if it became the primary. Most of these settings change only with a
-// restart, which triggers an immediate check.
+// fitnessCheckInterval is how often the agent checks whether the local server is suitable as the
+// primary. A server is unsuitable if its settings would make clients miss data or features. Most of
+// those settings change only with a server restart, which triggers an immediate check.
 const fitnessCheckInterval = 10 * time.Second
 
-// watchSuitabilityAsPrimary periodically checks whether the server is fit to be the primary, until ctx is
-// cancelled. A failed check keeps the previous result.
+// watchSuitabilityAsPrimary periodically checks whether the server is suitable as the primary,
+// until ctx is cancelled. If a check cannot be performed, the previous result stays in effect.
 func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) {
 	c := a.Config
 	var reported, start string

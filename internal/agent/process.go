@@ -28,11 +28,13 @@ import (
 // processSearchInterval is how often the agent looks for the server's process while there is none.
 const processSearchInterval = 100 * time.Millisecond
 
-// processPollInterval returns how often a running server process is polled. The kernel reports its
-// exit, so polling only detects that it is stopped, or that a large process has started to exit.
-// Polling costs CPU time permanently and saves at most one interval, so the interval is
+// processPollInterval returns how often a running server process is polled. The kernel reports the
+// exit of the process without polling. Polling only detects that the process is suspended, or that
+// a large process has started to exit.
+//
+// Polling always costs CPU time, and shortens an outage by at most one interval. So the interval is
 // proportional to the lease: 5 ms for 750 ms, 13 ms for 2 s, 66 ms for 10 s. A replica is polled
-// less often, because no failover waits for that.
+// less often, because no failover waits for the result.
 func processPollInterval(s cluster.Settings, primary bool) time.Duration {
 	if !primary {
 		return s.PollInterval()
@@ -40,11 +42,11 @@ func processPollInterval(s cluster.Settings, primary bool) time.Duration {
 	return max(s.GracePeriod()/150, 5*time.Millisecond)
 }
 
-// serverProcess finds the server's process through its socket, also after every restart, and
-// immediately detects when it exits.
+// serverProcess finds the server's process through the server's unix socket, and finds it again
+// after every restart. It detects immediately when the process exits.
 type serverProcess struct {
 	socket            string
-	configuredDataDir string          // server.data_dir; may be empty
+	configuredDataDir string          // the setting server.datadir; may be empty
 	ports             []uint16        // the server's client ports
 	startCommand      func() []string // returns the server's start command, which may be empty
 	stopCommand       func() []string
@@ -146,9 +148,9 @@ func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 // are flushed.
 const shuttingDown proc.Kind = "shutting down"
 
-// awaitShutdown closes begun once the server has started to shut down. The server removes its unix
-// socket at that point. A cleanup job could also remove the socket, so the TCP ports are checked as
-// well.
+// awaitShutdown closes the channel begun once the server has started to shut down. The server
+// removes its unix socket at that point. A cleanup job could also remove the socket, so the TCP
+// ports must be closed as well.
 func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}) {
 	if err := proc.WaitForFileRemoval(ctx, p.socket); err != nil {
 		if ctx.Err() == nil {
@@ -200,9 +202,9 @@ func (p *serverProcess) setState(k proc.Kind) {
 	}
 }
 
-// Alive implements Process. An exiting process is not alive, because it executes no more
-// statements. Neither is a server that is shutting down: its clients are being disconnected, and no
-// replica acknowledges its commits once this host is fenced.
+// Alive reports whether the server's process can still execute statements for clients. An exiting
+// process is not alive. A server that is shutting down is not alive either: its clients are being
+// disconnected, and no replica acknowledges its commits once this host is fenced.
 func (p *serverProcess) Alive() bool {
 	p.mu.Lock()
 	searched := p.hasSearched
@@ -225,14 +227,15 @@ func (p *serverProcess) HasExited() bool {
 	return !p.exiting
 }
 
-// ExitState implements Process.
+// ExitState reports whether the process is exiting but still exists, and whether its exit began as
+// a requested shutdown.
 func (p *serverProcess) ExitState() (ending, ordered bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exiting, p.cleanShutdown
 }
 
-// IsSuspended implements Process.
+// IsSuspended reports whether a signal has suspended the process.
 func (p *serverProcess) IsSuspended() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -253,12 +256,13 @@ func (p *serverProcess) pid() int {
 	return p.id.PID
 }
 
-// MayKill implements Process.
+// MayKill reports whether the configuration allows Baton to kill the server (server.kill_hung).
 func (p *serverProcess) MayKill() bool { return p.mayKill() }
 
-// Kill implements Process. It returns once the signal is sent. The process does no more work after
-// that, so it counts as exiting immediately. The kernel shows that state only once the process has
-// been scheduled, and an agent that repeated the fence until then would keep it from getting a CPU.
+// Kill sends SIGKILL to the server and returns without waiting. The process does no more work after
+// the signal, so Kill marks it as exiting immediately. The kernel shows that state only once the
+// process has been scheduled. Without the mark, the agent would repeat the fencing until then, and
+// could keep the process from getting a CPU.
 func (p *serverProcess) Kill() error {
 	p.mu.Lock()
 	id, known, unidentified := p.id, p.alive, p.isUnidentified
@@ -284,8 +288,8 @@ func (p *serverProcess) Kill() error {
 	return nil
 }
 
-// These timeouts limit how long a start or stop may take without progress. The duration of crash
-// recovery, and of flushing at shutdown, grows with the data.
+// These timeouts limit how long the server may make no progress while it starts or stops. The total
+// time is not limited, because crash recovery and flushing at shutdown take longer with more data.
 const (
 	serverStartTimeout = 2 * time.Minute
 	serverStopTimeout  = 10 * time.Minute
@@ -308,7 +312,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 	}
 }
 
-// Start implements Process.
+// Start runs the server's start command, and waits until the server listens or has no process.
 func (p *serverProcess) Start(ctx context.Context) error {
 	ctx, cancel := clock.WithIdleTimeout(ctx, serverStartTimeout, p.startupOrShutdownIOCount)
 	defer cancel()

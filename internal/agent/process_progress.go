@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// startupOrShutdownIOCount returns the I/O counter of a server that accepts no connections because it is
-// recovering or shutting down. It returns 0 for a running server, whose I/O is not progress of a
-// start or stop.
+// startupOrShutdownIOCount returns the bytes of I/O done by a server that is recovering or shutting
+// down, as a measure of progress. It returns 0 for a running server, because that server's I/O says
+// nothing about a start or stop.
 func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	if p.Alive() {
 		return 0
@@ -19,7 +19,8 @@ func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	return bytes
 }
 
-// awaitRecovery returns once the server listens or has no process. Some start commands return earlier.
+// awaitRecovery returns once the server listens or has no process. The wait is needed because some
+// start commands return before crash recovery has finished.
 func (p *serverProcess) awaitRecovery(ctx context.Context) {
 	for {
 		if _, listens := p.find(ctx); listens {

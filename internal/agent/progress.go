@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// progressSamples is the number of samples taken of a slow server within timing.hang.
+	// progressSamples is how often the activity of a slow server is sampled within timing.hang.
 	progressSamples = 6
-	// activityQueryTimeout limits one query of the server's activity. It is long, because each
-	// abandoned query leaves a session behind in a blocked server.
+	// activityQueryTimeout is the time limit for one query of the server's activity. It is long,
+	// because each query that times out leaves an open session in a blocked server.
 	activityQueryTimeout = time.Minute
 )
 
@@ -58,7 +58,8 @@ func (m *progressMonitor) hasWaitedFor(d time.Duration) bool {
 		m.fence.hasLasted(0)
 }
 
-// monitorProgress samples the server whenever its responses are late.
+// monitorProgress samples the server's activity whenever its responses are late, to tell a busy
+// server from a hung one.
 func (h *databaseHost) monitorProgress(ctx context.Context, a *Agent) {
 	for next := range clock.Wakeups(ctx, nil) {
 		if h.needsProgressSamples(a) {
@@ -68,8 +69,9 @@ func (h *databaseHost) monitorProgress(ctx context.Context, a *Agent) {
 	}
 }
 
-// needsProgressSamples reports whether the server's responses are late, so that its activity must
-// be sampled. While this server is being promoted, the promotion also counts as a wait for it.
+// needsProgressSamples reports whether the agent has been waiting for the server for so long that
+// the server's activity must be sampled. A promotion of this server that is in progress also counts
+// as such a wait.
 func (h *databaseHost) needsProgressSamples(a *Agent) bool {
 	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
@@ -141,8 +143,8 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 	}
 }
 
-// activityReader queries the server's activity in its own goroutine, separately from the kernel
-// samples, because a busy server may not respond.
+// activityReader queries the server's activity with SQL. It runs in its own goroutine, so that a
+// busy server that does not respond cannot delay the samples taken from the kernel.
 type activityReader struct {
 	mu       sync.Mutex
 	activity db.ServerActivity
@@ -184,7 +186,8 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.PagesFlushed, FreeWaits: a.FreePageWaits}, tasks
 }
 
-// fenceProgress implements executor.ProgressMonitor.
+// fenceProgress tells the executor whether a server that is being fenced still makes progress. It
+// implements executor.ProgressMonitor.
 type fenceProgress struct {
 	monitor     *progressMonitor
 	hangTimeout func() time.Duration

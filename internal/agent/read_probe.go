@@ -16,10 +16,10 @@ func (l *loop) onReadProbeResult(n cluster.NodeName, failure string) {
 	l.readProbeErrors[n] = failure
 }
 
-// reportReadProbeErrors raises a condition if the user-defined read statement fails on another
-// node's server. Every node probes every server, but to avoid duplicates only one node reports a
-// server's error: the first data node other than the probed one. A server that does not respond at
-// all has its own condition.
+// reportReadProbeErrors shows a warning if the user-defined read statement fails on another node's
+// server. Every node probes every server. To avoid duplicates, only the first data node other than
+// the probed one reports the error. A server that does not respond at all is covered by a different
+// warning.
 func (l *loop) reportReadProbeErrors() {
 	var all []string
 	for _, n := range l.Settings.DataNodes() {

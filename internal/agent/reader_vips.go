@@ -84,7 +84,8 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	link.Handle(readerVIPPath, peer.JSONHandler(response))
 }
 
-// attachReaderVIPsToLoop passes the MAC addresses of the reader VIPs to the main loop.
+// attachReaderVIPsToLoop adds the MAC addresses of the reader VIPs to the main loop's list of this
+// host's MAC addresses.
 func (h *hostComponents) attachReaderVIPsToLoop(l *loop) {
 	if h.readerVIPs == nil {
 		return

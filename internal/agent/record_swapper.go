@@ -25,8 +25,9 @@ type recordCASRequest struct {
 	outcome    decide.Outcome
 }
 
-// recordRetryDelay is the pause after the store has failed to write a cluster record. The main loop
-// retries at once, which would flood a store that rejects writes quickly, for example when it is full.
+// recordRetryDelay is the pause after the store has failed to write a cluster record. Without the
+// pause, the main loop would retry at once and flood a store that rejects writes quickly, for
+// example because it is full.
 const recordRetryDelay = 20 * time.Millisecond
 
 // clusterRecordWriter writes new cluster records to the store, one compare-and-swap at a time. A conflict
@@ -37,8 +38,8 @@ type clusterRecordWriter struct {
 	wall          func() time.Time
 	swap          func(ctx context.Context, s recordCASRequest) (cluster.Revision, error)
 	refuseRequest func(ctx context.Context, q cluster.Request) error
-	// prepareVoterChange asks the leaseRenewer whether the lease voters may change, and
-	// finishVoterChange reports the result of that change to it.
+	// prepareVoterChange asks the leaseRenewer whether the set of nodes that vote on the lease may
+	// change. finishVoterChange reports the result of that change to the leaseRenewer.
 	prepareVoterChange func(to []cluster.NodeName, record cluster.Revision) (cluster.Lease, bool)
 	finishVoterChange  func(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error)
 	// onResult is called after each compare-and-swap of the cluster record. err is nil if it
@@ -49,8 +50,8 @@ type clusterRecordWriter struct {
 	isBusy bool
 }
 
-// startCompareAndSwap starts to write the decided cluster record and request refusals to the store, unless a
-// write is already in progress.
+// startCompareAndSwap starts to write the decision in out to the store: the new cluster record, and
+// the refusals of operator requests. It does nothing if a write is already in progress.
 func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decide.Outcome, w decide.World) {
 	if out.Next == nil && len(out.Refused) == 0 {
 		return
@@ -98,9 +99,9 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 	}()
 }
 
-// handoffRequestRevision returns the store revision of the switchover request that out starts, or
-// 0. The compare-and-swap requires that revision, because the request may have been withdrawn since
-// it was read.
+// handoffRequestRevision returns the store revision of the switchover request if the decision out
+// starts a switchover, and 0 otherwise. The compare-and-swap requires that revision, because the
+// request may have been withdrawn since it was read.
 func handoffRequestRevision(out decide.Outcome, w decide.World) cluster.Revision {
 	if out.Next.Phase != cluster.PhaseHandoff || w.Record.Phase == cluster.PhaseHandoff {
 		return 0

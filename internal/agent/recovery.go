@@ -16,7 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// newRecoveryManager connects package recovery to this agent.
+// newRecoveryManager creates the component that handles `baton recover` on this node.
 func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
 	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.currentConfig, SavedEpoch: a.state.Epoch,
 		Agent: recoveryAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
@@ -27,7 +27,8 @@ func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
 		}})
 }
 
-// recoverer implements server.Recoverer.
+// recoverer handles the API requests for recovering a cluster and readmitting lost nodes. It
+// implements server.Recoverer.
 type recoverer struct {
 	*membership.Manager
 	recovery *recovery.Manager
@@ -63,12 +64,13 @@ func (a recoveryAgent) Restart() {
 	if a.Successor != nil {
 		err = a.Successor.Exec()
 	}
-	// The saved settings belong to the next agent, so this one must not continue.
+	// The settings on disk are already those of the recovered cluster, so this agent must not
+	// continue with the old ones.
 	panic("restart the agent for a new generation of the cluster: " + err.Error())
 }
 
 func (a recoveryAgent) Supersede(g cluster.Generation) {
-	go a.postEvent(func(l *loop) { l.supersede(g) }) // the main loop may be the caller, or may not run yet
+	go a.postEvent(func(l *loop) { l.supersede(g) }) // the caller may be the main loop itself, or the loop may not be running yet
 }
 
 func (a recoveryAgent) StopReplication(ctx context.Context) error {
@@ -91,20 +93,22 @@ func (a recoveryAgent) ReportLostNodes(detail string) {
 	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.NodesLost, detail) })
 }
 
-// supersede fences this node, because generation g has replaced its cluster.
+// supersede fences this node, because a recovered cluster (generation g) has replaced the cluster
+// that this node belongs to.
 func (l *loop) supersede(g cluster.Generation) {
 	before := l.Cache.Record
 	if g <= l.SupersededBy {
 		return
 	}
-	// This node may already have read a cluster record of generation g from an external store.
+	// This node may already have read the recovered cluster's record from an external store, so
+	// lower the newest known epoch again.
 	l.Cache.NewestEpoch = min(l.Cache.NewestEpoch, g.StartEpoch())
 	l.Supersede(g, clock.Now())
 	l.onSuperseded(before)
 }
 
-// onEndpointEpoch handles the epoch that a shared endpoint holds. A primary that finds a higher
-// generation there fences itself.
+// onEndpointEpoch handles the epoch that is stored in an endpoint that all nodes share. If that
+// epoch shows that the cluster was recovered without this primary, the primary fences itself.
 func (a *Agent) onEndpointEpoch(endpoint string, epoch cluster.Epoch) {
 	a.postEvent(func(l *loop) {
 		before := l.Cache.Record
@@ -115,8 +119,10 @@ func (a *Agent) onEndpointEpoch(endpoint string, epoch cluster.Epoch) {
 	})
 }
 
-// onSuperseded passes the local cluster record of a superseded node to the components. Its epoch is
-// not saved, so that deleting superseded.json is enough to undo it.
+// onSuperseded is called after this node has learned that the cluster was recovered without it. It
+// passes the node's changed copy of the cluster record to the lease voter and the hooks. The epoch
+// of that copy is not saved to disk, so that an operator can undo the change just by deleting
+// superseded.json.
 func (l *loop) onSuperseded(before cluster.Record) {
 	l.voter.update(l.Cache.Record, l.Cache.Lease)
 	l.hooks.OnRecord(before, l.Cache.Record)

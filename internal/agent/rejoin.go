@@ -17,7 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/db/datadir"
 )
 
-// initCloner sets up the component that sends and receives copies of the data.
+// initCloner sets up the component that sends and receives copies of a server's data for a reclone.
 func (h *databaseHost) initCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
@@ -33,7 +33,8 @@ func (h *databaseHost) initCloner(a *Agent, own config.Server) {
 	h.steps.cloner = h.cloner
 }
 
-// InspectRejoin implements server.RejoinInspector.
+// InspectRejoin checks whether the recipient and the donor of a reclone are ready. It implements
+// server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
 	var cloner *reclone.Cloner // stays nil on a witness, which only queries the other nodes
 	if h, err := a.localDatabase(); err == nil {
@@ -45,9 +46,9 @@ func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rej
 	return api.RejoinInspection(result), err
 }
 
-// rejoin executes this host's part of a rejoin, once. Both success and failure end the rejoin and
-// are published to the other nodes. A failure is reported to the operator who requested the rejoin,
-// who decides whether to retry.
+// rejoin executes this host's part of a rejoin, which makes its server a replica again. The rejoin
+// is attempted once: both success and failure end it, and the result is published to the other
+// nodes. After a failure, the operator who requested the rejoin decides whether to retry.
 func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error
@@ -58,8 +59,9 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		detail = "its data was not changed"
 	case reconcile.StepReclone:
 		e.CloseSession() // the server is about to be restarted with other data
-		// An election promise may still block the donor, to which a MySQL server connects by itself.
-		// Replication is stopped, so the server acknowledges nothing.
+		// A firewall rule from this node's last election vote may still block the donor, to which a
+		// MySQL server must connect directly. Unblocking is safe: replication is stopped, so the
+		// server acknowledges nothing.
 		if err = e.Gate.UnblockReplicationSources(ctx, s.Node); err == nil || errors.Is(err, executor.ErrNoGate) {
 			detail, err = e.cloner.Run(ctx, s)
 		}

@@ -15,11 +15,11 @@ import (
 )
 
 // restartLeaseDuration is the minimum duration of a primary's lease while its agent is replaced. On
-// an idle host the next agent renews within half a second; the rest is a margin for busy hosts. If
-// the host fails at that moment, the failover waits this long.
+// an idle host, the new agent renews the lease within half a second; the remaining time is a margin
+// for busy hosts. If the host fails during the restart, the failover waits for this duration.
 const restartLeaseDuration = 5 * time.Second
 
-// SuccessorBinary is the program that replaces an agent in place.
+// SuccessorBinary is the executable that replaces the agent's process in a restart.
 type SuccessorBinary interface {
 	// Check returns an error if the program could not run with the current configuration.
 	Check(ctx context.Context) error
@@ -27,10 +27,10 @@ type SuccessorBinary interface {
 	Exec() error
 }
 
-// PrepareRestart prepares this agent to be replaced in place, for example after an upgrade, and
-// returns the function that replaces it. The firewall gate, the VIPs and the server's role stay as
-// they would after a kill, and the next agent adopts them. PrepareRestart fails during a failover
-// or switchover, or if the next agent could not start.
+// PrepareRestart prepares the replacement of this agent's process, for example after an upgrade,
+// and returns the function that replaces it. The firewall rules, the VIPs and the server's role
+// stay unchanged, as if the agent had been killed, and the new agent takes them over.
+// PrepareRestart fails during a failover or switchover, or if the new agent could not start.
 func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	if a.Successor == nil {
 		return nil, errors.New("this agent does not know the path of its own executable")
@@ -104,8 +104,9 @@ func (l *loop) checkRestartAllowed() error {
 	return nil
 }
 
-// isServiceDownEverywhere reports whether an election waits because no node of a service can take
-// over. The remedy can be a change of service.ports, which needs a restart of the agents.
+// isServiceDownEverywhere reports whether a service cluster cannot elect an active node because no
+// node is eligible. The remedy can be a change of service.ports, which needs a restart of the
+// agents.
 func (l *loop) isServiceDownEverywhere() bool {
 	return l.Settings.Service && l.Cache.Record.Phase == cluster.PhaseElecting && l.Outcome.Why == cluster.NoEligibleCandidate
 }
@@ -116,13 +117,14 @@ func (l *loop) restartEndsBGPSessions() bool {
 	return l.Cache.Record.Primary == l.Self && l.endpoints.HasSessions()
 }
 
-// extendLeaseForRestart extends the lease, if this node holds it, until the next agent is certain
-// to have renewed it.
+// extendLeaseForRestart extends the lease, if this node holds it, for long enough that the
+// restarted agent can renew it.
 //
-// The other nodes must wait equally long, even if a renewal with a shorter duration is still in
-// flight and reaches the store last. Therefore every renewal from now on carries the longer
-// duration, and the cluster record is rewritten unchanged, so that the store rejects earlier
-// renewals. Only then is the lease extended in the kernel. See docs/dev/safety.md, rule 6.
+// The other nodes must wait equally long before a failover. A renewal with the shorter duration
+// could still be on its way and reach the store last. To prevent that, every further renewal
+// requests the longer duration, and the cluster record is rewritten unchanged, so that the store
+// rejects earlier renewals. Only then is the lease extended in the kernel. See docs/dev/safety.md,
+// rule 6.
 func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	k := a.loop.renewer
 	held := k.heldLease()
@@ -135,7 +137,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	}
 	until := now.Add(max(a.settings.AdjustedForLeaseInStore().Lease, restartLeaseDuration))
 	if k.requestLeaseUntil(until) {
-		return k.awaitLeaseUntil(ctx, held.Epoch, until) // the voters honour the longer lease duration
+		return k.awaitLeaseUntil(ctx, held.Epoch, until) // the voting nodes grant the longer duration in a normal renewal
 	}
 
 	type version struct {
@@ -161,8 +163,8 @@ func (k *leaseRenewer) isRenewing(now cluster.Instant) bool {
 	return k.holder.IsRenewing(now)
 }
 
-// requestLeaseUntil makes all further renewals request a lease that lasts until the given instant.
-// It reports whether the voters, rather than the store, grant the lease.
+// requestLeaseUntil makes all further renewals request a lease that lasts at least until minExpiry.
+// It returns true if the voting nodes grant the lease, and false if the store does.
 func (k *leaseRenewer) requestLeaseUntil(until cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -186,8 +188,9 @@ func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch,
 	}
 }
 
-// extendLeaseInStore renews the lease in the store under the given revision of the cluster record. It
-// extends the lease and the corresponding kernel timeouts until the given instant.
+// extendLeaseInStore renews the lease in the store, provided that the cluster record still has the
+// given revision. It then extends the lease and the corresponding kernel timeouts until the given
+// instant.
 func (k *leaseRenewer) extendLeaseInStore(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
 	retry := time.NewTicker(k.holder.RetryInterval())
 	defer retry.Stop()
@@ -215,7 +218,8 @@ func (k *leaseRenewer) extendLeaseInStore(ctx context.Context, record cluster.Re
 	}
 }
 
-// applyExtendedLease records the extended lease and passes it to the kernel.
+// applyExtendedLease records the lease's new expiry time, and extends the timeouts in the kernel
+// that depend on the lease.
 func (k *leaseRenewer) applyExtendedLease(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()

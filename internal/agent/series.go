@@ -12,7 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// seriesPath is the agent-to-agent request path that returns a node's series of the last hour.
+// seriesPath is the agent-to-agent request path that returns a node's metric samples of the last
+// hour.
 const seriesPath = "series"
 
 const seriesRestoreTimeout = time.Minute
@@ -35,8 +36,9 @@ func (a *Agent) countConnections(ctx context.Context) {
 
 func (a *Agent) localSeries(context.Context) api.Series { return a.liveState.Series() }
 
-// restoreSeries copies the series from before this agent's start from the other nodes. It gives up
-// after seriesRestoreTimeout, because agents of earlier versions have no series.
+// restoreSeries fetches from the other nodes the metric samples that were taken before this agent
+// started. It gives up after seriesRestoreTimeout, because agents of earlier versions keep no
+// samples.
 func (a *Agent) restoreSeries(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, seriesRestoreTimeout)
 	defer cancel()

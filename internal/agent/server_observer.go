@@ -16,7 +16,8 @@ import (
 // serverObserver polls this host's server over its unix socket. It classifies a server that does
 // not respond: the server is hung after the hang timeout, and stopped if it has no process.
 type serverObserver struct {
-	// read observes the server once. tick changes whenever the server receives replication data.
+	// read queries the server's state once. The result tick is a value that changes whenever the
+	// server receives replication data.
 	read        func(ctx context.Context) (fact cluster.ServerFact, tick string, err error)
 	process     Process
 	interval    time.Duration // time between two polls of the server
@@ -30,8 +31,8 @@ type serverObserver struct {
 	// for a hung server.
 	readSlot chan struct{}
 	monitor  node.ServerMonitor
-	// progress distinguishes a busy server from a hung one. If nil, only the lack of a response
-	// counts.
+	// progress distinguishes a busy server from a hung one. If it is nil, a server is hung as soon
+	// as it has not responded for the hang timeout.
 	progress *progressMonitor
 
 	// pid returns the server's current process ID. lastReadPID is the process ID at the last

@@ -10,24 +10,25 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// The interval between two queries of the server's ports doubles from the first value to the
-// second, because MySQL opens the X Protocol port shortly after it accepts logins.
+// The interval between two queries of the server's ports starts at minPortDiscoveryInterval and
+// doubles up to maxPortDiscoveryInterval. The first queries are frequent, because MySQL opens the X
+// Protocol port shortly after it starts to accept logins.
 const (
 	minPortDiscoveryInterval = 100 * time.Millisecond
 	maxPortDiscoveryInterval = 10 * time.Second
 )
 
-// portDiscovery is the schedule for asking the server for its ports. The zero value is due at once.
-// It belongs to the goroutine that is reading the server's state.
+// portDiscovery holds the schedule for asking the server on which ports it listens. With the zero
+// value, a query is due at once. Only the goroutine that is reading the server's state may use it.
 type portDiscovery struct {
 	nextAt   cluster.Instant
 	interval time.Duration
 	log      *slog.Logger
 }
 
-// discoverPorts puts all ports on which the server accepts clients behind the firewall gate. It runs
-// as part of each read of the server's state, so the ports of a new server process are covered
-// before the main loop learns that the server is up.
+// discoverPorts asks the server on which ports it accepts clients, and adds those ports to Baton's
+// firewall rules. It runs as part of each read of the server's state, so the firewall covers the
+// ports of a new server process before the main loop learns that the server is up.
 func (h *databaseHost) discoverPorts(ctx context.Context, serverResponds bool) {
 	d := &h.portDiscovery
 	if !serverResponds {
@@ -43,7 +44,8 @@ func (h *databaseHost) discoverPorts(ctx context.Context, serverResponds bool) {
 	ports, err := h.database.AdditionalPorts(ctx)
 	if err == nil {
 		if known := h.discoveredPorts.Load(); known != nil && d.interval < maxPortDiscoveryInterval {
-			// A restarted server may be about to open its previous ports again.
+			// Keep the ports that are already known, because a restarted server may be about to
+			// open them again.
 			ports = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ports, *known))))
 		}
 		slices.Sort(ports)
@@ -57,7 +59,8 @@ func (h *databaseHost) discoverPorts(ctx context.Context, serverResponds bool) {
 	}
 }
 
-// gateDiscoveredPorts passes the server's ports to the firewall gate, if both are known.
+// gateDiscoveredPorts adds the server's ports to Baton's firewall rules. It does nothing until the
+// firewall is set up and the ports are known.
 func (h *hostComponents) gateDiscoveredPorts(ctx context.Context) error {
 	if gate, ports := h.firewall(), h.discoveredPorts.Load(); gate != nil && ports != nil {
 		return gate.SetDiscoveredPorts(ctx, *ports)

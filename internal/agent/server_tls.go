@@ -29,9 +29,9 @@ func (a *Agent) serverAddresses() (all []netip.Addr) {
 	return all
 }
 
-// tlsMode returns the TLS mode for connections to a server. TLS is required once the server's own
-// agent has confirmed that it works. A downgrade therefore depends on that agent's authenticated
-// report, never on what the connection offers.
+// tlsMode returns the TLS mode for connections to a server. If TLS is configured, it is required
+// once that server's own agent has confirmed that TLS works. Only that agent's authenticated report
+// can cause a downgrade; what the server offers on the connection cannot.
 func tlsMode(configured, lacksCA bool, self, server cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) dbtls.Mode {
 	if !configured {
 		for _, f := range facts {

@@ -10,17 +10,19 @@ import (
 	"github.com/baton-db/baton/internal/monitor/probe"
 )
 
-// serviceProber probes another node of a service cluster: its host always, and its port while it is
-// the active node. The port is probed where clients connect, because a service may listen only on
-// the VIP. The probe completes no connection, so the service does not log it.
+// serviceProber probes another node of a service cluster. It always probes the node's host, and
+// probes the service's port while that node is the active node. The port is probed at the address
+// that clients use, because a service may listen only on the VIP. The probe does not complete the
+// TCP connection, so the service does not log it.
 type serviceProber struct {
 	*probe.Prober
 	node         cluster.NodeName
 	clientTarget probe.Target
 	record       func() cluster.Record
 
-	// answeredEpoch is the last epoch in which the port answered. A failure counts only after an
-	// answer in the same epoch, because a firewall may block this host, or the VIP may still be moving.
+	// answeredEpoch is the last epoch in which the service's port answered. Until the port has
+	// answered in the current epoch, failed probes are ignored: a firewall may block this host, or
+	// the VIP may still be moving.
 	answeredEpoch cluster.Epoch
 }
 
@@ -42,7 +44,7 @@ func serviceProbeTarget(c *config.Config, n cluster.NodeName, at netip.AddrPort)
 	return probe.Target{Node: n, Address: at.Addr(), Port: at.Port(), TCPOnly: true, HostTimeout: t.Host, PortTimeout: t.Port}
 }
 
-// Probe implements nodeProber.
+// Probe runs one probe of the node's host or of the service's port. It implements nodeProber.
 func (p *serviceProber) Probe(ctx context.Context, layer detect.ProbeKind) probe.Result {
 	if layer != detect.PortProbe {
 		return p.Prober.Probe(ctx, layer)
@@ -59,8 +61,8 @@ func (p *serviceProber) Probe(ctx context.Context, layer detect.ProbeKind) probe
 	return probe.Result{Layer: layer, Class: probe.ClassNotApplicable}
 }
 
-// activeEpoch returns the current epoch if the node is the active node and no failover or
-// switchover is in progress, and otherwise 0.
+// activeEpoch returns the current epoch if the probed node is the active node and no failover or
+// switchover is in progress. Otherwise it returns 0.
 func (p *serviceProber) activeEpoch() cluster.Epoch {
 	if r := p.record(); r.Primary == p.node && r.Phase == cluster.PhaseSteady {
 		return r.Epoch

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// snapshot returns the cluster state as this node knows it, for the API. The argument own is this
-// node's current state, which an unreachable store may not have received.
+// snapshot returns the cluster state as this node knows it, for the API. ownState is this node's
+// current state, which may be newer than the state in the store if the store is unreachable.
 func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
 	forecast := l.FailoverForecastInput(w, own, now)
 	s := api.Snapshot{
@@ -61,7 +61,8 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	return s
 }
 
-// endpointSettingsOf returns the endpoints other than VIPs that Baton manages on any node.
+// endpointSettingsOf returns the settings of all endpoints that Baton manages on any node. VIPs are
+// not included.
 func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 	if c.Mode == cluster.ModeObserve {
 		return nil
@@ -105,8 +106,8 @@ func isWaitReason(why cluster.Reason) bool {
 	return false
 }
 
-// excludeLaggingCandidates marks alternative candidates as not possible if they are too far behind
-// for a switchover.
+// excludeLaggingCandidates marks the alternative candidates in plan as not eligible if their
+// replication lag is too high for a switchover.
 func excludeLaggingCandidates(plan api.SwitchPlan, w decide.World) api.SwitchPlan {
 	for i, a := range plan.Rejected {
 		if why := w.DescribeExcessiveLag(a.Node); a.Eligible && why != "" {

@@ -21,10 +21,11 @@ type persistentState struct {
 	PrimaryEpoch errant.PrimaryEpoch `json:"reign,omitzero"`
 	// Errant holds the errant transactions that were found on this server.
 	Errant gtid.Set `json:"errant,omitzero"`
-	// HasErrant means that Errant is valid even if empty. Earlier versions did not store Errant.
+	// HasErrant means that the field Errant is valid even if it is empty. Earlier versions of Baton
+	// did not store that field.
 	HasErrant bool `json:"has_errant,omitempty"`
-	// OutsideSource is the source of the default replication channel, if the operator and not Baton
-	// manages that channel. See node.Node.OutsideSource.
+	// OutsideSource is the source of the server's default replication channel. It is set only if
+	// the operator manages that channel instead of Baton. See node.Node.OutsideSource.
 	OutsideSource string `json:"outside_source,omitempty"`
 }
 

@@ -14,8 +14,8 @@ import (
 )
 
 // stepRunner executes this host's steps in the goroutines of the step queues. It passes failover
-// and switchover steps to package executor, and itself handles the steps that affect a server's
-// whole data set or involve other agents.
+// and switchover steps to package executor. It executes a step itself if the step affects all of
+// the server's data or involves other agents.
 type stepRunner struct {
 	*executor.Host
 	timeline     *timeline.Recorder
@@ -38,7 +38,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 			return node.StepResult{StoppedBy: why}, err
 		}
 		return node.StepResult{}, e.binlogSender.StartUnlessReadingLog(func() error {
-			e.errantData.SaveCrashLog(ctx) // crash recovery may drop transactions that no other node has
+			e.errantData.SaveCrashLog(ctx) // save the binary log first: crash recovery may drop transactions that only it has
 			return e.process.Start(ctx)
 		})
 

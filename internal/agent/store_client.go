@@ -94,8 +94,8 @@ func (s *storeClient) forwardChanges(ctx context.Context, post func(event)) {
 }
 
 // pollLease reads the lease key whenever the store has sent nothing for one renewal interval. A
-// response proves that the store is alive. Without a response, missing updates from the store prove
-// nothing.
+// response proves that the store is alive. Without a response, this node cannot tell whether
+// nothing has changed or the store is down.
 func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
 	for next := range clock.Wakeups(ctx, s.wakePoller) {
 		every := s.liveness.pollInterval()
@@ -185,7 +185,8 @@ func (s *storeClient) compareAndSwapRecord(ctx context.Context, w recordCASReque
 	return s.SwapRecord(ctx, w.prevRev, w.leaseRev, w.nextRecord, w.completedRequests...)
 }
 
-// writeLease renews the lease in the store or, if voters grant the renewals, acquires it.
+// writeLease writes the lease to the store. If the voting nodes grant the renewals, the write only
+// acquires the lease; otherwise it renews the lease.
 func (s *storeClient) writeLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
 	if r.RewriteRecord != nil {
 		return s.SwapRecordAndLease(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)

@@ -8,7 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// onWatchBatch handles a batch that the store's watch delivered at now.
+// onWatchBatch handles a batch of changes from the store's watch. now is the time at which the
+// batch arrived.
 func (l *loop) onWatchBatch(b store.WatchBatch, now cluster.Instant) {
 	if b.Err != nil {
 		l.log.Debug("the store watch was interrupted", "err", b.Err)
@@ -69,8 +70,8 @@ func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 	})
 }
 
-// onUnreadableValue records a value that this version cannot decode. The node keeps the previous
-// value and bases no decision on the unreadable one.
+// onUnreadableValue records that a value in the store cannot be decoded by this version of Baton.
+// The node keeps the previous value and bases no decision on the unreadable one.
 func (l *loop) onUnreadableValue(key string, err error, rev cluster.Revision, now cluster.Instant) {
 	if _, known := l.Cache.DecodeErrors[key]; !known {
 		l.log.Error("failed to decode a value from the store", "key", key, "err", err)

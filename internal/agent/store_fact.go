@@ -35,8 +35,9 @@ func summarizeStoreMembers(status store.Status, nodes []config.Node) cluster.Sto
 	return f
 }
 
-// memberHost returns the node on whose host a member runs, or else the member's own name. A member
-// of an external store is lost with a node's host if it has that node's name or address.
+// memberHost returns the node on whose host a store member runs, or the member's own name if there
+// is no such node. A member of an external store is assumed to run on a node's host, and to fail
+// with that host, if it has the node's name or address.
 func memberHost(m store.Member, nodes []config.Node) cluster.NodeName {
 	if slices.ContainsFunc(nodes, func(n config.Node) bool { return string(n.Name) == m.Name }) {
 		return cluster.NodeName(m.Name)

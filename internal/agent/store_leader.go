@@ -7,23 +7,25 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// storeLeaderPolicy decides which node leads the embedded store.
+// storeLeaderPolicy decides which node is the leader of the embedded store.
 //
-// If the store grants the lease, the leader is the primary, so that the loss of another node never
-// disturbs renewals. If the voters grant it, the leader is any node but the primary, so that the loss
-// of the primary causes no election in the store.
+// If the store grants the lease, the primary is the leader, so that the loss of another node never
+// disturbs lease renewals. If the voting nodes grant the lease, any node except the primary is the
+// leader, so that the loss of the primary causes no leader election in the store.
 type storeLeaderPolicy struct {
 	record   cluster.Record
 	settings cluster.Settings
 }
 
-// followsSite reports whether the leader belongs in the primary's site, or else on a witness. A leader
-// in the other data centre keeps its majority when only the link between the two fails. The primary
-// then has no store, and cannot replace the replicas whose acknowledgements it is waiting for.
+// followsSite reports whether the store's leader should be in the primary's site, with a witness as
+// the second choice. This is the case if the cluster has several sites. If only the link between
+// two sites fails, a leader in the other site keeps its majority. The primary then cannot use the
+// store, so it cannot replace the replicas whose acknowledgements it is waiting for.
 func (p storeLeaderPolicy) followsSite() bool { return len(p.settings.SiteNames(nil)) > 1 }
 
-// rank orders the nodes as leaders while the voters grant the lease; the lowest is best. Witnesses come
-// before data nodes, because their disks are otherwise idle.
+// rank returns how suitable a node is as the store's leader while the voting nodes grant the lease.
+// The lowest rank is best. Witnesses come before data nodes, because a witness's disk is otherwise
+// idle.
 func (p storeLeaderPolicy) rank(name cluster.NodeName) int {
 	n, _ := p.settings.Node(name)
 	switch {
@@ -37,7 +39,8 @@ func (p storeLeaderPolicy) rank(name cluster.NodeName) int {
 	return 2
 }
 
-// successors returns the nodes that should lead the store if self cannot, best first.
+// successors returns the nodes that should become the store's leader instead of the node self, best
+// first.
 func (p storeLeaderPolicy) successors(self cluster.NodeName) (names []cluster.NodeName) {
 	if len(p.record.Voters) == 0 {
 		return []cluster.NodeName{p.record.Primary}
@@ -51,7 +54,8 @@ func (p storeLeaderPolicy) successors(self cluster.NodeName) (names []cluster.No
 	return names
 }
 
-// betterLeaders returns the nodes to which the leader should transfer its role now, best first.
+// betterLeaders returns the nodes to which the store's current leader should transfer the
+// leadership now, best first.
 func (p storeLeaderPolicy) betterLeaders(leader cluster.NodeName) []cluster.NodeName {
 	usesVoters := len(p.record.Voters) > 0
 	switch {

@@ -16,8 +16,9 @@ const (
 	storeMaintenanceTimeout = 10 * time.Second
 )
 
-// maintainStore keeps an external etcd from filling up, or compares the data of the embedded
-// store's members. Every node runs it, so that it continues when any node is down.
+// maintainStore runs periodic store maintenance. For an external etcd, it keeps the database from
+// filling up. For the embedded store, it checks that all members have the same data. Every node
+// runs it, so that it continues when any node is down.
 func (a *Agent) maintainStore(ctx context.Context) {
 	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
 	var check func(context.Context) (string, error)

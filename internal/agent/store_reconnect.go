@@ -16,17 +16,18 @@ import (
 )
 
 // storeReconnector restores this node's connections to one other store member as soon as the
-// network between them recovers. TCP retransmits after 200, 600 and 1400 ms, so an outage of 250 ms
-// would block the store for 600 ms, and the lease could expire although everything works again.
+// network between them recovers. TCP retransmits after 200, 600 and 1400 ms. So a network outage of
+// 250 ms would block the store for 600 ms, and the lease could expire after the network has
+// recovered.
 //
 // While the store does not respond, storeReconnector repeatedly tries to connect to the member.
-// Once that succeeds, it resets the old, stalled connections, and the store opens new ones. It only
-// touches the store's connections.
+// Once that succeeds, it resets the old, stalled connections, and the store opens new ones. Other
+// connections are not affected.
 type storeReconnector struct {
 	node                  cluster.NodeName
 	dial                  func(ctx context.Context) error
 	resetConns            func(ctx context.Context, idle time.Duration) (int, error)
-	unresponsiveFor       func() time.Duration // how long a store response is overdue, plus one tick
+	unresponsiveFor       func() time.Duration // how long a store response is overdue, plus one poll interval
 	unresponsiveThreshold time.Duration        // dialing starts once the store is unresponsive for this long
 	dialInterval          time.Duration        // time between two connection attempts
 	dialTimeout           time.Duration        // timeout of one connection attempt
@@ -109,8 +110,9 @@ func (p *storeReconnector) dialOnce(ctx context.Context, results chan<- error) {
 	}
 }
 
-// resetStalledConns resets connections that are stalled although the member is reachable. If the
-// network was down, it also resets connections that are only waiting for the peer to retransmit.
+// resetStalledConns resets the store connections that are stalled although the member is reachable
+// again. If wasDown is true, it also resets idle connections, which may be waiting for the member
+// to retransmit.
 func (p *storeReconnector) resetStalledConns(ctx context.Context, wasDown bool) {
 	idle := time.Duration(0)
 	if wasDown {

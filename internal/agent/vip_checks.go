@@ -21,7 +21,7 @@ import (
 // Agent-to-agent request paths for checks of the VIPs.
 const (
 	vipCheckPath = "look"  // the primary asks another node to check its VIPs
-	strayVIPPath = "stray" // another node reports that it removed a stray VIP
+	strayVIPPath = "stray" // another node reports that it removed a VIP that it should not have
 )
 
 // listWriterVIPs returns the VIPs that this node binds while it is the primary.
@@ -36,8 +36,9 @@ func countWriterVIPsBySite(c *config.Config) map[string]int {
 	return counts
 }
 
-// initLinkProber opens the network prober with which this host checks VIPs on other hosts.
-// Witnesses check them too. A host without the required privileges keeps working without a prober.
+// initLinkProber opens the network prober with which this host checks the VIPs of other hosts.
+// Witnesses open one too. If the agent lacks the required privileges, it continues without a
+// prober.
 func (h *hostComponents) initLinkProber(a *Agent) {
 	if len(a.Config.Addresses) == 0 {
 		return
@@ -177,8 +178,9 @@ func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
 	c.Run(ctx)
 }
 
-// onVIPLost triggers an immediate repair when a VIP disappears from this host, and reports it if
-// the VIP should still be bound. The kernel also removes a VIP when the lease expires.
+// onVIPLost triggers an immediate repair when a VIP disappears from this host. It reports a problem
+// only if the VIP should still be bound, because the kernel also removes a VIP when the lease
+// expires.
 func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string, expected bool) {
 	addresses := h.executor.ObserveVIPs(ctx)
 	a.postEvent(func(l *loop) {
@@ -191,7 +193,8 @@ func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string
 	})
 }
 
-// raiseTransientCondition shows a problem that is already fixed for a limited time.
+// raiseTransientCondition raises a condition for a problem that is already fixed, and clears the
+// condition after a limited time.
 func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
 	l.Conditions.Set(reason, detail)
 	l.transientConditionCount++
@@ -205,8 +208,9 @@ func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail s
 	})
 }
 
-// setConditionDetail sets one source's part of a condition that several sources can raise. An empty
-// detail clears that part.
+// setConditionDetail sets the detail that one source reports for a condition. Several sources can
+// raise the same condition, and their details are joined. An empty detail removes the entry of that
+// source.
 func (l *loop) setConditionDetail(reason cluster.Reason, source, detail string) {
 	if l.conditionSources == nil {
 		l.conditionSources = map[cluster.Reason]map[string]string{}

@@ -19,8 +19,8 @@ import (
 const eventRecordInterval = 10 * time.Second
 
 // runWriteProbes periodically checks that a write completes on the primary, because no other check
-// detects a full or stuck disk. A commit that waits for an acknowledgement or a lock counts as a
-// response. The user-defined write statement, if configured, must also succeed.
+// detects a full or stuck disk. A commit that waits for a semi-sync acknowledgement or a lock does
+// not count as a failure. The user-defined write statement, if configured, must also succeed.
 func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 	var own, business detect.WriteProbeTracker
 	stalls := writeStallTracker{timeline: a.recorder}
@@ -95,9 +95,9 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 	}
 }
 
-// runCustomWriteProbe runs the user-defined write statement. If it gets no response while the server
-// makes progress, Baton's own write probe decides whether all commits are queued or only this
-// statement is stuck.
+// runCustomWriteProbe runs the user-defined write statement. If the statement times out while the
+// server makes progress, Baton's own write probe runs too. That probe shows whether all commits are
+// slow or only this statement is stuck.
 func (h *databaseHost) runCustomWriteProbe(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
 	h.progress.businessWrite.begin()
 	defer h.progress.businessWrite.end()
@@ -117,8 +117,9 @@ func (h *databaseHost) runCustomWriteProbe(ctx context.Context, writes detect.Wr
 	return writes.Observe(result)
 }
 
-// watchCPUStarvation checks whether the server is running or waiting for a CPU, starting when half
-// of the probe's timeout has passed. If it is neither, a longer timeout would not help.
+// watchCPUStarvation starts to check, after half of the probe's timeout, whether the server is
+// running or waiting for a CPU. The returned function ends the checks and reports whether the
+// server was seen in either state. If it was not, a longer timeout would not help.
 func (h *databaseHost) watchCPUStarvation(ctx context.Context, within time.Duration) (starved func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var seen atomic.Bool
@@ -143,9 +144,9 @@ func (h *databaseHost) hangTimeout(s cluster.Settings) time.Duration {
 	return s.HangTimeout
 }
 
-// recreateBatonSchema recreates Baton's schema after it was dropped, and writes the epoch marker of
-// this epoch. Without the marker, this server's data would look older than any copy that still has
-// one. It returns the reason for a failure, or "".
+// recreateBatonSchema recreates Baton's schema after it was dropped, and writes the marker of the
+// current epoch. Without the marker, this server's data would look older than the data of any
+// server that still has a marker. It returns the reason for a failure, or "".
 func (h *databaseHost) recreateBatonSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
 	ctx, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
@@ -170,7 +171,7 @@ func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, pr
 	w.EndedAt, w.Outcome = clock.Now(), classify(response.Verdict)
 	w.Message = strings.TrimSpace(string(response.Verdict) + " " + response.Detail)
 	if response.Verdict == db.VerdictTimeout && response.Detail != "" {
-		w.Message = response.Detail // the detail already includes the verdict
+		w.Message = response.Detail // the detail already says that the probe timed out
 	}
 	if w.Outcome != detect.WriteDone && w.Outcome != detect.WriteExpectedError && w.Outcome != detect.WriteAwaitsAck {
 		if d := h.disk.Load(); d != nil {
@@ -181,7 +182,8 @@ func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, pr
 	return w, response
 }
 
-// classifyBuiltinWriteProbe converts the verdict of Baton's own write probe to a detect.WriteOutcome.
+// classifyBuiltinWriteProbe converts the result of Baton's own write probe to a
+// detect.WriteOutcome.
 func classifyBuiltinWriteProbe(v db.Verdict) detect.WriteOutcome {
 	switch v {
 	case db.VerdictOK:
@@ -206,8 +208,9 @@ func classifyBuiltinWriteProbe(v db.Verdict) detect.WriteOutcome {
 	return detect.WriteFailed
 }
 
-// classifyCustomWriteProbe is like classifyBuiltinWriteProbe, for the user-defined statement. A missing table
-// counts as a refusal: nothing was written, and the table is missing on the replicas too.
+// classifyCustomWriteProbe converts the result of the user-defined write statement to a
+// detect.WriteOutcome. Unlike in classifyBuiltinWriteProbe, a missing table counts as a refused
+// write: nothing was written, and the table is missing on the replicas too.
 func classifyCustomWriteProbe(v db.Verdict) detect.WriteOutcome {
 	if v == db.VerdictNoSchema {
 		return detect.WriteRefused
@@ -219,16 +222,16 @@ func classifyCustomWriteProbe(v db.Verdict) detect.WriteOutcome {
 type writeProbeResult struct {
 	failureReason cluster.Reason // why writes fail; cluster.NoReason if they complete
 	failureDetail string         // describes why writes do not complete
-	businessError string         // error of a user statement that never succeeded in this epoch
+	businessError string         // error of the user-defined write, if refused or never successful in this epoch
 	blockedDetail string         // describes commits that are blocked in a hung server
 	lockDetail    string         // describes how long a lock has blocked the probe
 
 	refusalReason string // why the server rejects Baton's own write
 }
 
-// onWriteProbeResult records how writes fail on the primary. A user-defined statement that has
-// never succeeded in this epoch only raises a condition. It is no reason for a failover, because it
-// would also fail on the next primary.
+// onWriteProbeResult records whether and why writes fail on the primary. A user-defined statement
+// that has never succeeded in this epoch only causes a warning. It is no reason for a failover,
+// because the statement would also fail on the next primary.
 func (l *loop) onWriteProbeResult(p writeProbeResult) {
 	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.failureDetail, p.failureReason, p.blockedDetail
 	l.Conditions.Set(cluster.BusinessWriteFailing, p.businessError)

@@ -9,8 +9,8 @@ import (
 )
 
 // writeStallTracker records in the timeline when a primary that has accepted writes stops
-// completing them. The wait for an epoch's first write belongs to the failover or switchover
-// instead.
+// completing them. The time before a new primary's first write is not a stall, because it counts as
+// part of the failover or switchover.
 type writeStallTracker struct {
 	timeline    *timeline.Recorder
 	lastSuccess cluster.Instant // end of the last successful write in this epoch; 0 if none
