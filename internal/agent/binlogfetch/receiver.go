@@ -22,7 +22,7 @@ import (
 // Timeouts for copying transactions from a crashed primary's binary log (a back-fill). They apply
 // in addition to the total time limit, durability.back_fill.
 const (
-	backFillIdleTimeout = time.Second     // how long the sender may send nothing, unless the lease is longer
+	backFillIdleTimeout = time.Second     // longest silence of the sender; the lease's grace period applies if longer
 	stopReceiverTimeout = 5 * time.Second // time limit for stopping replication after a back-fill
 )
 
@@ -33,7 +33,7 @@ type Receiver struct {
 	InSession      func(context.Context, func(db.Session) error) error
 	OpenStream     func(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error)
 	ReportProgress func(string)
-	UsesTLS        func() bool // whether the server's channel uses TLS; nil means no
+	UsesTLS        func() bool // reports whether the server replicates over TLS; nil means that it does not
 	Log            *slog.Logger
 }
 
@@ -120,8 +120,8 @@ func contextCauseOrError(ctx context.Context, err error) error {
 	return err
 }
 
-// replay makes the local server replicate the incoming stream. It returns the transactions that the
-// server holds afterwards.
+// replay makes the local server replicate the transactions in the incoming stream. It returns the
+// GTIDs that the server has received or executed afterwards.
 func (t *Receiver) replay(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.ServerFact) (held gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {
@@ -167,8 +167,9 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Transaction
 	return held, errors.Join(err, stopErr)
 }
 
-// tlsConfig returns a certificate for one back-fill, or nil if the channel does not use TLS. The
-// server does not verify it, because the source is a loopback port that this agent holds.
+// tlsConfig returns a TLS configuration with a new certificate for one back-fill, or nil if the
+// replication channel does not use TLS. The server does not verify the certificate, because it
+// replicates from a loopback port of this agent.
 func (t *Receiver) tlsConfig() (*tls.Config, error) {
 	if t.UsesTLS == nil || !t.UsesTLS() {
 		return nil, nil
@@ -184,9 +185,9 @@ func (t *Receiver) tlsConfig() (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{pair}}, nil
 }
 
-// awaitSentTransactions waits for the complete transactions that were sent before the stream broke,
-// because the receiver may not have read them yet. It does not wait beyond the back-fill's time
-// limit.
+// awaitSentTransactions waits until the server has applied the complete transactions that were sent
+// before the stream broke. The server may not have read them yet. The wait ends no later than the
+// time limit durability.back_fill.
 func (t *Receiver) awaitSentTransactions(ctx, limited context.Context, delivered gtid.Set) {
 	end, _ := limited.Deadline()
 	ctx, cancel := context.WithDeadline(ctx, end)
@@ -199,8 +200,8 @@ func (t *Receiver) awaitSentTransactions(ctx, limited context.Context, delivered
 	_ = t.InSession(ctx, func(session db.Session) error { return session.WaitApplied(ctx, delivered, nil) })
 }
 
-// requestLogTail requests the missing end of the log from another node's agent. The stream is closed
-// if no data arrives for a while.
+// requestLogTail asks another node's agent for the end of its binary log or relay log, with the
+// transactions that this server lacks. The stream is closed if no data arrives for a while.
 func (t *Receiver) requestLogTail(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idleTimeout := max(backFillIdleTimeout, t.Settings().GracePeriod())

@@ -14,8 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// sendRelayLog writes the transactions in this server's relay log that the candidate lacks. As a
-// replication source, the server could send them only after applying its whole backlog.
+// sendRelayLog sends the transactions in this server's relay log that the new primary lacks. Normal
+// replication would be slower, because this server could send them only after it has applied its
+// whole relay log.
 func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if k.ClusterRecord().Epoch > q.Epoch {
 		return fmt.Errorf("the promotion of node %s at epoch %d has ended", from, q.Epoch)
@@ -31,9 +32,10 @@ func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Requ
 	return backfill.OfflineBinlog{Flavor: k.Flavor, Files: files, IsRelayLog: true}.SendMissingTransactions(ctx, q.Have, w)
 }
 
-// FetchRelayLog makes this host's server replicate the missing part of required from the relay
-// log of s.Node. After a failure the candidate replicates from that node's server instead, so only
-// the cancellation of the step is returned as an error.
+// FetchRelayLog makes this host's server replicate from the relay log of s.Node, to get the
+// transactions in the GTID set required that it lacks. It returns an error only if the step is
+// cancelled. After any other failure, the server replicates from that node's server in the normal
+// way.
 func (t *Receiver) FetchRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) error {
 	fetched, err := t.replayRelayLog(ctx, s, required)
 	switch {

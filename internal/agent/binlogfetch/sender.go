@@ -19,11 +19,11 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// Sender sends the binary log of this host's crashed server to the agent of the next primary. The
-// server is not started in the meantime, because crash recovery may truncate the log.
+// Sender sends the binary log of this host's crashed server to the agent of the next primary. It
+// keeps the server from being started meanwhile, because crash recovery may truncate the log.
 type Sender struct {
 	Flavor  string
-	LastLog func() (string, error) // path of one binary log file; a crashed server cannot be queried
+	LastLog func() (string, error) // returns the path of one binary log file, even if the server is down
 	// RelayLog returns the path of one file of the running server's relay log.
 	RelayLog      func(context.Context) (string, error)
 	Process       Process
@@ -46,13 +46,14 @@ type Process interface {
 // node's log.
 const Path = "backfill"
 
-// Request asks for the transactions that the candidate lacks.
+// Request asks another node's agent for the transactions that the new primary lacks.
 type Request struct {
 	Epoch cluster.Epoch `json:"epoch"` // the epoch in which the requester is promoted
 	Have  gtid.Set      `json:"have,omitzero"`
 	Limit time.Duration `json:"limit"` // the requester stops reading after this time
-	// Relay requests the relay log of a running replica instead. An agent of an earlier version
-	// ignores this field, and refuses because its server is running.
+	// Relay requests the relay log of a running replica instead of a crashed server's binary log.
+	// An agent of an earlier version ignores this field, and refuses the request because its server
+	// is running.
 	Relay bool `json:"relay,omitempty"`
 }
 
@@ -93,7 +94,8 @@ const (
 	processExitPollInterval = 5 * time.Millisecond
 )
 
-// sendLog writes the transactions in the log that the requester lacks.
+// sendLog sends the transactions that the requesting node lacks, from this server's binary log or
+// relay log.
 func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if q.Relay {
 		return k.sendRelayLog(ctx, from, q, w)
@@ -124,7 +126,8 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 	return nil
 }
 
-// awaitProcessExit returns once no process has the log open.
+// awaitProcessExit waits until the server's process has exited and closed the binary log. It fails
+// if the process is still alive after processExitTimeout.
 func (k *Sender) awaitProcessExit(ctx context.Context) error {
 	poll := time.NewTicker(processExitPollInterval)
 	defer poll.Stop()
@@ -144,7 +147,8 @@ func (k *Sender) awaitProcessExit(ctx context.Context) error {
 	return nil
 }
 
-// RegisterHandlers registers the peer handler for back-fill requests.
+// RegisterHandlers registers the handler with which a new primary's agent fetches missing
+// transactions from this node.
 func (k *Sender) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, peer.JSONStreamHandler(k.sendLog))
 }
