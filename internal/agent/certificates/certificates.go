@@ -19,13 +19,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// The paths of the requests between agents.
+// The paths of the agent-to-agent requests that read and install a node's certificate.
 const (
 	describePath = "certificate"
 	installPath  = "install-certificate"
 )
 
-// Manager implements server.CertificateManager.
+// Manager lists the nodes' certificates and installs renewed ones. It implements
+// server.CertificateManager.
 type Manager struct {
 	ActiveConfig func() *config.Config
 	Wall         func() time.Time
@@ -59,7 +60,7 @@ func (m *Manager) Reload() {
 	}
 }
 
-// List implements server.CertificateManager.
+// List returns the certificate that each node uses. It implements server.CertificateManager.
 func (m *Manager) List(ctx context.Context) []api.NodeCertificate {
 	c := m.ActiveConfig()
 	all := make([]api.NodeCertificate, len(c.Nodes))
@@ -85,7 +86,8 @@ func describeCallError(err error) string {
 	return fmt.Sprintf("its agent does not respond (%v)", err)
 }
 
-// Install implements server.CertificateManager.
+// Install installs a renewed certificate on the given node. It implements
+// server.CertificateManager.
 func (m *Manager) Install(ctx context.Context, node cluster.NodeName, r api.RenewedCertificate) (installed api.NodeCertificate, err error) {
 	c := m.ActiveConfig()
 	if _, isMember := c.NodeByName(node); !isMember {
