@@ -37,8 +37,8 @@ const (
 	// minRetryDelay is the delay after the first failure, and maxRetryDelay the delay after many.
 	minRetryDelay = time.Second
 	maxRetryDelay = 30 * time.Second
-	// streamIdleTimeout is how long the primary may send no update of its connection list. The
-	// primary scans its connections more often than that.
+	// streamIdleTimeout is how long a node waits for an update of the primary's connection list
+	// before it reopens the stream. The primary scans its connections more often than that.
 	streamIdleTimeout = 30 * time.Second
 )
 
@@ -65,9 +65,9 @@ type Options struct {
 	Log          *slog.Logger
 }
 
-// ConnectionTracker tracks the clients' connections (see package conntable). The primary scans its sockets,
-// and the other data nodes keep a copy of the result. When one of them takes over, it uses the copy
-// to reset the clients (see Takeover).
+// ConnectionTracker tracks the clients' connections (see package conntable). The primary scans its
+// sockets, and the other data nodes keep a copy of the result. A node that becomes the primary uses
+// its copy to reset the clients' old connections (see StaleConnResetter).
 type ConnectionTracker struct {
 	Options
 	openLister func() (connLister, error)
@@ -76,7 +76,7 @@ type ConnectionTracker struct {
 	primary        cluster.NodeName     // the node that serves clients, as far as this node knows
 	primaryChanged chan struct{}        // closed when another node becomes the primary
 	feed           *conntable.Publisher // this node's own connections, while it is the primary
-	primaryCopy    *conntable.Mirror    // the connections of the last other primary
+	primaryCopy    *conntable.Mirror    // a copy of the connection list of the last primary other than this node
 	copiedFrom     cluster.NodeName     // the node from which primaryCopy was received
 	staleReason    string               // why the copy of the primary's connections is outdated
 }
@@ -86,14 +86,15 @@ func NewConnectionTracker(o Options) *ConnectionTracker {
 	return &ConnectionTracker{Options: o, primaryChanged: make(chan struct{}), openLister: func() (connLister, error) {
 		list, err := fence.NewConnectionLister(o.Services)
 		if err != nil {
-			return nil, err // avoid an interface that holds a nil pointer
+			return nil, err // return a plain nil, not an interface that holds a nil pointer
 		}
 		return list, nil
 	}}
 }
 
-// OnRecord handles a new cluster record. Between two epochs no node serves clients, and the last
-// primary's connections are kept: a candidate that fails must not replace them with an empty list.
+// OnRecord reads from a new cluster record which node serves clients. While a new primary is being
+// elected and promoted, no node does, and the copy of the old primary's connections is kept.
+// Otherwise a candidate that fails would replace that copy with an empty list.
 func (k *ConnectionTracker) OnRecord(r cluster.Record) {
 	var primary cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
@@ -202,7 +203,8 @@ func (k *ConnectionTracker) scanOnce(ctx context.Context, feed *conntable.Publis
 	return threadCPUTime() - before, nil
 }
 
-// describeOverflow describes that connections exceed the ledger's limit, or returns "" if none do.
+// describeOverflow returns a message that the number of connections exceeds the tracker's limit, or
+// "" if it does not.
 func (k *ConnectionTracker) describeOverflow(excess int) string {
 	if excess == 0 {
 		return ""

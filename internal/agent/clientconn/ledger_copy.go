@@ -47,8 +47,8 @@ var (
 	errStreamIdle = errors.New("the update stream of the client connections was idle for too long")
 )
 
-// copyFrom copies the primary's list of client connections until the stream ends. received reports
-// whether a complete copy arrived.
+// copyFrom copies the primary's list of client connections, and keeps the copy up to date until the
+// stream ends. It reports whether a complete copy arrived.
 func (k *ConnectionTracker) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -94,8 +94,8 @@ func (k *ConnectionTracker) applyUpdateFromPrimary(fresh *conntable.Mirror, prim
 	}
 }
 
-// setStaleReason reports why the copy of the primary's connection list is outdated. An empty reason
-// clears the condition.
+// setStaleReason shows a warning that explains why the copy of the primary's connection list is
+// outdated. An empty reason clears the warning.
 func (k *ConnectionTracker) setStaleReason(why string) {
 	k.mu.Lock()
 	previous := k.staleReason
@@ -113,8 +113,8 @@ func (k *ConnectionTracker) copiedFromNode() cluster.NodeName {
 	return k.copiedFrom
 }
 
-// takePreviousPrimaryConns returns the copy of the previous primary's connection list and removes it from the
-// Ledger.
+// takePreviousPrimaryConns returns the copy of the previous primary's connection list and removes
+// that copy from the tracker.
 func (k *ConnectionTracker) takePreviousPrimaryConns() Snapshot {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -17,12 +17,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// StaleConnResetter resets the client connections of the host that had the VIPs before this one (see package
-// tickle), if that host could not reset them itself. The main loop only triggers it and never waits
-// for it.
+// StaleConnResetter resets the clients' connections to the host that previously had the VIPs, if
+// that host could not reset them itself (see package tickle). The main loop only triggers the
+// resets and never waits for them.
 type StaleConnResetter struct {
 	ledger   *ConnectionTracker
-	enabled  func() bool // the value of connections.tickle
+	enabled  func() bool // returns the setting connections.tickle, which enables the resets
 	ownsVIPs func(cluster.Epoch) bool
 	timeline *timeline.Recorder
 
@@ -31,19 +31,21 @@ type StaleConnResetter struct {
 	requests     chan connResetRequest
 }
 
-// connResetRequest holds the previous host's connections, which the primary of an epoch must reset.
+// connResetRequest lists the client connections of the previous primary that the new primary must
+// reset.
 type connResetRequest struct {
 	epoch cluster.Epoch
 	Snapshot
 }
 
-// NewStaleConnResetter returns a StaleConnResetter for the connections in a ledger. ownsVIPs reports whether this
-// node still owns the VIPs in an epoch, and enabled whether resets are configured.
+// NewStaleConnResetter returns a StaleConnResetter for the connections in a ConnectionTracker.
+// ownsVIPs reports whether this node still owns the VIPs in an epoch. enabled reports whether
+// connection resets are configured.
 func NewStaleConnResetter(k *ConnectionTracker, ownsVIPs func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *StaleConnResetter {
 	return &StaleConnResetter{ledger: k, ownsVIPs: ownsVIPs, enabled: enabled, timeline: recorder, requests: make(chan connResetRequest, 1)}
 }
 
-// connResetDecision is whether the previous host's connections must be reset.
+// connResetDecision says whether the previous primary's client connections must be reset.
 type connResetDecision int
 
 const (
@@ -52,7 +54,8 @@ const (
 	resetNow
 )
 
-// OnTick starts to reset the previous primary's client connections if that is due.
+// OnTick starts to reset the previous primary's client connections once decideConnReset finds that
+// necessary.
 func (t *StaleConnResetter) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	epoch := in.Record.Epoch
@@ -76,9 +79,10 @@ func (t *StaleConnResetter) OnTick(_ context.Context, _ *node.Node, tick node.Ti
 	}
 }
 
-// decideConnReset decides whether this node must reset the connections of the given host. A host resets
-// its own clients when it fences itself, or when it releases the VIPs in a switchover, unless it
-// fails first or its kernel cannot do it.
+// decideConnReset decides whether this node must reset the client connections of oldPrimary.
+// Normally the old primary resets them itself, when it fences itself or releases the VIPs in a
+// switchover. This node must do it if the old primary failed before that, or if its kernel cannot
+// reset connections reliably.
 func decideConnReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant) connResetDecision {
 	r := in.Record
 	f, known := in.Peers[of]
@@ -104,9 +108,9 @@ func decideConnReset(in reconcile.Input, of cluster.NodeName, since cluster.Inst
 	return resetNow
 }
 
-// tickleACKRepeatDelays returns the delays after which the reset is repeated, for clients that had not
-// learned the VIPs' new location yet or lost a packet. A client responds to at most two such
-// packets per second.
+// tickleACKRepeatDelays returns the delays after which the ACK packets that reset client
+// connections are sent again. The repeats are for clients that had not learned the VIPs' new
+// location yet or lost a packet. A client responds to at most two such packets per second.
 func tickleACKRepeatDelays() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
 
 // Run performs the connection resets that OnTick requests, until ctx is cancelled.
