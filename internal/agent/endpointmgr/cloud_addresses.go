@@ -54,8 +54,8 @@ func newTencentHAVIPEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	return o.newCloudAddressEndpoint(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-// newCloudAddressEndpoint returns the endpoint for a cloud provider's IP address. If the cloud
-// credentials could not be read, err is set and is returned instead.
+// newCloudAddressEndpoint returns the endpoint for a cloud provider's IP address. The argument err
+// is the error from reading the cloud credentials; if it is not nil, it is returned.
 func (o endpointParams) newCloudAddressEndpoint(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err

@@ -58,8 +58,8 @@ func newDNSPodEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 
 func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }
 
-// newCloudDNSEndpoint returns the endpoint for a name in a cloud DNS zone. If the cloud credentials
-// could not be read, err is set and is returned instead.
+// newCloudDNSEndpoint returns the endpoint for a name in a cloud DNS zone. The argument err is the
+// error from reading the cloud credentials; if it is not nil, it is returned.
 func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err

@@ -76,8 +76,9 @@ func (z *Zone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	z.SetSnapshot(now.WithSerial(z.CurrentSnapshot(), newest))
 }
 
-// boundSiteReaderVIPs returns the reader VIPs with a site that each of the given nodes has bound. It
-// omits the nodes of a site in which none is bound, so that their own addresses are published.
+// boundSiteReaderVIPs returns, for each node in readable, the site-specific reader VIPs that the
+// node has bound. If no such VIP is bound in a site, the result omits that site's nodes, so that
+// DNS publishes their own addresses.
 func (z *Zone) boundSiteReaderVIPs(n *node.Node, settings cluster.Settings, readable []cluster.NodeName) (bound map[cluster.NodeName][]netip.Addr) {
 	for _, vip := range z.readerVIPs {
 		holder := slices.IndexFunc(readable, func(name cluster.NodeName) bool {

@@ -1,6 +1,6 @@
-// Package endpointmgr points the configured endpoints other than VIPs, and the built-in DNS zone, at
-// the right nodes, and reports the results in the status and on the timeline. Package endpoint and
-// its subpackages implement each kind of endpoint.
+// Package endpointmgr keeps the configured endpoints (proxies, DNS names, routes and others, but
+// not VIPs) and the built-in DNS zone pointed at the right nodes. It reports the results in the
+// status and on the timeline. Package endpoint and its subpackages implement each kind of endpoint.
 package endpointmgr
 
 import (
@@ -42,14 +42,15 @@ type Options struct {
 	// Report receives the status of all endpoints whenever one of them changes. Calls are never
 	// concurrent.
 	Report func([]cluster.EndpointStatus)
-	// OnNewerEpoch is called when a shared endpoint holds a newer epoch than that of this primary. It
-	// may be nil.
+	// OnNewerEpoch is called when an endpoint that all nodes share was last updated in a later
+	// epoch than this primary's. It may be nil.
 	OnNewerEpoch func(endpoint string, epoch cluster.Epoch)
 }
 
-// Manager holds the endpoints that this node manages. It points shared endpoints to this node while it
-// is the primary, and host-local endpoints to whichever node is the primary. Each endpoint is
-// updated independently, and no failover or switchover waits for it. The zero Manager is empty.
+// Manager holds the endpoints that this node manages. An endpoint that all nodes share is updated
+// only while this node is the primary, and is pointed to this node. A host-local endpoint is
+// pointed to whichever node is the primary. Each endpoint is updated independently, and no failover
+// or switchover waits for an update. The zero Manager is empty.
 type Manager struct {
 	opts      Options
 	endpoints []*managedEndpoint // the managed endpoints, sorted by name
@@ -111,7 +112,8 @@ func (s *Manager) Close() error {
 	return errors.Join(errs...)
 }
 
-// HasSessions reports whether any endpoint keeps sessions, such as BGP, that end with this process.
+// HasSessions reports whether any endpoint keeps network sessions open, such as BGP sessions, that
+// end when this process exits.
 func (s *Manager) HasSessions() bool {
 	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.BackgroundRunner)
@@ -119,10 +121,14 @@ func (s *Manager) HasSessions() bool {
 	})
 }
 
-// OnTick sets the desired target of every endpoint. Shared endpoints point to this node as soon as
-// its firewall gate admits clients; once its lease has expired, this node no longer changes them.
-// Host-local endpoints point to the primary named in the cluster record. A stopping agent changes
-// no endpoints, and an endpoint of one site is left unchanged while the primary is in another.
+// OnTick sets the desired target of every endpoint.
+//
+// Endpoints that all nodes share are pointed to this node as soon as its firewall admits clients.
+// Once its lease has expired, this node no longer changes them. Host-local endpoints are pointed to
+// the primary named in the cluster record.
+//
+// A stopping agent changes no endpoints. An endpoint that belongs to one site is left unchanged
+// while the primary is in another site.
 func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target

@@ -41,7 +41,7 @@ func endpointConstructors() map[string]func(endpointParams) (endpoint.Endpoint, 
 		"dnspod":     newDNSPodEndpoint,
 		"route53":    newRoute53Endpoint,
 
-		// Proxies, and a generated file for any other program.
+		// Proxies, and a file that is generated from a template for any other program.
 		"haproxy":     newHAProxyEndpoint,
 		"mysqlrouter": newMySQLRouterEndpoint,
 		"nginx":       newNginxEndpoint,
@@ -82,7 +82,7 @@ func (o endpointParams) nodeByAddress(a netip.Addr) (cluster.NodeName, bool) {
 	return "", false
 }
 
-// servers returns the servers of all data nodes, for templates.
+// servers returns the node name, address and port of every data node, for use in templates.
 func (o endpointParams) servers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {

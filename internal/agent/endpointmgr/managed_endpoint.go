@@ -10,11 +10,12 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// managedEndpoint is an endpoint that this node manages.
+// managedEndpoint is an endpoint (such as a proxy, DNS name or route) that this node keeps up to
+// date.
 type managedEndpoint struct {
 	*endpoint.Reconciler
 	hostLocal     bool                // the endpoint serves only this host
-	port          int                 // the port of a service that the endpoint publishes; 0 for the default
+	port          int                 // which port of the service the endpoint publishes; 0 selects the default
 	replicas      *replicaListTracker // nil if the endpoint publishes no replicas
 	isActiveIn    func(site string) bool
 	state         endpoint.State
@@ -36,7 +37,7 @@ func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	return result
 }
 
-// storedEpoch returns the newest epoch that the endpoint is known to hold.
+// storedEpoch returns the newest epoch that this agent knows to be stored in the endpoint.
 func (e *managedEndpoint) storedEpoch() cluster.Epoch {
 	if stale, ok := errors.AsType[*endpoint.StaleEpochError](e.state.Problem); ok {
 		return max(stale.Known, e.state.Got.Epoch)
@@ -44,8 +45,8 @@ func (e *managedEndpoint) storedEpoch() cluster.Epoch {
 	return e.state.Got.Epoch
 }
 
-// callLatencies records the latency of an endpoint's calls. The endpoint's goroutine writes it, and
-// any goroutine may read it.
+// callLatencies records how long the calls to an endpoint take. The endpoint's goroutine writes the
+// latencies, and any goroutine may read them.
 type callLatencies struct {
 	mu           sync.Mutex
 	set, observe convergence.LatencyHistogram
@@ -58,8 +59,8 @@ func (c *callLatencies) record(call endpoint.CallKind, took time.Duration, err e
 	if call == endpoint.CallSet {
 		times = &c.set
 	}
-	// An endpoint that cannot be observed, or that points to a target outside the cluster, does not
-	// count as a failed call.
+	// Two errors do not count as failed calls: the endpoint's target cannot be read back, or the
+	// target is outside the cluster.
 	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrUnmanagedTarget))
 }
 

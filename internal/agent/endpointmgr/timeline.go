@@ -9,8 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// maxTimelineEntries limits how many distinct problems, and how many status changes, of one endpoint
-// are added to the timeline per epoch. The log contains all of them.
+// maxTimelineEntries is the maximum number of distinct problems that the timeline shows per
+// endpoint and epoch. The same limit applies to status changes. The log contains all problems and
+// status changes.
 const maxTimelineEntries = 3
 
 // endpointTimeline tracks what the timeline shows for an endpoint since its target last changed.
@@ -51,7 +52,8 @@ func (h *endpointTimeline) recordTargetChange(t *timeline.Recorder, before, now 
 	}
 }
 
-// successDetail describes how an endpoint came to point to its target.
+// successDetail describes a successful endpoint update for the timeline: the number of attempts,
+// the target and the endpoint's status.
 func successDetail(before, now endpoint.State) string {
 	var parts []string
 	if n := before.Attempts + 1; n > 1 {
@@ -88,8 +90,8 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 	h.problems[step] = append(recorded, problem)
 }
 
-// recordStatusChange records a status that an endpoint reports after it reached its target, if that
-// differs from the last recorded status.
+// recordStatusChange adds an endpoint's status text to the timeline if the text changes after the
+// endpoint has started to point to its target.
 func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now endpoint.State) {
 	if !now.Converged || !before.Converged || now.Want.Epoch != before.Want.Epoch ||
 		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusChangeCount >= maxTimelineEntries {
