@@ -25,9 +25,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// auditor writes a report of what this server's errant transactions changed. It runs in the
-// background at the lowest priority, once for each set of errant transactions, and sends the result
-// to the main loop.
+// auditor writes a report (an audit) of the changes that this server's errant transactions made.
+// The auditor runs in the background at the lowest priority, once for each set of errant
+// transactions, and sends the result to the agent's main loop.
 type auditor struct {
 	Options
 	// fetchRowStates requests the state of rows from another node's agent.
@@ -49,7 +49,7 @@ type TransactionReport struct {
 	comparison       *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
-// toErrantSummary returns the summary of the audit that this node publishes with its state.
+// toErrantSummary returns the short form of the report, which this node publishes with its state.
 func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 	if a.err != nil {
 		why := a.err.Error()
@@ -67,7 +67,8 @@ func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 	}
 }
 
-// updateNodeState triggers an audit if the errant transactions have changed. It never blocks.
+// updateNodeState records the node's state, and wakes the auditor if the set of errant transactions
+// has changed. It never blocks.
 func (a *auditor) updateNodeState(s nodeState) {
 	a.mu.Lock()
 	same := a.latestNodeState.errant.Equal(s.errant)
@@ -78,7 +79,8 @@ func (a *auditor) updateNodeState(s nodeState) {
 	}
 }
 
-// auditRetryInterval is the delay before a failed audit is retried.
+// auditRetryInterval is the delay before the auditor retries a failed analysis of errant
+// transactions.
 const auditRetryInterval = 30 * time.Second
 
 func (a *auditor) run(ctx context.Context) {
@@ -113,7 +115,8 @@ func (a *auditor) run(ctx context.Context) {
 	}
 }
 
-// findOrCreateAudit returns an existing audit of the same transactions, or creates one.
+// findOrCreateAudit returns the report on the node's current errant transactions. It writes the
+// report if none exists yet.
 func (a *auditor) findOrCreateAudit(ctx context.Context, now nodeState) TransactionReport {
 	found := TransactionReport{errant: now.errant}
 	earlier, err := a.findAudit(now.errant)
@@ -139,7 +142,7 @@ func (a *auditor) findOrCreateAudit(ctx context.Context, now nodeState) Transact
 	return found
 }
 
-// findAudit returns the existing audit of the given errant transactions, or nil if there is none.
+// findAudit returns the existing report on the given errant transactions, or nil if there is none.
 func (a *auditor) findAudit(errant gtid.Set) (*TransactionReport, error) {
 	all, err := ListTransactionReports(a.AuditDir)
 	for _, e := range all {
@@ -150,7 +153,8 @@ func (a *auditor) findAudit(errant gtid.Set) (*TransactionReport, error) {
 	return nil, err
 }
 
-// ListTransactionReports returns the audits in a directory, newest first.
+// ListTransactionReports returns the reports on errant transactions that are saved in dir, newest
+// first.
 func ListTransactionReports(dir string) ([]TransactionReport, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -166,7 +170,7 @@ func ListTransactionReports(dir string) ([]TransactionReport, error) {
 		}
 		l := TransactionReport{Dir: filepath.Join(dir, e.Name())}
 		if atomicfile.ReadJSON(filepath.Join(l.Dir, txreport.SummaryFile), &l.Summary) != nil {
-			continue // not an audit directory
+			continue // this directory contains no readable report
 		}
 		l.errant = l.Summary.Errant
 		all = append(all, l)
@@ -217,10 +221,10 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 // ackClassifier returns a function that determines whether a client may have received a successful
 // commit response for an errant transaction. It also returns an explanation for the operator.
 //
-// With semi-sync during the whole epoch, a commit succeeded only after a valid acknowledgement. An
-// election that is not forced finds all acknowledged transactions. A transaction that such an
-// election did not find was therefore never confirmed to a client (docs/dev/safety.md, rules 15 to
-// 19).
+// If semi-sync was on during the whole epoch, a commit succeeded only after a replica had validly
+// acknowledged it. Unless a failover is forced, the new primary has all acknowledged transactions.
+// So no client saw the commit of a transaction that the new primary lacks (docs/dev/safety.md,
+// rules 15 to 19).
 func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, why string) {
 	maybe := func(gtid.Set) txreport.AckStatus { return txreport.PossiblyAcknowledged }
 	t, forced := s.primaryEpoch, s.record.ForcedEpoch
@@ -240,8 +244,9 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, 
 	}
 
 	classify = func(one gtid.Set) txreport.AckStatus {
-		// The epoch of a transaction is unknown if another server wrote it, or on MySQL. Such a
-		// transaction is certainly unacknowledged only if no election was ever forced.
+		// The epoch of a transaction is unknown on MySQL, or if another server wrote the
+		// transaction. If the epoch is unknown and any failover was ever forced, the transaction
+		// may have been acknowledged.
 		known := one.FilterByServerID(s.server.ID).Equal(one) || forced == 0
 		if known && t.FinalPosition.Contains(one) {
 			return txreport.NotAcknowledged
@@ -261,8 +266,8 @@ func startLowPriorityProcess(cmd *exec.Cmd) error {
 	return nil
 }
 
-// nextAuditDir returns an unused directory for an epoch's audit. Further audits of the same epoch
-// get a numeric suffix.
+// nextAuditDir returns an unused directory name for a report on errant transactions. The name is
+// the epoch number. Further reports of the same epoch get a numeric suffix.
 func nextAuditDir(dir string, epoch cluster.Epoch) string {
 	name := strconv.FormatUint(uint64(epoch), 10)
 	for i := 2; ; i++ {

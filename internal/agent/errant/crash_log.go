@@ -18,10 +18,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// crashBinlogArchive saves the end of a crashed primary's binary log. Crash recovery may truncate the
-// log at the next start, and the dropped transactions would then be unknown. Once the positions of
-// the restarted server and of the new primary are known, the dropped transactions are reported like
-// errant ones. A copy without such transactions is deleted.
+// crashBinlogArchive saves the end of a crashed primary's binary log. Crash recovery may truncate
+// the log at the next start, and the dropped transactions would then be unknown. Once the GTID
+// positions of the restarted server and of the new primary are known, the dropped transactions are
+// reported like errant transactions. If nothing was dropped, the copy is deleted.
 type crashBinlogArchive struct {
 	Options
 	auditor *auditor
@@ -29,7 +29,7 @@ type crashBinlogArchive struct {
 
 	wake                chan struct{}
 	mu                  sync.Mutex
-	handledIncarnations map[string]bool // server runs whose binary log was copied, or could not be
+	handledIncarnations map[string]bool // IDs of server runs whose binary log was copied or skipped
 	currentState        nodeState
 	// startPosition is the server's GTID position when it was first observed after its latest
 	// start.
@@ -45,7 +45,7 @@ type savedBinlog struct {
 	PrimaryEpoch PrimaryEpoch     `json:"reign"`
 	Logs         []string         `json:"logs,omitempty"` // file names in the copy's directory
 	Notes        []string         `json:"notes,omitempty"`
-	// After is the server's position after its restart.
+	// After is the server's GTID position after the restart that followed the crash.
 	After gtid.Set `json:"after,omitzero"`
 }
 
@@ -53,7 +53,7 @@ const (
 	savedLogFile     = "kept.json"
 	logLocationFile  = "where.json"
 	logCopyTimeout   = 30 * time.Second // time limit for copying the binary log, which delays the server's start
-	maxSavedLogs     = 3                // maximum number of binary log copies that are not checked yet
+	maxSavedLogs     = 3                // maximum number of copies that await the check for dropped transactions
 	logCheckInterval = 30 * time.Second
 )
 
@@ -71,8 +71,8 @@ func (d *crashBinlogArchive) updateNodeState(s nodeState) {
 	}
 }
 
-// isBinlogHandled reports whether the binary log of the given server run has already been saved or
-// skipped.
+// isBinlogHandled reports whether the binary log of a server run has already been saved or skipped.
+// incarnation is the ID of the run, which changes at every restart.
 func (d *crashBinlogArchive) isBinlogHandled(incarnation string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +85,8 @@ func (d *crashBinlogArchive) markBinlogHandled(incarnation string) {
 	d.handledIncarnations[incarnation] = true
 }
 
-// loadSavedLogs reads which logs a previous agent has saved.
+// loadSavedLogs finds the binary log copies that were saved before this agent started, so that
+// those logs are not copied again.
 func (d *crashBinlogArchive) loadSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for _, k := range all {
@@ -145,7 +146,8 @@ func (d *crashBinlogArchive) checkSavedLogs(ctx context.Context) error {
 	return err
 }
 
-// logLocation records where a server's binary logs are, for use while it is not running.
+// logLocation records where a server's binary logs are, so that the agent can find them while the
+// server is down.
 type logLocation struct {
 	Incarnation string `json:"life"`
 	Log         string `json:"log"` // path of one log file
@@ -184,7 +186,7 @@ func (d *crashBinlogArchive) LastLog() (string, error) {
 
 // SaveCrashLog copies the part of a crashed primary's binary log that the other nodes lack. It must
 // be called before the server is started. If disk space or time runs out, the server is started
-// anyway, and the copy's metadata warns that the evidence may be lost.
+// anyway, and the copy's metadata warns that the log could not be saved.
 func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
 	s, _, _ := d.latestState()
 	t := s.primaryEpoch
@@ -252,8 +254,8 @@ func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir s
 	return txreport.CopyLogTail(ctx, logs[from:], dir, limit)
 }
 
-// pruneSavedLogs deletes the oldest binary log copies to stay within maxSavedLogs. Copies that were
-// checked are already deleted.
+// pruneSavedLogs deletes the oldest binary log copies to stay within maxSavedLogs. Only unchecked
+// copies count, because a copy is deleted once it has been checked for dropped transactions.
 func (d *crashBinlogArchive) pruneSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for len(all) >= maxSavedLogs {
@@ -270,7 +272,8 @@ func (d *crashBinlogArchive) pruneSavedLogs() error {
 	return err
 }
 
-// listSavedLogs returns the saved logs that are not checked yet, keyed by directory.
+// listSavedLogs returns the binary log copies that have not been checked for dropped transactions
+// yet, keyed by directory.
 func (d *crashBinlogArchive) listSavedLogs() (map[string]savedBinlog, error) {
 	entries, err := os.ReadDir(d.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -334,15 +337,15 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	}
 	d.Log.Warn("crash recovery dropped transactions that the primary lacks; a report was written",
 		"gtids", job.ErrantGTIDs.String(), "what", sum.Headline(), "acknowledged", sum.AckStatus(), "directory", to)
-	if err := os.RemoveAll(dir); err != nil { // the audit has its own copy of the logs
+	if err := os.RemoveAll(dir); err != nil { // the report has its own copy of the binary logs
 		return err
 	}
 	_, err = a.Compare(ctx, primary, TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
 	return err
 }
 
-// updateDroppedCondition reports the transactions that crash recovery dropped on this node, for as
-// long as their audit exists.
+// updateDroppedCondition updates the node's warning about transactions that crash recovery dropped.
+// The warning stays for as long as the report on those transactions exists.
 func (d *crashBinlogArchive) updateDroppedCondition() {
 	all, err := ListTransactionReports(d.auditor.AuditDir)
 	if err != nil {
@@ -354,7 +357,7 @@ func (d *crashBinlogArchive) updateDroppedCondition() {
 		if a.Summary.DroppedByRecovery && a.Summary.Node == d.auditor.Node {
 			detail = fmt.Sprintf("%s: %s; see %s", a.Summary.Errant, a.Summary.Headline(),
 				filepath.Join(a.Dir, txreport.ReportFile))
-			break // only the newest audit is reported
+			break // the warning names only the newest report
 		}
 	}
 	d.OnDropped(detail)

@@ -23,19 +23,20 @@ type Options struct {
 	Node             cluster.NodeName
 	Flavor           string // server type: MySQL or MariaDB
 	BinlogProgram    string // the program that decodes binary logs
-	AuditDir         string // directory of this cluster's errant transaction audits on this host
+	AuditDir         string // directory on this host for the cluster's reports on errant transactions
 	StateDir         string // the agent's state directory
 	Database         db.Server
 	Link             func() *peer.Link // returns the connection to the other agents; nil without certificates
-	MaxSavedLogBytes func() int64      // maximum bytes saved of a crashed server's log; 0 disables saving
-	AuditWaitTimeout time.Duration     // how long a rewind waits for the audit
+	MaxSavedLogBytes func() int64      // size limit for the copy of a crashed server's binary log; 0 disables copying
+	AuditWaitTimeout time.Duration     // how long a rewind waits for the report on the errant transactions
 	Log              *slog.Logger
 
-	OnAudit   func(errant gtid.Set, lost cluster.ErrantSummary) // receives the result of an audit
-	OnDropped func(detail string)                               // receives what crash recovery dropped; "" if nothing
+	OnAudit   func(errant gtid.Set, lost cluster.ErrantSummary) // called with the summary of a report
+	OnDropped func(detail string)                               // called with a description of dropped transactions; "" if none
 }
 
-// Manager handles the transactions in which this host's server differs from the other nodes.
+// Manager reports and undoes the errant transactions of this host's server. It also saves the
+// server's binary log after a crash.
 type Manager struct {
 	*auditor
 	*crashBinlogArchive
@@ -51,8 +52,8 @@ func Open(o Options) (*Manager, error) {
 	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()
 }
 
-// Update records the node's current state, and returns the updated state of its last epoch as
-// primary. It never blocks.
+// Update records the node's current state. It returns the updated description of the last epoch in
+// which the node was the primary. It never blocks.
 func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
 	epoch := previous.withNodeState(n, d.crashBinlogArchive.isBinlogHandled)
 	s := nodeStateOf(n, epoch)
@@ -63,8 +64,8 @@ func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
 	return epoch
 }
 
-// Run performs audits and checks saved logs until ctx is cancelled. In observe mode no logs are
-// saved before a start, so there are none to check.
+// Run writes reports on errant transactions and checks the binary log copies of crashed servers,
+// until ctx is cancelled. In observe mode the agent makes no copies, so Run skips the check.
 func (d *Manager) Run(ctx context.Context, observeOnly bool) {
 	var parts sync.WaitGroup
 	defer parts.Wait()

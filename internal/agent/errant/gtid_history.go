@@ -30,15 +30,16 @@ import (
 
 const (
 	historyFile = "gtid-history.json"
-	// fileReadTimeout limits the reading of the log files, because a stalled disk must not delay an
-	// observation.
+	// fileReadTimeout is the time limit for reading the binary log files, because a stalled disk
+	// must not delay the monitoring of the server.
 	fileReadTimeout = 50 * time.Millisecond
 	// saveRetryInterval is the delay before a failed write of the state is retried.
 	saveRetryInterval = 5 * time.Second
 )
 
-// GTIDHistoryWatcher feeds every observation of the server to package continuity, and stores the
-// result across restarts of the agent.
+// GTIDHistoryWatcher detects unexpected changes of the server's GTID history, such as a reset. It
+// passes every observation of the server to package continuity, and saves the result on disk for
+// the next start of the agent.
 type GTIDHistoryWatcher struct {
 	path           string
 	log            *slog.Logger
@@ -48,7 +49,7 @@ type GTIDHistoryWatcher struct {
 	mu         sync.Mutex
 	state      continuity.State
 	paused     bool   // Baton itself is changing the server's GTID history
-	generation uint64 // incremented to discard observations in progress
+	generation uint64 // incremented by Resume, so that observations that began earlier are ignored
 }
 
 // OpenGTIDHistoryWatcher loads the stored state of the server's GTID history. rewinding means that an
@@ -62,9 +63,9 @@ func OpenGTIDHistoryWatcher(stateDir string, rewinding bool, log *slog.Logger) *
 	return w
 }
 
-// Observe calls read and adds any change of the GTID history to the observed server state. While
-// Baton does not manage the server, changes are not reported: there is no cluster history that they
-// could break.
+// Observe calls read and adds any detected change of the GTID history to the result. If managed is
+// false, no change is reported: Baton does not manage the server yet, so the cluster has no history
+// that a change could break.
 func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
 	r cluster.Record, managed bool) (db.Observation, error) {
 	w.mu.Lock()
@@ -82,9 +83,9 @@ func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Cont
 	if complete && !w.paused && round == w.generation {
 		w.state = w.state.WithSample(sample, rand.Text())
 	}
-	// Keep a detected change of the GTID history until every node is repaired. An older agent
-	// version drops the change from the cluster record, and this node must then write it there
-	// again.
+	// Keep a detected change of the GTID history until every node is repaired. An agent of an older
+	// version removes the change from the cluster record, and this node must then write the change
+	// to the record again.
 	if !managed || !r.IsNewGTIDHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
@@ -98,8 +99,8 @@ func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Cont
 	return o, nil
 }
 
-// withoutGTIDPositions clears the fields that change with every transaction, so that they do not
-// trigger a write.
+// withoutGTIDPositions clears the fields that change with every transaction, so that a transaction
+// does not cause the state to be saved to disk.
 func withoutGTIDPositions(s continuity.State) continuity.State {
 	s.Last.Logged = gtid.Set{}
 	if s.Last.HasChannel {
@@ -150,8 +151,9 @@ func (w *GTIDHistoryWatcher) save() bool {
 	return err == nil
 }
 
-// sample combines an observation with the server's files. It reports false if the disk did not
-// respond in time. Files that cannot be read are left unknown.
+// sample builds a continuity.Sample from an observation of the server and from the server's files
+// on disk. It returns false if the disk did not respond in time. If a file cannot be read, the
+// corresponding field stays empty.
 func (w *GTIDHistoryWatcher) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
 	if !w.isReadingFiles.CompareAndSwap(false, true) {
 		return continuity.Sample{}, false

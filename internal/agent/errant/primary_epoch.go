@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// PrimaryEpoch describes an epoch in which this node was the primary. It is persisted to determine
-// later which transactions clients saw succeed.
+// PrimaryEpoch describes an epoch in which this node was the primary. The agent saves it to
+// determine later for which transactions a client may have received a successful commit response.
 type PrimaryEpoch struct {
 	Epoch cluster.Epoch `json:"epoch"`
 	// CommitsWaited means that commits waited for an acknowledgement whenever a replica was
@@ -21,7 +21,8 @@ type PrimaryEpoch struct {
 	// LogNotSaved means that the server was restarted before its agent could copy the end of its
 	// binary log.
 	LogNotSaved bool `json:"unkept,omitempty"`
-	// FinalPosition is the server's position when it was first seen read-only after the epoch.
+	// FinalPosition is the server's GTID position when the agent first saw the server read-only
+	// after the end of the epoch.
 	FinalPosition gtid.Set `json:"ended,omitzero"`
 }
 
@@ -31,9 +32,9 @@ func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
 		t.Incarnation == o.Incarnation && t.LogNotSaved == o.LogNotSaved && t.FinalPosition.Equal(o.FinalPosition)
 }
 
-// withNodeState returns t updated with the node's current state: whether it is the primary, whether its
-// commits wait, and the server's position once the epoch has ended. isLogHandled reports whether
-// the log of a server incarnation was saved or handled.
+// withNodeState returns t updated with the node's current state: whether the node is the primary,
+// whether commits wait for a semi-sync acknowledgement, and the GTID position once the epoch has
+// ended. isLogHandled reports whether the binary log of a server run was saved or skipped.
 func (t PrimaryEpoch) withNodeState(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
 	r, srv := n.Cache.Record, n.Server
 	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
@@ -65,13 +66,13 @@ func (t PrimaryEpoch) withNodeState(n *node.Node, isLogHandled func(incarnation 
 	return now
 }
 
-// isOngoing reports whether the epoch has no final position yet, so that this node's next epoch
-// continues it directly. That happens after a switchover is rolled back; the writes of both epochs
-// then form one sequence.
+// isOngoing reports whether the epoch has no final GTID position yet. This node's next epoch as
+// primary then continues this epoch, and the writes of both form one sequence. That happens when a
+// switchover is rolled back.
 func (t PrimaryEpoch) isOngoing() bool { return t.Epoch != 0 && t.FinalPosition.IsZero() }
 
-// auditWarnings returns the warning for an audit if the server was restarted before its agent could
-// save the end of its log.
+// auditWarnings returns the warnings for a report on errant transactions. There is one if the
+// server was restarted before the agent could save the end of the binary log.
 func (t PrimaryEpoch) auditWarnings() []string {
 	if !t.LogNotSaved {
 		return nil
@@ -90,8 +91,9 @@ type nodeState struct {
 	lossless     bool
 
 	isClusterSteady bool // no failover or switchover is running, and the primary serves clients
-	// peerPositions holds the positions that this server's log is compared with: the primary's, or those
-	// of all replicas if no other node is the primary.
+	// peerPositions holds the GTID positions that this server's binary log is compared with. If
+	// another node is the primary, it holds only the primary's position. Otherwise it holds the
+	// positions of all other data nodes.
 	peerPositions []gtid.Set
 }
 

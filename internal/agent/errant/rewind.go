@@ -42,21 +42,22 @@ type rewinder struct {
 type rewindState struct {
 	Errant gtid.Set `json:"errant"`
 	State  gtid.Set `json:"state"` // the binary log's GTID state before the errant transactions
-	Audit  string   `json:"audit"` // directory of the errant transactions' audit
-	// Undone means that the restored rows are on disk. The log is reset only after that, because it
-	// is the only record of the changes.
+	Audit  string   `json:"audit"` // directory of the report on the errant transactions
+	// Undone means that the restored rows are on disk. The binary log must not be reset earlier,
+	// because the log is the only record of the errant changes.
 	Undone  bool   `json:"undone,omitempty"`
 	Summary string `json:"did,omitempty"` // description of the rewind's result, for display
-	// DataFile is a file that identifies the server's data, and DataFileID is its identity when the
-	// rewind started. The rewind does not apply to other data.
+	// DataFile is a file that identifies the server's data, and DataFileID is the fileIdentity of
+	// that file when the rewind started. If the identity changes, the data was replaced and the
+	// rewind is discarded.
 	DataFile   string `json:"data"`
 	DataFileID string `json:"is"`
 }
 
 const rewindStateFile = "rewind.json"
 
-// maxRewindRows limits the rows of a rewind, because they are held in memory. A server with more
-// errant rows should be recloned.
+// maxRewindRows is the maximum number of rows that a rewind restores, because the rows are held in
+// memory. A server with more errant rows should be recloned.
 const maxRewindRows = 100_000
 
 // RewindRefusedError explains why the transactions cannot be rewound. A retry would have the same result.
@@ -81,8 +82,8 @@ func (r *rewinder) UnfinishedRewind() string {
 	return ""
 }
 
-// maxRewindAttempts is how many database sessions a rewind tries, because the cached session may
-// date from before a server restart.
+// maxRewindAttempts is how often a rewind is tried if the database session is broken. The cached
+// session may have been opened before a server restart.
 const maxRewindAttempts = 3
 
 // WithSessionFunc calls do with exclusive use of a server session.
@@ -180,8 +181,9 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 // errNothingToRewind means that the server has no errant transactions.
 var errNothingToRewind = errors.New("this server has no transaction that the primary lacks")
 
-// awaitErrantAudit waits for this server's errant transactions and their audit. A newly started agent
-// knows them only after it has compared the server with the primary for a while.
+// awaitErrantAudit waits until this server's errant transactions are known and their report exists.
+// A newly started agent must compare the server with the primary for a while before it knows the
+// transactions.
 func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found *TransactionReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.AuditWaitTimeout)
 	defer cancel()
@@ -200,8 +202,8 @@ func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found
 	}
 }
 
-// planRewind determines what a rewind must do. The transactions must have an audit, and that audit
-// must allow a rewind.
+// planRewind determines what a rewind must do. It fails if the errant transactions have no report,
+// or if the report says that they cannot be undone.
 func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 	errant, found, err := r.awaitErrantAudit(ctx)
 	switch {
@@ -241,7 +243,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 		return "", err
 	}
 	rows, blocker, err := job.RowsToUndo(ctx)
-	switch { // check again: an older Baton version with fewer checks may have written the audit
+	switch { // check again: an older Baton version with fewer checks may have written the report
 	case blocker != "":
 		return "", refusef("%s. Give this server new data (reclone)", blocker)
 	case err != nil:
@@ -258,7 +260,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	case counts.modifiedRow != nil:
 		return "", refusef("a row of %s, changed by %s, has neither its old nor its new values: "+
 			"it was changed outside the binary log. Give this server new data (reclone)",
-			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the row's key appears only in the report
+			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the error omits the row's key; only the report shows it
 	case counts.withNewValues == 0:
 		return summary, nil
 	case counts.withOldValues > 0:
@@ -324,7 +326,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.SavedBinlogDir)); err != nil {
 		return err
 	}
-	var waiting *db.UnappliedTransactionsError // not a failure: the relay log is applied after the rewind
+	var waiting *db.UnappliedTransactionsError // this error is harmless: the relay log is applied after the rewind
 	if err := session.DetachFromSource(ctx); err != nil && !errors.As(err, &waiting) {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}

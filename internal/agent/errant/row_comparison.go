@@ -18,17 +18,18 @@ import (
 )
 
 // RowComparison compares the rows that errant transactions changed with the same rows on the
-// primary. A row that still has its old values can take the errant change. A row that was changed
-// on the primary cannot, without losing that change.
+// primary. If a row on the primary still has the old values, the errant change can be applied to
+// it. If the row was changed on the primary, applying the errant change would overwrite that
+// change.
 type RowComparison struct {
 	At      string           `json:"at"` // time of the comparison, in RFC 3339 format
 	Primary cluster.NodeName `json:"primary"`
 
-	Unchanged int `json:"unchanged"` // rows that have the old values
-	Same      int `json:"same"`      // rows that have the new values: the change was repeated
-	Changed   int `json:"changed"`   // rows with other values, which conflict
+	Unchanged int `json:"unchanged"` // rows that still have the old values on the primary
+	Same      int `json:"same"`      // rows that have the new values: the primary made the same change
+	Changed   int `json:"changed"`   // conflicts: rows that have neither the old nor the new values
 	// NotCompared counts the rows that are too large to request, or whose table is missing or
-	// different on the primary. Why is set if no rows could be compared at all.
+	// different on the primary. The field Why gives the reason if no rows could be compared at all.
 	NotCompared int    `json:"not_compared,omitempty"`
 	Why         string `json:"why,omitempty"`
 	// Conflicts lists the changed rows, up to maxListedConflicts.
@@ -67,7 +68,8 @@ func (s RowComparison) String() string {
 	return fmt.Sprintf("none of the rows has been changed on %s since", s.Primary)
 }
 
-// rowsRequest asks for the state of rows. The response has one state per row.
+// rowsRequest asks another node whether the given rows have their old values, their new values or
+// other values. The response has one state per row.
 type rowsRequest struct {
 	Rows []txreport.ChangedRow `json:"rows"`
 }
@@ -79,8 +81,8 @@ type rowsResponse struct {
 // rowsPath is the agent-to-agent request path on which the primary reports the state of rows.
 const rowsPath = "rows"
 
-// RegisterHandlers registers the peer handler for row comparisons. Every caller is a member of the
-// cluster, so it has access to the same rows.
+// RegisterHandlers registers the handler that answers other agents' requests to compare rows. The
+// handler needs no access check: every caller is a cluster member and has access to the same rows.
 func (a *auditor) RegisterHandlers(link *peer.Link) {
 	link.Handle(rowsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q rowsRequest) (rowsResponse, error) {
 		return a.readRowStates(ctx, q)
@@ -124,9 +126,9 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 	return response, err
 }
 
-// Compare requests the current state of the audited rows from the primary, and saves the result
-// next to the audit. It reads the audit's copy of the logs, because the server may have purged its
-// own.
+// Compare asks the primary for the current state of the rows that the errant transactions changed,
+// and saves the result in the report's directory. It reads the report's copy of the binary logs,
+// because the server may have purged the originals.
 func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found TransactionReport) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
 	logs, err := txreport.ListPreservedLogs(found.Dir)
