@@ -21,7 +21,8 @@ func (h *Host) probeVIPs(ctx context.Context) (node.StepResult, error) {
 	return node.StepResult{Done: true}, nil
 }
 
-// bindVIPs binds the VIPs on this host. It checks the lease once more immediately before.
+// bindVIPs binds the VIPs on this host. Immediately before binding, it checks again that the lease
+// is valid.
 func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	until, valid := h.Lease.LeaseExpiry(epoch)
 	if !valid {
@@ -82,8 +83,8 @@ func (h *Host) releaseVIPs(ctx context.Context) (node.StepResult, error) {
 	return r, nil
 }
 
-// verifyVIPs reads which VIPs are bound on this host. The node compares the result with the
-// expected ones.
+// verifyVIPs reads which VIPs are bound on this host. Package node compares the result with the
+// VIPs that should be bound.
 func (h *Host) verifyVIPs(ctx context.Context) (node.StepResult, error) {
 	bound, muted, err := h.Addresses.Observe(ctx)
 	if err != nil {

@@ -18,17 +18,17 @@ import (
 // position.
 var ErrPositionDenied = errors.New("the server does not let this node read its GTID position")
 
-// ReplicaPositionReader reads the GTID position directly from another node's server, because that node's
-// published state is too old to measure fractions of a second.
+// ReplicaPositionReader reads the GTID position directly from another node's server. The position
+// that the node's agent publishes is too old for measuring a lag of less than a second.
 type ReplicaPositionReader interface {
-	// Executed returns the GTIDs of recently applied transactions. It may omit old ones, which the
-	// node's published state contains.
+	// Executed returns the GTIDs of recently applied transactions. It may omit old GTIDs; the state
+	// that the node's agent publishes contains those.
 	Executed(ctx context.Context) (gtid.Set, error)
 	Close()
 }
 
-// CommitDelay throttles the clients of this host's server. The agent restores the server's own
-// setting once no switchover needs the delay (node.Node.MayDelayCommits).
+// CommitDelay slows down writers by raising the group commit delay of this host's server. The agent
+// restores the server's own setting once no switchover needs the delay (node.Node.MayDelayCommits).
 type CommitDelay interface {
 	Current() time.Duration
 	// Set delays every commit by d; 0 restores the server's own setting.
@@ -46,7 +46,7 @@ type candidateTracker struct {
 	tracker catchup.Tracker
 
 	executed         gtid.Set // the candidate's GTID set when it was last queried
-	isPositionDenied bool     // the candidate refuses position queries, so the switchover has no time limit
+	isPositionDenied bool     // the candidate denies GTID queries, so timing.max_block does not apply
 	// readErr and delayErr are the last errors from reading a position and from setting the commit
 	// delay. They are shown to the operator.
 	readErr, delayErr error
@@ -61,8 +61,9 @@ func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candid
 	return f
 }
 
-// awaitCandidateCatchUp performs the step that precedes a switchover. It waits for the candidate to catch up, and
-// for long statements on the primary, each of which the candidate then has to apply.
+// awaitCandidateCatchUp runs before a switchover. It waits until the candidate has nearly caught up
+// and no long statement runs on the primary. After a long statement it waits for the candidate
+// again, because the candidate must apply that statement too.
 func (h *Host) awaitCandidateCatchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	f := h.newCandidateTracker(s.Node, s.On)
 	defer f.replica.Close()
@@ -213,10 +214,10 @@ func (f *candidateTracker) errorSuffix() (text string) {
 	return text
 }
 
-// shortenCommitDelay reduces the group commit delay before a switchover blocks clients, and returns
-// just before the currently delayed group commits. Otherwise enabling read_only would wait for a
-// full delay while all clients are blocked. The delay is not removed, because that would allow a
-// burst of writes.
+// shortenCommitDelay reduces the group commit delay before a switchover blocks clients. It returns
+// just before the group of transactions that is now delayed commits. Without this, enabling
+// read_only would wait for a full delay while all clients are blocked. A short delay remains,
+// because no delay would allow a burst of writes.
 func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
 	clock, delay, short := f.host.Time, f.tracker.CommitDelay, newClientBlockTimeBudget(f.tracker.Settings).maxCatchUpRound/2
 	if delay <= short {
@@ -234,8 +235,8 @@ func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
 	clock.Sleep(ctx, max(end.Sub(clock.Now()), 0))
 }
 
-// awaitFinalPosition waits, while clients are blocked, until the candidate has applied the final
-// position.
+// awaitFinalPosition waits, while clients are blocked, until the candidate has applied the old
+// primary's final GTID position.
 func (f *candidateTracker) awaitFinalPosition(ctx context.Context, final gtid.Set, d attemptDeadline) error {
 	for !f.hasApplied(ctx, final, d.remaining()) && !f.isPositionDenied {
 		if d.isExpired() {

@@ -56,7 +56,7 @@ func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile
 			h.Log.WarnContext(ctx, "client writes have resumed, and the switchover makes no further attempt", "err", err)
 			h.ReportProgress(err.Error() + "; no further attempt is made")
 			candidate.delayCommits(ctx, 0)
-			for ctx.Err() == nil { // wait for cancellation, because a step that returns is started again
+			for ctx.Err() == nil { // do not return before cancellation, because the step would be started again
 				h.Time.Sleep(ctx, initialAttemptBackoff)
 			}
 			return none, ctx.Err()
@@ -81,8 +81,8 @@ type drainRetrySchedule struct {
 }
 
 // next returns how long to wait after a failed attempt to stop writes, and whether to try again. If
-// a session's lock caused the failure, there is only one retry: every attempt blocks clients, and
-// there is no other way to see whether the lock was released.
+// a session's lock caused the failure, one retry is allowed, because only a retry shows whether the
+// lock was released. Further retries are not made, because every attempt blocks clients.
 func (r *drainRetrySchedule) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
 	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
@@ -92,8 +92,8 @@ func (r *drainRetrySchedule) next(err error, s cluster.Settings) (pause time.Dur
 	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), again
 }
 
-// isServing reports whether clients can write to this server. If so, no final GTID position of this
-// epoch has been published, not even by an earlier agent.
+// isServing reports whether clients can write to this server. If they can, no agent has published a
+// final GTID position for this epoch, not even before an agent restart.
 func (h *Host) isServing(ctx context.Context) (bool, error) {
 	gate, err := h.readGateState(ctx)
 	if err != nil {
@@ -106,12 +106,12 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateClientsPaused, nil
 }
 
-// awaitReadyForSwitchover returns when the candidate is close behind and no long statement is
-// running. The candidate starts a statement only after it has committed here, so each long
-// statement is followed by another catch-up.
+// awaitReadyForSwitchover returns when the candidate is close behind the primary and no long
+// statement is running. The candidate starts to apply a statement only after the primary has
+// committed it. So after each long statement, the candidate must catch up again.
 func (h *Host) awaitReadyForSwitchover(ctx context.Context, session db.Session, a stopWritesAttempt) error {
 	for {
-		if a.canUndo { // if the attempt cannot be undone, clients are already blocked, so do not wait
+		if a.canUndo { // if canUndo is false, clients are already blocked, so skip the wait
 			if _, err := a.candidate.awaitNearlyCaughtUp(ctx, false); err != nil {
 				return err
 			}
@@ -142,7 +142,8 @@ func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (wai
 	}
 }
 
-// describeLongStatement describes the oldest statement that takes long; it is empty if there is none.
+// describeLongStatement describes the oldest running statement for which isLongStatement is true.
+// It returns "" if there is none.
 func describeLongStatement(ctx context.Context, session db.Session) (string, error) {
 	running, err := session.RunningStatements(ctx)
 	if err != nil {
@@ -206,20 +207,22 @@ func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error 
 	return nil
 }
 
-// longTransactionThreshold is how long a transaction may be open before a drain waits for it.
+// longTransactionThreshold is the age from which an open transaction counts as long. A switchover
+// waits for long write transactions to end.
 const longTransactionThreshold = 200 * time.Millisecond
 
 // openTransactionTracker distinguishes long transactions from short ones. A busy server always has
-// an open transaction, so a drain cannot wait until there is none. It waits only for long
-// transactions, because a client can immediately retry a short one that read_only aborts.
+// an open transaction, so a switchover cannot wait until there is none. The switchover waits only
+// for long transactions, because a client can immediately retry a short one that read_only aborts.
 type openTransactionTracker struct {
 	firstSeen   map[string]cluster.Instant // when each transaction was first seen, by transaction ID
 	initialized bool
 	openAtStart map[string]bool // transactions that were open when the drain began; their age is unknown
 }
 
-// longRunningTransactions returns the write transactions in open that were already open at the first call, or
-// have been open for longer than longTransactionThreshold.
+// longRunningTransactions selects the long write transactions from the list open. A transaction is
+// long if it was already open at the first call, or has been open for at least
+// longTransactionThreshold.
 func (t *openTransactionTracker) longRunningTransactions(open []db.Transaction, now cluster.Instant) []db.Transaction {
 	if !t.initialized {
 		t.initialized, t.firstSeen, t.openAtStart = true, map[string]cluster.Instant{}, map[string]bool{}

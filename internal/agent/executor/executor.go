@@ -25,7 +25,7 @@ import (
 // Errors that explain why a step did not complete.
 var (
 	ErrLeaseExpired = errors.New("the lease has expired")
-	// ErrStepCancelled is the cause of a step's cancelled context when the step is no longer
+	// ErrStepCancelled is the context.Cause of a step that was cancelled because it is no longer
 	// needed.
 	ErrStepCancelled = errors.New("the step is no longer needed")
 )
@@ -50,17 +50,18 @@ type Host struct {
 	// within the last period. If nil, a switchover does not wait for requests in progress.
 	CountActiveConns func(ctx context.Context, period time.Duration) (int, error)
 
-	// Process, Database and the other fields about the server are not used for a service.
+	// Process, Database and the other fields about the database server are unused in a cluster that
+	// protects a service instead of a database.
 	Process  Process
 	Database Database
 
-	// OpenReplica prepares to read the candidate of a switchover, and CommitDelay throttles writers
-	// so that it can catch up.
+	// OpenReplica returns a reader for the GTID position of a switchover candidate. CommitDelay
+	// slows down writers so that the candidate can catch up.
 	OpenReplica func(cluster.NodeName) ReplicaPositionReader
 	CommitDelay CommitDelay
 
-	// Observe reads the server and reports the result to the node. Steps call it last, so that the
-	// next decision is based on the current state.
+	// Observe queries the database server's state and reports it to node.Node. Steps call Observe
+	// last, so that the next decision is based on the current state.
 	Observe func(ctx context.Context) (cluster.ServerFact, error)
 	// IsServerHung reports whether the server was last found to be hung. WriteTimedOut reports whether the
 	// last write probe got no response.
@@ -75,20 +76,21 @@ type Host struct {
 	Source          func(cluster.NodeName) db.Source
 	ReplicationUser string
 
-	// OnFenced notifies the node that clients can no longer write here, while the rest of the fence
-	// continues. ReportProgress reports the progress of a long step.
+	// OnFenced notifies node.Node that clients can no longer write to this server, while the
+	// remaining fencing operations continue. ReportProgress reports the progress of a long step.
 	OnFenced       func(cluster.Epoch)
 	ReportProgress func(string)
 
-	// SessionUseMu is held while the database session is used, except by a fence. SessionOpenMu is
-	// held while a session is opened or closed. They are interfaces because package sim provides
-	// its own locks.
+	// SessionUseMu is held while the database session is in use; only fencing does not take it.
+	// SessionOpenMu is held while a session is opened or closed. Both are interfaces because
+	// package sim provides its own locks.
 	SessionUseMu, SessionOpenMu sync.Locker
 	session                     db.Session // database session shared by the server steps; nil if none is open
 }
 
 // ExecuteStep executes one step. A step that fails or is cancelled may already have changed the
-// firewall gate, so the gate's state is read back, and the next plan can undo unwanted changes.
+// firewall rules. ExecuteStep then reads the rules back, so that later steps can undo unwanted
+// changes.
 func (h *Host) ExecuteStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	r, err := h.performStep(ctx, s)
 	if err != nil && r.Gate == nil {
@@ -164,7 +166,7 @@ func (h *Host) withTimelineEvent(step timeline.Step, do func() error) error {
 	return err
 }
 
-// openGateForReaders opens the firewall gate of a read-only server without a time limit.
+// openGateForReaders lets clients through the firewall to a read-only server, without a time limit.
 func (h *Host) openGateForReaders(ctx context.Context) error {
 	if err := h.ResetBlockedClients(ctx); err != nil {
 		return err
@@ -172,9 +174,9 @@ func (h *Host) openGateForReaders(ctx context.Context) error {
 	return h.Gate.OpenReadOnly(ctx)
 }
 
-// ResetBlockedClients resets the client connections that the firewall gate is blocking or pausing.
-// Call it before the gate opens: otherwise their pending requests would reach the server, and
-// read_only does not apply to all accounts.
+// ResetBlockedClients resets the client connections that the firewall is blocking or pausing. Call
+// it before the firewall admits clients again. Otherwise the clients' pending requests would reach
+// the server, and some accounts can write despite read_only.
 func (h *Host) ResetBlockedClients(ctx context.Context) error {
 	state, err := h.Gate.State(ctx)
 	if err != nil {
@@ -198,8 +200,8 @@ func (h *Host) resultWithGateState(ctx context.Context, err error) (node.StepRes
 	return node.StepResult{Gate: &state}, err
 }
 
-// readGateState reads the state of the firewall gate after a step that used it. A host without a
-// gate is not an error.
+// readGateState reads the state of the firewall gate and returns it as a step result. It returns no
+// error if the host has no nftables.
 func (h *Host) readGateState(ctx context.Context) (node.StepResult, error) {
 	state, err := h.Gate.State(ctx)
 	if err != nil && !errors.Is(err, ErrNoGate) {
@@ -208,8 +210,8 @@ func (h *Host) readGateState(ctx context.Context) (node.StepResult, error) {
 	return node.StepResult{Gate: &state}, nil
 }
 
-// blockReplicationTo stops the nodes from replicating from this server and then reads its position. Those
-// nodes cannot have acknowledged anything after that position.
+// blockReplicationTo stops the given nodes from replicating from this server, and then reads this
+// server's GTID position. Those nodes cannot have acknowledged any later transaction.
 func (h *Host) blockReplicationTo(ctx context.Context, nodes []cluster.NodeName) (node.StepResult, error) {
 	if err := h.Gate.BlockReplicas(ctx, nodes...); err != nil {
 		return node.StepResult{}, fmt.Errorf("block replication to %v: %w", nodes, err)

@@ -14,9 +14,9 @@ import (
 // vipWithdrawTimeout limits one attempt to withdraw the VIPs.
 const vipWithdrawTimeout = time.Second
 
-// fence ensures that no client can write to this server any more. Closing the firewall gate alone
-// achieves that. The remaining operations help clients to reconnect quickly and keep the server
-// fenced.
+// fence ensures that no client can write to this server any more. Blocking the clients in the
+// firewall is sufficient for that. The remaining operations help clients to reconnect quickly and
+// keep the server fenced.
 func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	h.Lease.RevokeLease(epoch) // after this call, no lease renewal can reopen the firewall gate
 	closeErr := h.withTimelineEvent(timeline.StepCloseFirewallGate, func() error { return h.Gate.Close(ctx) })
@@ -24,7 +24,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 		return node.StepResult{}, fmt.Errorf("close the firewall gate: %w", closeErr)
 	}
 	if closeErr == nil && !h.Process.Alive() {
-		h.OnFenced(epoch) // the other nodes need not wait for the client cleanup
+		h.OnFenced(epoch) // the other nodes need not wait until the client connections are reset
 	}
 
 	// TCP resets reach the clients only while the VIP is still bound.
@@ -49,7 +49,8 @@ func (h *Host) resetClientConnections(ctx context.Context, epoch cluster.Epoch) 
 	})
 }
 
-// readFenceResult reads the firewall gate and the VIPs back at the end of a fence.
+// readFenceResult reads the actual state of the firewall and the VIPs after this server has been
+// fenced.
 func (h *Host) readFenceResult(ctx context.Context, epoch cluster.Epoch, resetErr, withdrawErr error) (node.StepResult, error) {
 	state, err := h.Gate.State(ctx)
 	if err != nil {
@@ -60,8 +61,8 @@ func (h *Host) readFenceResult(ctx context.Context, epoch cluster.Epoch, resetEr
 		withdrawErr = fmt.Errorf("the VIPs %v are still announced although they were silenced", addresses.Bound)
 	}
 
-	// Clients can no longer write here, so the node reports that it is fenced. A VIP that is still
-	// announced is returned as an error anyway, so that the step is retried.
+	// Clients can no longer write to this server, so the result says that it is fenced. If a VIP is
+	// still announced, an error is returned as well, so that the step is retried.
 	r := node.StepResult{Gate: &state, Addresses: &addresses, FencedEpoch: epoch}
 	if resetErr == nil {
 		r.ClientsReset = epoch
@@ -69,8 +70,9 @@ func (h *Host) readFenceResult(ctx context.Context, epoch cluster.Epoch, resetEr
 	return r, withdrawErr
 }
 
-// withdrawVIPs stops announcing the VIPs. It prefers to keep them bound but silent, because a bound
-// VIP still rejects new connections. If silencing fails, it removes the VIPs.
+// withdrawVIPs stops announcing the VIPs. It prefers to keep the VIPs bound and only suppress ARP
+// replies, because the host then still rejects new connections to the VIPs. If suppressing ARP
+// fails, it removes the VIPs.
 func (h *Host) withdrawVIPs(ctx context.Context) error {
 	ctx, cancel := h.Time.WithTimeout(ctx, vipWithdrawTimeout)
 	defer cancel()

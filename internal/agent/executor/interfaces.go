@@ -13,8 +13,8 @@ import (
 // The interfaces below are what steps need from a host. Package agent implements them with the
 // firewall, VIP and database packages, and package sim with simulated hosts.
 
-// ErrNoGate means that this host has no nftables, so only read_only and socket destruction block
-// clients.
+// ErrNoGate means that this host has no nftables. Baton can then stop clients only by setting
+// read_only and destroying their sockets.
 var ErrNoGate = errors.New("nftables is not available on this host")
 
 // Gate is the firewall in front of the database port.
@@ -23,8 +23,9 @@ type Gate interface {
 	Close(ctx context.Context) error
 	OpenReadOnly(ctx context.Context) error
 	// PauseClientTraffic pauses client traffic during a switchover without refusing the clients. If
-	// answers is true, the server's responses still pass. ResumeClientTraffic lets clients
-	// continue. Both have no effect unless the firewall gate is open for a lease.
+	// allowResponses is true, the server's responses still pass. ResumeClientTraffic lets clients
+	// continue. Both methods take effect only while the firewall admits clients under the primary's
+	// lease.
 	PauseClientTraffic(ctx context.Context, answers bool) error
 	ResumeClientTraffic(ctx context.Context) error
 	BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
@@ -35,16 +36,17 @@ type Gate interface {
 	UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error
 }
 
-// Lease provides this node's lease and opens the firewall gate for its duration.
+// Lease gives access to this node's lease (its time-limited permission to accept writes), and lets
+// clients through the firewall while the lease is valid.
 type Lease interface {
 	// LeaseExpiry returns when the lease of an epoch expires. valid is false if it has expired or is not
 	// held.
 	LeaseExpiry(epoch cluster.Epoch) (until cluster.Instant, valid bool)
-	// OpenGate opens the firewall gate for the remaining time of the lease. From then on, every
-	// renewal extends the gate's timeout.
+	// OpenGate lets clients through the firewall for the remaining time of the lease. From then on,
+	// every lease renewal extends that time.
 	OpenGate(ctx context.Context, epoch cluster.Epoch) error
-	// OnGateClosed records that the firewall gate has been closed, so that lease renewals stop
-	// extending its timeout.
+	// OnGateClosed records that the firewall no longer admits clients under the lease, so that
+	// lease renewals stop extending the firewall's timeout.
 	OnGateClosed()
 	// RevokeLease permanently gives up the lease for this epoch and all earlier ones. When it
 	// returns, no renewal is extending the firewall gate's timeout, and none will do so later.
@@ -70,11 +72,11 @@ type PendingConns interface {
 	Resume(ctx context.Context) (int, error)
 }
 
-// VIPSet are the cluster's VIPs on this host.
+// VIPSet binds, announces and removes the cluster's VIPs on this host.
 type VIPSet interface {
 	Probe(ctx context.Context) error
-	// Bind binds and announces the VIPs. members holds the MAC addresses of the cluster's nodes: if
-	// one of them still has a VIP, that does not prevent the bind.
+	// Bind binds and announces the VIPs. members holds the MAC addresses of the cluster's nodes.
+	// Bind succeeds even if one of those nodes still has a VIP.
 	Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error
 	SuppressARP(ctx context.Context) error
 	ResumeARP(ctx context.Context) error
@@ -90,8 +92,8 @@ type Process interface {
 	Kill() error
 }
 
-// ProgressMonitor provides the evidence that a server is still working although read_only has not
-// completed.
+// ProgressMonitor detects whether a server is still making progress while the statement that sets
+// read_only has not returned.
 type ProgressMonitor interface {
 	// Watch starts sampling the server, until stop is called.
 	Watch() (stop func())
@@ -102,7 +104,7 @@ type ProgressMonitor interface {
 	IsStalled() bool
 }
 
-// Database is the database server on this host, as db.Server describes it.
+// Database is the database server on this host. See db.Server for the meaning of the methods.
 type Database interface {
 	Session(ctx context.Context) (db.Session, error)
 	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error

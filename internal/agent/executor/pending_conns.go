@@ -7,17 +7,17 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// maxLoginDuration is how long a client that has just connected may take to log in. After
-// loginQuietPeriod without a login, all clients are assumed to have finished, including their
-// drivers' initial queries.
+// maxLoginDuration is how long a client that has just connected may take to log in. If no login has
+// been in progress for loginQuietPeriod, all clients are assumed to have finished their logins and
+// their drivers' initial queries.
 const (
 	maxLoginDuration = 500 * time.Millisecond
 	loginQuietPeriod = 20 * time.Millisecond
 )
 
-// pauseNewConnsAndAwaitLogins pauses new connections and gives logins in progress time to finish, because an
-// interrupted connect is an error for the client. Established clients keep writing in the meantime.
-// pending is true if logins were still in progress after limit.
+// pauseNewConnsAndAwaitLogins pauses new connections and gives logins in progress time to finish,
+// because a client gets an error if its login is interrupted. Connected clients keep writing in the
+// meantime. hasPendingLogins is true if logins were still in progress after limit.
 func (h *Host) pauseNewConnsAndAwaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
 	if err := h.PendingConns.Pause(ctx); err != nil {
 		return false, err

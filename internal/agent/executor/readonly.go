@@ -15,21 +15,22 @@ const (
 	// fenceSQLTimeout is how long one attempt to make the server read-only may take, in addition to
 	// lockWaitTimeout.
 	fenceSQLTimeout = 250 * time.Millisecond
-	// lockWaitTimeout is how long read_only may wait for locks. It blocks behind a commit that
-	// waits for its acknowledgement, and blocks all other sessions in the meantime.
+	// lockWaitTimeout is how long the statement that sets read_only may wait for locks. The
+	// statement is blocked by any commit that waits for a semi-sync acknowledgement, and meanwhile
+	// blocks all other sessions.
 	lockWaitTimeout = time.Second
 )
 
-// setReadOnlyOrKill makes the server read-only. If SQL cannot do that, it kills the server, but
-// only for a reason that killReason accepts. Otherwise it fails, and the fence is retried while the
-// firewall gate stays closed.
+// setReadOnlyOrKill makes the server read-only. If that fails and killReason finds a reason, it
+// kills the server. Without a reason it returns an error, and fencing is retried while the firewall
+// keeps blocking clients.
 func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	if !h.Process.Alive() {
 		return nil
 	}
 
-	// If commits hang, enabling read_only would block behind them. In that case it is tried only if
-	// the server must not be killed.
+	// If commits hang, they would block the statement that sets read_only. The statement is then
+	// tried only if the server may not be killed or is still making progress.
 	stuck := h.IsServerHung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
 	if !h.Process.IsSuspended() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
@@ -57,8 +58,8 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	return h.withTimelineEvent(timeline.StepKillServer, h.Process.Kill)
 }
 
-// killReason returns the evidence that justifies killing a server which SQL did not make
-// read-only, or "" if there is none. The failure of the SQL alone is no evidence.
+// killReason returns the reason to kill a server that could not be made read-only, or "" if there
+// is none. A failed SQL statement alone is not a sufficient reason.
 func (h *Host) killReason() string {
 	switch {
 	case h.Process.IsSuspended():
@@ -69,8 +70,8 @@ func (h *Host) killReason() string {
 		return "its commits do not complete"
 	}
 
-	// Clients on other nodes, such as a proxy, pass the firewall gate and may still be routed to a
-	// former primary. Nothing routes writes to a replica of the current primary.
+	// The firewall admits clients that run on other nodes, such as a proxy, and they may still send
+	// writes to a former primary. No client sends writes to a replica of the current primary.
 	record, facts := h.ClusterState()
 	server := facts[h.Self].Server
 	isReplica := server.Replica.Source != "" &&
@@ -81,14 +82,15 @@ func (h *Host) killReason() string {
 	return "it is still writable and is no longer the primary"
 }
 
-// errStillBusy means that a fence was cancelled while it waited for a server that was still making
-// progress.
+// errStillBusy means that fencing was cancelled while it waited for a busy server to become
+// read-only.
 var errStillBusy = errors.New("the server is still busy")
 
-// awaitReadOnly makes the server read-only with SQL. If a failure would get the server killed, it
-// keeps trying while read_only is blocked by work that makes progress, such as a rollback or a
-// large commit. In the meantime the firewall gate also blocks the other nodes' hosts, and the
-// pending read_only blocks local writers. Without a firewall gate it does not wait.
+// awaitReadOnly makes the server read-only with SQL. Work such as a rollback or a large commit can
+// block read_only. If a failure would get the server killed, awaitReadOnly retries for as long as
+// that work makes progress. Meanwhile the firewall also blocks the other nodes' hosts, and the
+// pending statement blocks local writers. On a host without the firewall, awaitReadOnly does not
+// wait.
 func (h *Host) awaitReadOnly(ctx context.Context) error {
 	if h.Progress == nil {
 		return h.forceReadOnly(ctx)
@@ -127,8 +129,8 @@ func (h *Host) otherNodes() (names []cluster.NodeName) {
 	return names
 }
 
-// forceReadOnly makes the server read-only with SQL. It tries a second time if the session broke,
-// or if read_only waited for a lock; in that case it ends the client sessions first.
+// forceReadOnly makes the server read-only with SQL. It retries once if the database session broke
+// or a lock blocked read_only. After a lock wait, it kills the client sessions before the retry.
 func (h *Host) forceReadOnly(ctx context.Context) error {
 	err := h.setReadOnly(ctx, false)
 	locked := errors.Is(err, db.ErrLockWait)
@@ -142,10 +144,12 @@ func (h *Host) forceReadOnly(ctx context.Context) error {
 
 var errNoResponse = errors.New("the server did not respond in time")
 
-// setReadOnly makes one attempt to enable read_only in a new session. Opening that session ends the
-// previous one, whose last statement might otherwise make the server writable. Commits that wait
-// for an acknowledgement are ended only now, when the firewall gate is closed and their sockets are
-// destroyed, so that no client receives an OK for them.
+// setReadOnly makes one attempt to enable read_only in a new session. Opening the new session ends
+// the previous session, whose last statement might otherwise make the server writable.
+//
+// setReadOnly also kills the commits that wait for a semi-sync acknowledgement. It must run after
+// the firewall is closed and the client sockets are destroyed, so that no client receives an OK for
+// those commits.
 func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()
@@ -183,8 +187,8 @@ func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 	return nil
 }
 
-// observeAfterFence queries the server's state again after a fence, so that the node's next
-// decision knows that the server is read-only.
+// observeAfterFence queries the server's state again after fencing, so that the node's next
+// decision is based on the server being read-only.
 func (h *Host) observeAfterFence(ctx context.Context) error {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RealRuntime implements Time with this machine's clock and goroutines.
+// RealRuntime implements Runtime with this machine's clock and goroutines.
 type RealRuntime struct{}
 
 // Now returns the time of the host's monotonic clock.

@@ -10,9 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// reconnectReplication applies the current TLS options and credentials to the replication channel.
-// That can discard the relay log, so everything received is applied first. A delayed replica keeps
-// its delay and fetches again what the source is known to have.
+// reconnectReplication reconfigures the replication channel with the current TLS options and
+// credentials. Reconfiguring can discard the relay log, so the replica first applies all received
+// transactions. A delayed replica keeps its delay instead, and later fetches again the transactions
+// that the source is known to have.
 func (h *Host) reconnectReplication(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.awaitIdleApplier(ctx); err != nil {
 		return node.StepResult{}, err
@@ -30,7 +31,8 @@ func (h *Host) reconnectReplication(ctx context.Context, session db.Session, s r
 }
 
 // applierCatchUpTimeout is how long the applier of a connected replica may take to catch up before
-// a channel repair. It is polled every applierPollInterval.
+// the replication channel is reconfigured. The applier's progress is polled every
+// applierPollInterval.
 const (
 	applierCatchUpTimeout = 500 * time.Millisecond
 	applierPollInterval   = 20 * time.Millisecond
@@ -38,9 +40,9 @@ const (
 
 var errApplierBusy = errors.New("the replication channel is not repaired yet: the applier is busy, and the replica would receive nothing until it has caught up")
 
-// awaitIdleApplier fails unless a connected replica soon applies what it has received so far.
-// Without this check, one long statement or a backup lock would stop the replica's acknowledgements
-// during the repair.
+// awaitIdleApplier waits for a connected replica to apply the transactions that it has received so
+// far, and fails after applierCatchUpTimeout. Without this check, one long statement or a backup
+// lock would keep the replica from acknowledging commits while its channel is reconfigured.
 func (h *Host) awaitIdleApplier(ctx context.Context) error {
 	server, err := h.Observe(ctx)
 	if err != nil || !server.Replica.Receiver || server.Replica.Delay > 0 {

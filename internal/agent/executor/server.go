@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// performStepOnServer executes a step on the database server and then queries the server's state again.
-// If clients are waiting and the step's effect is known, it reports that effect instead, to save
-// the query.
+// performStepOnServer executes a step on the database server and then queries the server's state
+// again. To save time while clients are waiting, it skips the query for steps whose effect on the
+// server is known in advance.
 func (h *Host) performStepOnServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
 	err = h.WithDBSession(ctx, func(session db.Session) (err error) {
 		r, err = h.performStepInSession(ctx, session, s)
@@ -86,10 +86,10 @@ func (h *Host) performStepInSession(ctx context.Context, session db.Session, s r
 	return none, fmt.Errorf("unknown step kind %q", s.StepKind)
 }
 
-// makeElectionPromise creates this node's vote in an election. It first blocks the traffic to all
-// other servers, because stopping a receiver that is connected to a frozen source takes seconds. It
-// then stops the replication receiver, and returns the vote with the GTID position read after the
-// stop.
+// makeElectionPromise creates this node's vote (cluster.Promise) in the election of a new primary.
+// It first blocks the traffic to all other servers, because stopping a replication receiver that is
+// connected to a frozen source takes seconds. It then stops the receiver, and returns the vote with
+// the GTID position read after the stop.
 func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
@@ -100,9 +100,9 @@ func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoc
 
 	p := cluster.Promise{Epoch: epoch}
 	_, peers := h.ClusterState()
-	incarnation := peers[h.Self].Server.Incarnation // ID of the server's last observed run; if it is outdated, the step is retried
-	// If the default replication channel has a source outside the cluster, the operator manages it,
-	// so it keeps running. It has acknowledged none of this cluster's transactions.
+	incarnation := peers[h.Self].Server.Incarnation // identifies the server run; the step is retried if the server has restarted
+	// A default replication channel whose source is outside the cluster keeps running, because the
+	// operator manages it. That channel has acknowledged none of this cluster's transactions.
 	outside, keep := peers[h.Self].Server.ExternalDefaultChannel()
 	err = h.withTimelineEvent(timeline.StepStopReceiver, func() error {
 		if keep {
@@ -150,10 +150,10 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 	source.Lagging = s.RelayLog != ""
 	record, peers := h.ClusterState()
 	sourceFact := peers[s.Node].Server
-	source.ExpectedGTIDs = record.Required.Union(sourceFact.Transactions()) // the source's fact may be older than the election
+	source.ExpectedGTIDs = record.Required.Union(sourceFact.Transactions()) // the state that the source published may be older than the election
 	if peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
-		// Do not count transactions that the source has purged and this server has not applied: the
-		// local relay log is their only copy.
+		// Exclude transactions that the source has purged and this server has not applied. They
+		// cannot be fetched again, because the local relay log is their only copy.
 		source.KnownGTIDs = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
 	if err := session.ReplicateFrom(ctx, source); err != nil {
@@ -162,9 +162,10 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 	return h.readGateState(ctx)
 }
 
-// applyRelayLog waits until the received transactions are applied. If the operator forced the election of a
-// server with errant transactions, those may have used the same GTID sequence numbers; the received
-// transactions are then applied out of order.
+// applyRelayLog waits until the received transactions are applied. If the operator forced the
+// promotion of a server with errant transactions, the errant and the received transactions may have
+// the same GTID sequence numbers. The received transactions are then applied regardless of sequence
+// order.
 func (h *Host) applyRelayLog(ctx context.Context, session db.Session, s reconcile.Step) error {
 	progress := func(applied gtid.Set) { h.ReportProgress("applied " + applied.String()) }
 	err := session.WaitApplied(ctx, s.Position, progress)
@@ -207,7 +208,8 @@ func (h *Host) rotateBinlog(ctx context.Context, session db.Session) {
 	}
 }
 
-// detachFromSource removes the server's replication source.
+// detachFromSource removes the server's replication source and turns off semi-sync on the replica
+// side.
 func (h *Host) detachFromSource(ctx context.Context, session db.Session) error {
 	if err := session.DetachFromSource(ctx); err != nil {
 		return fmt.Errorf("reset the replication source: %w", err)
@@ -248,10 +250,12 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	return nil
 }
 
-// setSourceSemiSync sets whether commits wait for acknowledgements. Disabling semi-sync returns
-// success for all waiting commits. On a former primary, those commits come from clients that
-// bypassed the firewall gate, and no other server has them. A proxy on another node's host can
-// bypass the gate, and read_only does not apply to all accounts, so such sessions are killed first.
+// setSourceSemiSync sets whether commits wait for semi-sync acknowledgements.
+//
+// Disabling semi-sync reports success for all waiting commits. On a former primary that would be
+// wrong, because no other server has those commits. They come from clients that the firewall
+// admits, such as a proxy on another node's host, with accounts that can write despite read_only.
+// So on a former primary, those clients' sessions are killed first.
 func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extra int) error {
 	if record, _ := h.ClusterState(); !on && record.Primary != h.Self {
 		n, err := session.KillAckWaiters(ctx)
@@ -268,13 +272,14 @@ func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on boo
 	return session.SetSourceSemiSync(ctx, on, h.Settings().Acks+extra)
 }
 
-// epochMarkerTimeout limits one attempt to write the epoch marker transaction. After a timeout, the
-// step is retried.
+// epochMarkerTimeout is the time limit for one attempt to write the epoch marker, the first
+// transaction of a new primary. After a timeout, the step is retried.
 const epochMarkerTimeout = time.Minute
 
-// writeEpochMarker writes the first transaction of an epoch. It returns when that transaction is
-// acknowledged, which may take until a replica connects. It does not use the shared database
-// session, so that other steps can run in the meantime.
+// writeEpochMarker writes the new primary's first transaction, which contains the epoch number. It
+// returns when a replica has acknowledged that transaction, so it may have to wait for a replica to
+// connect. It does not use the shared database session, so that other steps can run in the
+// meantime.
 func (h *Host) writeEpochMarker(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, epochMarkerTimeout)
 	defer cancel()

@@ -12,8 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// performServiceStep executes the steps that differ for a service. A service has no read_only and is
-// never started or killed, so only the firewall gate and the VIPs keep clients away from it.
+// performServiceStep executes the steps that differ when Baton protects a service instead of a
+// database. A service has no read_only setting, and Baton never starts or kills it. So only the
+// firewall and the VIPs keep clients away from the service.
 func (h *Host) performServiceStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepFence:
@@ -28,17 +29,18 @@ func (h *Host) performServiceStep(ctx context.Context, s reconcile.Step) (node.S
 
 // fenceService ensures that this host no longer answers on the VIPs.
 //
-// If the firewall gate cannot be closed, it removes the VIPs instead, and fails. The node does not
-// report itself as fenced then, so the other nodes wait for the lease to expire.
+// If it cannot block clients in the firewall, it removes the VIPs instead and returns an error. The
+// node then does not report itself as fenced, so the other nodes wait for the lease to expire.
 func (h *Host) fenceService(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	h.Lease.RevokeLease(epoch) // after this call, no lease renewal can reopen the firewall gate
 	closeErr := h.withTimelineEvent(timeline.StepCloseFirewallGate, func() error { return h.Gate.Close(ctx) })
 	if closeErr == nil {
-		h.OnFenced(epoch) // the other nodes need not wait for the client cleanup
+		h.OnFenced(epoch) // the other nodes need not wait until the client connections are reset
 	}
 
-	// The main loop may cancel the step as soon as it sees the closed gate, but the clients still need
-	// their TCP resets, and those reach them only while the VIP is bound.
+	// Ignore cancellation: the main loop may cancel the step as soon as it sees that the firewall
+	// blocks clients. The clients must still get their TCP resets, which reach them only while the
+	// VIP is bound.
 	ctx = context.WithoutCancel(ctx)
 	resetErr := h.resetClientConnections(ctx, epoch)
 	if closeErr == nil {
@@ -87,7 +89,8 @@ func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.Step
 	}
 
 	// The next active node may announce the VIPs before this node has seen the new cluster record.
-	// Unless they are muted by then, this node would see an address conflict and announce them too.
+	// Stop the ARP replies now, or this node would detect an address conflict and announce the VIPs
+	// too.
 	if muted, err := h.stopARPRepliesForVIPs(ctx, epoch); err != nil {
 		h.Log.Warn("failed to mute the VIPs before the switchover", "err", err)
 	} else {

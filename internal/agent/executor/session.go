@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// WithDBSession calls do with exclusive use of the database session that the server steps share. A
-// broken session is not reused.
+// WithDBSession calls do with exclusive use of the database session that the steps share. A broken
+// session is not reused.
 func (h *Host) WithDBSession(ctx context.Context, do func(db.Session) error) error {
 	h.SessionUseMu.Lock()
 	defer h.SessionUseMu.Unlock()
@@ -25,13 +25,13 @@ func (h *Host) WithDBSession(ctx context.Context, do func(db.Session) error) err
 	return err
 }
 
-// openSession returns the database session that the server steps share, and opens it if necessary.
-// A new session first kills the sessions that a previous agent left behind.
+// openSession returns the database session that the steps share, and opens it if necessary. Opening
+// a session kills any sessions that a previous agent left on the server.
 func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()
 	if err := ctx.Err(); err != nil {
-		return nil, err // a cancelled step must not open a session: that would break the fence's session
+		return nil, err // opening a session for a cancelled step would kill the session used for fencing
 	}
 	if h.session != nil {
 		return h.session, nil
@@ -55,7 +55,8 @@ func (h *Host) CloseSession() {
 	}
 }
 
-// closeSessionIfCurrent closes a session, unless a fence has already replaced it with its own.
+// closeSessionIfCurrent closes the given session if it is still the shared one. Fencing may have
+// replaced the shared session meanwhile.
 func (h *Host) closeSessionIfCurrent(session db.Session) {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()

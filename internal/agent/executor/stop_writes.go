@@ -14,7 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// stopWritesAttempt is one attempt to stop the writes within timing.max_block.
+// stopWritesAttempt is one attempt of a switchover to stop the primary's writes within
+// timing.max_block.
 type stopWritesAttempt struct {
 	epoch     cluster.Epoch
 	candidate *candidateTracker
@@ -24,13 +25,13 @@ type stopWritesAttempt struct {
 	isFirst bool
 }
 
-// stopWrites stops all writes, regardless of account privileges, and returns the final position
-// (docs/dev/safety.md, rule 8). No client is notified of a commit that the position lacks, because
-// no response leaves this host when it is read. Nothing is committed afterwards, because no request
-// arrives and none is in flight.
+// stopWrites stops all writes, regardless of account privileges, and returns the final GTID
+// position (docs/dev/safety.md, rule 8). The position contains every commit that was confirmed to a
+// client, because the firewall blocks all responses while the position is read. Nothing is
+// committed afterwards, because no request arrives and none is in progress.
 //
-// It returns the position only once the candidate has applied it. If that takes too long, writes
-// resume on this server, and the error is errSwitchoverTooSlow or db.ErrLockWait.
+// stopWrites returns the position only once the candidate has applied it. If that takes too long,
+// writes resume on this server, and the error is errSwitchoverTooSlow or db.ErrLockWait.
 func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesAttempt) (final gtid.Set, err error) {
 	before, err := h.Gate.State(ctx)
 	if err != nil && !errors.Is(err, ErrNoGate) {
@@ -40,7 +41,7 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attemptTimeout), minTimeout: budget.maxCatchUpRound}
 	if pending, err := h.pauseNewConnsAndAwaitLogins(ctx, session, budget.loginWait); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
-	} else if pending && a.isFirst && a.canUndo { // only the first attempt gives up for a slow login
+	} else if pending && a.isFirst && a.canUndo { // unfinished logins abort only the first attempt
 		h.resumeNewConns(ctx)
 		return final, fmt.Errorf("%w: clients were still logging in", errSwitchoverTooSlow)
 	}
@@ -133,7 +134,7 @@ func (h *Host) pauseClientTraffic(ctx context.Context, allowResponses bool) erro
 	return nil
 }
 
-// inFlightGracePeriod is how long running statements may finish after new requests are blocked.
+// inFlightGracePeriod is how long running statements get to finish after new requests are blocked.
 // fastPollInterval is the polling interval while clients may be waiting.
 const (
 	inFlightGracePeriod = 50 * time.Millisecond
@@ -157,8 +158,9 @@ func (h *Host) awaitInFlightRequests(ctx context.Context, session db.Session) (a
 	return false
 }
 
-// interruptStatements interrupts the clients' remaining statements. read_only has already waited
-// for writes, so these are reads, or belong to accounts that may write despite read_only.
+// interruptStatements interrupts the clients' remaining statements. Setting read_only has already
+// waited for ordinary writes. The remaining statements are therefore reads, or come from accounts
+// that may write despite read_only.
 func (h *Host) interruptStatements(ctx context.Context, session db.Session, timeout time.Duration) error {
 	for end := h.Time.Now().Add(timeout); ; {
 		running, unread, err := h.listInFlightRequests(ctx, session)
@@ -183,7 +185,7 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 // listInFlightRequests returns the running statements of network clients, and the number of connections with
 // requests that the server has not read.
 func (h *Host) listInFlightRequests(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
-	unread, err := h.Sockets.CountUnreadConns(ctx) // count first: a request read meanwhile is listed as running
+	unread, err := h.Sockets.CountUnreadConns(ctx) // count before listing, or a request that the server reads in between would be missed
 	if err != nil {
 		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
 	}
