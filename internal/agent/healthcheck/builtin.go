@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// builtinChecks lists the built-in checks in the order in which they are measured. Package config
-// defines the keys and defaults of each check under the same name.
+// builtinChecks lists the built-in health checks in the order in which they run. Package config
+// uses the same check names for their configuration keys and defaults.
 var builtinChecks = []struct {
 	name        string
 	primaryOnly bool
@@ -30,9 +30,9 @@ var builtinChecks = []struct {
 	{name: "errors", primaryOnly: true, measure: measurementRound.connectionErrorRate},
 }
 
-// errNoValue means that a health check has no value in this round, and that this needs no
-// attention. For example, a rate needs two measurements, and the server and write checks already
-// handle an unresponsive server.
+// errNoValue means that a health check has no value in this round, and that the operator need not
+// be told. For example, a rate needs two measurements, and an unresponsive server is already
+// detected by the server check and the write probe.
 var errNoValue = errors.New("the health check has no value yet")
 
 // measurementRound holds the inputs that all health checks share in one round of measurements.
@@ -43,14 +43,15 @@ type measurementRound struct {
 	serverLoad func() (db.Load, error) // queries the server at most once per round
 }
 
-// previousCounters holds the previous counter values for the checks that measure a difference.
+// previousCounters holds the counter values of the previous round, for the checks that compute a
+// rate or an average from two readings.
 type previousCounters struct {
 	cpu     hoststat.CPUTimes
 	disk    hoststat.DiskStats
 	diskAt  cluster.Instant // when the disk statistics were read; 0 if they are not valid
 	diskDir string          // the directory whose disk was read
 	load    db.Load
-	loadAt  cluster.Instant // when the server load was read; 0 if not yet in this epoch
+	loadAt  cluster.Instant // when the server's load counters were read; 0 if not yet in this epoch
 }
 
 func (r measurementRound) cpuPercent() (float64, error) {
@@ -77,9 +78,9 @@ func (r measurementRound) diskPercent() (float64, error) {
 	return 100 - float64(r.disk.Free)*100/float64(r.disk.Size), nil
 }
 
-// diskLatency returns the latency of the data directory's disk in milliseconds. If the kernel has
-// no statistics for it, as for a network file system, the check is reported as unknown only if its
-// action is failover.
+// diskLatency returns the latency of the data directory's disk in milliseconds. The kernel may have
+// no statistics for the disk, for example on a network file system. The operator is told about that
+// only if the check's action is failover.
 func (r measurementRound) diskLatency() (float64, error) {
 	if !r.isDiskKnown() {
 		return 0, errNoValue

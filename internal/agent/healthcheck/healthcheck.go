@@ -1,6 +1,7 @@
-// Package healthcheck runs the resource health checks that the health: block of the configuration
-// defines. It measures the host and the server, queries Prometheus, and reports the limits that have
-// been exceeded for long enough. Package decide determines whether a breach causes a failover.
+// Package healthcheck runs the resource health checks that the `health` block of the configuration
+// defines. It measures the host and the server, queries Prometheus, and reports the limits that
+// have been exceeded for long enough. Package decide determines whether an exceeded limit causes a
+// failover.
 package healthcheck
 
 import (
@@ -22,7 +23,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Host provides the measurements that the agent takes for other purposes as well.
+// Host gives the health checks access to the agent's own measurements of the host and its server.
 type Host interface {
 	IsPrimary() bool
 	// Disk returns the latest state of the data directory's disk, or nil if it is not known yet.
@@ -39,8 +40,8 @@ type Options struct {
 	Host Host
 	// Config returns the active configuration, and the passwords of the Prometheus checks by name.
 	Config func() (config.Health, map[string]config.Secret)
-	// Report receives the result of every round: the breaches, and a description of the checks that
-	// could not be measured.
+	// Report receives the result of every round: the exceeded limits, and a description of the
+	// checks that could not be measured.
 	Report func(breaches []cluster.CheckBreach, unknown string)
 	Log    *slog.Logger
 }
@@ -81,8 +82,8 @@ func newChecker(self cluster.NodeName, host Host) *checker {
 	return &checker{self: self, host: host, readDiskStats: hoststat.ReadDiskStats, gauges: map[string]detect.ThresholdTracker{}}
 }
 
-// measure takes every measurement once and returns the threshold breaches that have lasted long
-// enough.
+// measure runs every health check once. It returns the checks whose limit has been exceeded for
+// long enough.
 func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) []cluster.CheckBreach {
 	c.measureErrors = map[string]string{}
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
