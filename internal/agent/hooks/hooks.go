@@ -1,9 +1,9 @@
 // Package hooks runs the operator's commands before and after the phases of a failover or
 // switchover, and reports their results.
 //
-// Each hook has its own queue, so its runs wait only for each other. The cluster does not wait for
-// hooks, with one exception: a switchover starts only after its blocking hooks have finished on the
-// primary's host (see decide.HookState).
+// Each hook has its own queue, so a slow hook does not delay other hooks. The cluster does not wait
+// for hooks, with one exception: a switchover starts only after its blocking hooks have finished on
+// the primary's host (see decide.HookState).
 package hooks
 
 import (
@@ -26,8 +26,8 @@ type Options struct {
 	Config   *config.Config
 	Timeline *timeline.Recorder
 	Log      *slog.Logger
-	// OnVerdict receives the result of the hooks that a request waited for: why the switchover must
-	// not start, or "" if it may.
+	// OnVerdict is called when all blocking hooks of a switchover request have finished. why is the
+	// reason for a hook's veto, or "" if the switchover may start.
 	OnVerdict func(request, why string)
 	// OnFailuresChanged receives a description of the hooks whose last run failed, or "" if there
 	// are none.
@@ -39,7 +39,7 @@ type Options struct {
 type Set struct {
 	opts            Options
 	configuredHooks []hook
-	startedRequests map[string]bool // requests whose hooks have been started
+	startedRequests map[string]bool // IDs of the switchover requests whose hooks have been started
 
 	mu         sync.Mutex
 	lastErrors map[string]string // errors of the failed hooks, by hook name
@@ -50,7 +50,7 @@ type hook struct {
 	queue chan hookEvent
 }
 
-// maxQueuedRuns is the maximum number of waiting runs of one hook.
+// maxQueuedRuns is how many runs of one hook can wait in its queue.
 const maxQueuedRuns = 16
 
 // New returns this node's hooks. In observe mode there are none.
