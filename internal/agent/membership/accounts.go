@@ -16,8 +16,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// AccountUpdater creates the accounts that all nodes use on this host's server, and drops the
-// accounts of addresses that no longer belong to a node. It connects as the server's administrator.
+// AccountUpdater creates the database accounts with which all nodes connect to this host's server,
+// and drops the accounts of addresses that no longer belong to a node. It connects as the server's
+// administrator.
 type AccountUpdater func(ctx context.Context, gone []netip.Addr) error
 
 // accountRetryInterval is the delay before a failed account update is retried.

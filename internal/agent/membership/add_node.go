@@ -22,7 +22,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Nodes implements server.Agent.
+// Nodes lists the cluster's nodes, including invited, joining and lost ones. It implements
+// server.Agent.
 func (m *Manager) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
 	open, err := m.invitations(ctx)
 	if err != nil {
@@ -54,7 +55,8 @@ func (m *Manager) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
 	return all, nil
 }
 
-// AddNode implements server.Agent.
+// AddNode validates a new node and creates the invitation with which its host can join. It
+// implements server.Agent.
 func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request api.AddNodeRequest, ttl time.Duration) (
 	api.NodeInvitation, error) {
 	result := api.NodeInvitation{Node: name}
@@ -122,8 +124,9 @@ func formatFindings(found config.Findings) string {
 	return strings.Join(all, "\n  ")
 }
 
-// joinAddresses returns the agents that can admit a node, this one first. For a data node, the
-// other agents must be data nodes, because they have the database passwords.
+// joinAddresses returns the addresses of the agents that can admit a new node, this agent first. If
+// the new node is a data node, other agents are included only if they run on data nodes, because
+// those have the database passwords.
 func (m *Manager) joinAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
 	all := []netip.AddrPort{c.PeerLinkAddress(c.Self())}
 	for _, n := range c.Nodes {
@@ -134,8 +137,8 @@ func (m *Manager) joinAddresses(c *config.Config, role cluster.Role) []netip.Add
 	return all
 }
 
-// withSoftwareVersions adds the versions of the agent and of the primary's server to the join
-// bundle. The new host compares them with its own versions.
+// withSoftwareVersions adds the versions of this agent and of the primary's server to b, the data
+// that is sent to a joining host. That host compares them with its own versions.
 func (m *Manager) withSoftwareVersions(b join.Bundle) join.Bundle {
 	snap, _ := m.opts.Snapshot()
 	b.Build, b.Primary = m.opts.Build, snap.Facts[snap.Record.Primary].Value.Server.Version
@@ -161,8 +164,9 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	return slices.Concat(all, b.Notes, join.ManualSteps(c, n))
 }
 
-// newFindings describes the findings that appear only with the new node. It omits the warning about
-// an even number of voters, which decide.DescribeFaultTolerance already covers.
+// newFindings describes the configuration problems that appear only when the new node is added. It
+// omits the warning about an even number of voters, which decide.DescribeFaultTolerance already
+// gives.
 func newFindings(before, after config.Findings) (texts []string) {
 	for _, f := range after {
 		known := slices.ContainsFunc(before, func(o config.Finding) bool { return o.Problem == f.Problem })

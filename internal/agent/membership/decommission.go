@@ -20,8 +20,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RemoveNode implements server.Agent. Steps that are already complete are skipped, so an interrupted
-// caller can simply call it again.
+// RemoveNode performs the next steps of removing node n from the cluster. It implements
+// server.Agent. Steps that are already complete are skipped, so an interrupted caller can simply
+// call it again.
 func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.RemoveNodeOptions) (api.RemovalStatus, error) {
 	state := api.RemovalStatus{Node: n}
 	s, err := m.opts.JoinedStore()
@@ -141,9 +142,10 @@ func isAgentAlive(snap api.Snapshot, n cluster.NodeName) bool {
 	return ok && f.Age <= max(3*snap.Settings.HeartbeatInterval, snap.Settings.AckLeaveTimeout)
 }
 
-// stopNodeReplication makes a running replica stop receiving and acknowledging. Its agent keeps
-// running until the cluster no longer relies on what it acknowledged: if the primary fails
-// meanwhile, the election may need it.
+// stopNodeReplication makes the replica that is being removed stop receiving and acknowledging
+// transactions. The replica's agent keeps running until the cluster no longer relies on the
+// replica's acknowledgements. If the primary fails meanwhile, the election may need that agent's
+// vote.
 func (m *Manager) stopNodeReplication(ctx context.Context, snap api.Snapshot, n cluster.NodeName, force bool) (string, error) {
 	node, _ := snap.Settings.Node(n)
 	replica := snap.Facts[n].Value.Server.Replica
@@ -178,8 +180,9 @@ func (m *Manager) submitMaintenance(ctx context.Context, kind cluster.RequestKin
 // requestSettleDelay is the time that the cluster usually takes to execute a maintenance request.
 const requestSettleDelay = 300 * time.Millisecond
 
-// stopRemovedAgent notifies a node of its removal, until its agent has exited. A lost host needs no
-// notification, because the other nodes will reject it.
+// stopRemovedAgent tells a node that it has been removed, and is called repeatedly until the node's
+// agent has exited. A host that is down is not told, because the other nodes will reject it when it
+// returns.
 func (m *Manager) stopRemovedAgent(ctx context.Context, snap api.Snapshot, n cluster.NodeName, force bool) (string, error) {
 	if !isAgentAlive(snap, n) {
 		return "", nil
@@ -188,8 +191,8 @@ func (m *Manager) stopRemovedAgent(ctx context.Context, snap api.Snapshot, n clu
 }
 
 // sendRemovalRequest asks a node to perform a removal step, and returns what the removal is waiting
-// for. If the node is unreachable and force is set, the step is skipped: the node's store member
-// will stop, and its agent with it.
+// for. If the node is unreachable and force is set, the step is skipped. The node's etcd member
+// will stop later, and that also stops its agent.
 func (m *Manager) sendRemovalRequest(ctx context.Context, n cluster.NodeName, path, what string, force bool) string {
 	if m.link == nil {
 		return fmt.Sprintf("stop its agent: systemctl disable --now baton on %s", n)

@@ -18,8 +18,9 @@ import (
 // node name.
 const invitationsKind = "invitations"
 
-// pendingJoins caches whether any invitation is open, in which case a host may connect without a
-// certificate. The store is queried at most once per second, however many hosts connect.
+// pendingJoins caches whether any invitation for a new node is still valid. While one is, a host
+// may connect without a certificate. The store is queried at most once per second, however many
+// hosts connect.
 type pendingJoins struct {
 	mu                sync.Mutex
 	checkedAt         cluster.Instant
@@ -28,7 +29,7 @@ type pendingJoins struct {
 
 const pendingJoinsCacheTTL = time.Second
 
-// HasPendingJoins reports whether any invitation is open.
+// HasPendingJoins reports whether any invitation for a new node is still valid.
 func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 	cache := &m.pendingJoins
 	cache.mu.Lock()
@@ -43,7 +44,8 @@ func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 	return cache.hasOpenInvitation
 }
 
-// invitations returns the valid invitations, keyed by node.
+// invitations returns the invitations for new nodes that are neither expired nor used up, keyed by
+// node name.
 func (m *Manager) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
 	all, err := m.opts.Notes.ListDocuments(ctx, invitationsKind)
 	if err != nil {
@@ -83,8 +85,8 @@ func (m *Manager) putInvitation(ctx context.Context, i join.Invitation) error {
 	return m.opts.Notes.PutDocument(ctx, invitationsKind, string(i.Node.Name), b, 0)
 }
 
-// claimInvitation finds the invitation that a host presents. After its first use, an invitation is
-// valid only for that host.
+// claimInvitation returns the invitation whose secret a joining host has sent. After its first use,
+// an invitation is valid only for the host that used it.
 func (m *Manager) claimInvitation(ctx context.Context, q join.Request) (join.Invitation, error) {
 	all, err := m.invitations(ctx)
 	if err != nil {

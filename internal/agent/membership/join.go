@@ -53,8 +53,8 @@ func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.Bundle
 }
 
 // admitNode performs the next step of adding a node to the cluster, and returns the progress. The
-// new host calls it repeatedly until its agent may start. If this agent is replaced meanwhile, the
-// host continues with another one.
+// new host calls admitNode repeatedly until the host's agent may start. If this agent restarts
+// meanwhile, the host continues with another agent.
 func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progress, error) {
 	n := i.Node.Name
 	e := join.Progress{Node: n, State: join.StateInformingNodes}

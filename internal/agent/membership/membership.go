@@ -17,16 +17,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Store is the cluster's store, once this node has joined it.
+// Store is the etcd cluster that holds Baton's shared state. It is available once this node has
+// joined it.
 type Store interface {
 	Status(ctx context.Context) (store.Status, error)
 	DeleteNodeState(ctx context.Context, n cluster.NodeName) error
 	DeleteDocument(ctx context.Context, kind, name string) error
-	// EmbeddedMember returns this node's member of the store, or nil if the store is external.
+	// EmbeddedMember returns this node's embedded etcd member, or nil if the cluster uses an
+	// external etcd.
 	EmbeddedMember() StoreMember
 }
 
-// StoreMember is this node's member of the embedded store. The other members are managed through it.
+// StoreMember is this node's embedded etcd member. Its methods manage the etcd members of the other
+// nodes.
 type StoreMember interface {
 	Ping(ctx context.Context, n cluster.NodeName) error
 	Invite(ctx context.Context, n cluster.NodeName) (id uint64, err error)
@@ -39,19 +42,19 @@ type Settings interface {
 	// LatestVersion returns the number of the newest stored version of the cluster settings, or 0
 	// if there is none.
 	LatestVersion(ctx context.Context) (int, error)
-	// ChangeNodes stores a new version of the cluster settings with the given nodes. The skipped
-	// nodes do not validate that version.
+	// ChangeNodes stores a new version of the cluster settings with the given list of nodes. The
+	// nodes in skipped are not asked to validate the new version.
 	ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error
 }
 
-// Agent is what the removal of a node needs from the local agent.
+// Agent holds the methods of the local agent that are needed to remove a node.
 type Agent interface {
-	// Submit writes a request to the store.
+	// Submit writes a request, such as one for maintenance mode, to the store.
 	Submit(ctx context.Context, q cluster.Request) error
 	// Primary returns the primary according to the cluster record that the agent currently acts on.
 	Primary(ctx context.Context) (cluster.NodeName, error)
 	IsStoreUnreachable(ctx context.Context) (bool, error)
-	// PingPeer sends another agent a request that changes nothing.
+	// PingPeer checks whether another node's agent accepts requests from this node.
 	PingPeer(ctx context.Context, n cluster.NodeName) error
 	// StopReplication makes the local server stop receiving and acknowledging transactions.
 	StopReplication(ctx context.Context) error
@@ -74,9 +77,10 @@ type Options struct {
 	Agent        Agent
 	Settings     Settings
 	LostNodes    LostNodes
-	// Snapshot returns the latest state of the main loop, and false before its first iteration.
+	// Snapshot returns the latest state of the agent's main loop. The second result is false before
+	// the loop's first iteration.
 	Snapshot func() (api.Snapshot, bool)
-	// JoinedStore returns an error until this node has joined the store.
+	// JoinedStore returns the store, or an error if this node has not joined the store yet.
 	JoinedStore func() (Store, error)
 	Notes       auth.DocumentStore // storage for invitations and the audit log
 	Wall        func() time.Time
@@ -94,8 +98,8 @@ type Manager struct {
 // New returns a Manager that has no link to the other agents yet.
 func New(o Options) *Manager { return &Manager{opts: o} }
 
-// AttachPeerLink registers the peer handlers, and lets the Manager call the other agents. It must be
-// called before the link or the API is served.
+// AttachPeerLink registers the handlers for requests from other agents, and lets the Manager call
+// those agents. Call it before the agent starts to serve requests on link or on the API.
 func (m *Manager) AttachPeerLink(link PeerLink, identity *pki.Identity) {
 	m.link, m.identity = link, identity
 	m.registerJoinHandlers(link)

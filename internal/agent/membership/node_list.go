@@ -31,8 +31,8 @@ func (m *Manager) unresponsiveNodes() (names []cluster.NodeName) {
 	return names
 }
 
-// pendingSettingsRollout describes which nodes do not run with the latest cluster settings yet. It
-// returns "" if all running nodes do, apart from the ignored ones.
+// pendingSettingsRollout describes which nodes do not use the latest cluster settings yet. It
+// returns "" if all reachable nodes use them. The nodes in ignored are not checked.
 func (m *Manager) pendingSettingsRollout(ctx context.Context, ignored ...cluster.NodeName) string {
 	snap, ok := m.opts.Snapshot()
 	if !ok {

@@ -46,14 +46,15 @@ func CheckNotRemoved(c *config.Config) error {
 	return d.toError(c)
 }
 
-// Agent-to-agent request paths that make a node stop replicating before its removal, and that
-// notify it of the removal.
+// The paths of two agent-to-agent requests. The first makes a node stop replicating before its
+// removal. The second tells the node that it has been removed.
 const (
 	stopReplicationPath = "stand-down"
 	removeNodePath      = "dismiss"
 )
 
-// registerRemovalHandlers registers the peer handlers that another node calls to remove a node.
+// registerRemovalHandlers registers the handlers that another node's agent calls to remove this
+// node.
 func (m *Manager) registerRemovalHandlers(link PeerLink) {
 	link.Handle(stopReplicationPath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
 		if m.opts.Config.Mode == cluster.ModeObserve {
@@ -80,15 +81,17 @@ func (m *Manager) registerRemovalHandlers(link PeerLink) {
 	}))
 }
 
-// removalExitDelay gives the response time to be sent before a removed agent exits.
+// removalExitDelay is how long the agent of a removed node waits before it exits, so that it can
+// still send its response.
 const removalExitDelay = 100 * time.Millisecond
 
 // removalCheckInterval is how often a node that cannot reach the store checks whether the other
-// nodes still know it.
+// nodes still accept it as a member.
 const removalCheckInterval = time.Minute
 
-// WatchOwnRemoval logs why the store is unreachable if this node was removed while its host was
-// down: the other nodes reject its certificate. Its server stays closed to clients.
+// WatchOwnRemoval detects that this node was removed while its host was down, and logs that as the
+// reason why the store is unreachable. The evidence is that most other nodes reject this node's
+// certificate. This node's server stays closed to clients.
 func (m *Manager) WatchOwnRemoval(ctx context.Context) {
 	if m.link == nil {
 		return

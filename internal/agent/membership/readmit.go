@@ -14,15 +14,17 @@ import (
 
 // LostNodes contacts the nodes that `baton recover` has declared lost.
 type LostNodes interface {
-	// NotifyLostNode reports whether node n is fenced and waits for its readmission.
+	// NotifyLostNode tells the lost node n that the cluster was recovered without it. It reports
+	// whether n has fenced itself and waits to be readmitted.
 	NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error)
 	// SendSettings makes the fenced node n restart with the active cluster settings.
 	SendSettings(ctx context.Context, n cluster.NodeName) error
 }
 
-// ReadmitNode implements server.Recoverer. The node becomes a member in the settings, gets a new
-// member of the store, and then restarts with these settings. Steps that are already complete are
-// skipped, so an interrupted caller can simply call it again.
+// ReadmitNode makes a lost node a member of the cluster again. It implements server.Recoverer. The
+// node is added to the cluster settings, gets a new etcd member, and then restarts with the new
+// settings. Steps that are already complete are skipped, so an interrupted caller can simply call
+// ReadmitNode again.
 func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Readmission, error) {
 	c, state := m.opts.ActiveConfig(), api.Readmission{Node: n}
 	lost, isLost := c.LostNodeByName(n)
@@ -77,8 +79,8 @@ func (m *Manager) addLostNodeToSettings(ctx context.Context, n config.Node) erro
 	return err
 }
 
-// removeLostNode removes a lost node from the settings. It is in neither the store nor the cluster
-// record any more.
+// removeLostNode removes a lost node from the cluster settings. The node has already been removed
+// from the store and from the cluster record.
 func (m *Manager) removeLostNode(ctx context.Context, state api.RemovalStatus, opts api.RemoveNodeOptions) (api.RemovalStatus, error) {
 	state.Consequences = []string{"it can no longer be readmitted, and it is no longer fenced if it returns: make sure that its agent never starts again"}
 	if opts.DryRun {

@@ -21,9 +21,9 @@ func (m *Manager) registerResetHandler(link PeerLink) {
 }
 
 // resetStoreConns resets the etcd connections to a failed host. When an etcd member is removed,
-// every other member blocks until its pending data for that member is sent or times out. That takes
-// ten seconds if the host has just died, and a primary on a blocked member's host would lose its
-// lease.
+// every other member blocks until the data queued for the removed member is sent or times out. That
+// takes ten seconds if the host has just died. A primary whose own etcd member blocks for that long
+// would lose its lease.
 func (m *Manager) resetStoreConns(ctx context.Context, n cluster.NodeName) (int, error) {
 	node, known := m.opts.Config.NodeByName(n)
 	if !known || n == m.opts.Config.Node || m.opts.Config.Store.IsExternal() {

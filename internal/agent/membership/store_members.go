@@ -16,11 +16,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// memberStatusTimeout limits the status request to all store members, because a lost host never
-// responds.
+// memberStatusTimeout is the time limit for querying the status of all etcd members. It is needed
+// because a failed host never responds.
 const memberStatusTimeout = 2 * time.Second
 
-// StoreMembers implements server.Agent.
+// StoreMembers lists the etcd members with their states. It implements server.Agent.
 func (m *Manager) StoreMembers(ctx context.Context) ([]api.StoreMember, error) {
 	s, err := m.opts.JoinedStore()
 	if err != nil {
@@ -46,8 +46,8 @@ func (m *Manager) StoreMembers(ctx context.Context) ([]api.StoreMember, error) {
 	return all, nil
 }
 
-// nodeOfMember returns the node that a store member belongs to. A member that has never started has
-// no name yet.
+// nodeOfMember returns the node that an etcd member belongs to. A member that has never started has
+// no name yet, so it is identified by its peer URL.
 func (m *Manager) nodeOfMember(member store.Member) cluster.NodeName {
 	if member.Name != "" || m.opts.Config.Store.IsExternal() {
 		return cluster.NodeName(member.Name)
@@ -70,7 +70,8 @@ func memberStateOf(member store.Member) api.MemberState {
 	return api.MemberVoter
 }
 
-// InviteStoreMember implements server.Agent.
+// InviteStoreMember adds a new etcd member for node n, which does not vote yet. It implements
+// server.Agent.
 func (m *Manager) InviteStoreMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error) {
 	own, err := m.localStoreMember()
 	if err != nil {
@@ -93,7 +94,8 @@ func (m *Manager) isMemberResponding(ctx context.Context, n cluster.NodeName) bo
 	return err == nil && s.EmbeddedMember() != nil && s.EmbeddedMember().Ping(ctx, n) == nil
 }
 
-// AdmitStoreMember implements server.Agent.
+// AdmitStoreMember promotes the invited etcd member of node n to a voting member. It implements
+// server.Agent.
 func (m *Manager) AdmitStoreMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	own, err := m.localStoreMember()
 	if err != nil {
