@@ -13,17 +13,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// vipOwnershipClaim is another host's claim to a VIP that this host has.
+// vipOwnershipClaim describes another host that claims, by ARP or NDP, a VIP that this host has.
 type vipOwnershipClaim struct {
 	address string // the VIP that the other host claims
 	mac     net.HardwareAddr
 	node    cluster.NodeName // the node that claims the VIP; empty if unknown or not a node
-	// virtualMAC means that the claim uses the MAC address that moves with the VIP. All nodes share
-	// that address, so the claimant is unknown.
+	// virtualMAC means that the other host uses the MAC address that moves with the VIP. All nodes
+	// share that address, so it does not identify the host.
 	virtualMAC bool
 }
 
-// reason returns the condition that the claim raises.
+// reason returns the reason code of the condition that reports this conflict.
 func (c vipOwnershipClaim) reason() cluster.Reason {
 	if c.node == "" && !c.virtualMAC {
 		return cluster.AddressOnUnmanagedHost
@@ -48,9 +48,9 @@ func ownsVIPs(self cluster.NodeName, r cluster.Record, held lease.Lease, now clu
 	return r.Primary == self && held.IsValid(r.Epoch, now)
 }
 
-// VIPConflictHandler reacts to external changes to this host's VIPs. If two hosts have a VIP, the
-// legitimate owner announces it again and reports the other host. The other host resets its clients
-// and removes the VIP.
+// VIPConflictHandler reacts when another host claims one of this host's VIPs, or a VIP is removed
+// from outside Baton. If two hosts have a VIP, the legitimate owner announces it again and reports
+// the conflict. The host that is not the owner resets its client connections and removes the VIP.
 type VIPConflictHandler struct {
 	Node
 	Addresses interface {
@@ -62,7 +62,8 @@ type VIPConflictHandler struct {
 	// OnLost is called when a VIP was removed from this host. The argument due is true if the VIP
 	// should still be bound here.
 	OnLost func(ctx context.Context, address string, due bool)
-	// SetCondition is called with the description of a claim, and with "" once the claim has ended.
+	// SetCondition is called with a description when another host claims a VIP, and with "" when
+	// that conflict has ended.
 	SetCondition func(cluster.Reason, string)
 	Log          *slog.Logger
 }

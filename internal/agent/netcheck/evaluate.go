@@ -13,11 +13,11 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// nodeReport is one other node's observation of this node's VIPs.
+// nodeReport is the result of another node's check of this node's VIPs.
 type nodeReport struct {
 	CheckResponse
 	node        cluster.NodeName
-	echoArrived map[netip.Addr]bool // addresses on this host that the other node's echo requests reached
+	echoArrived map[netip.Addr]bool // addresses on this host that the other node's pings reached
 	err         error               // set if the node did not respond
 }
 
@@ -35,7 +35,7 @@ type vipEvaluator struct {
 // vipProblems holds the problems that other nodes observe with the VIPs.
 type vipProblems struct {
 	byReason    map[cluster.Reason][]finding
-	affectedIPs []netip.Addr // VIPs that some nodes do not find here, or also find elsewhere
+	affectedIPs []netip.Addr // VIPs that some nodes do not find on this host, or also find on another host
 }
 
 // finding is one problem with a VIP, together with the nodes that observe it.
@@ -51,8 +51,8 @@ func (r finding) String() string {
 	return fmt.Sprintf("%s (seen from %s)", r.text, strings.Join(r.seenBy, ", "))
 }
 
-// add records a problem observed by the given node. by is empty if a node reports a problem about
-// itself.
+// add records a problem with a VIP that the node seenBy has observed. seenBy is empty if a node
+// reports a problem about itself.
 func (m *vipProblems) add(ip netip.Addr, why cluster.Reason, by cluster.NodeName, format string, args ...any) {
 	if !slices.Contains(m.affectedIPs, ip) {
 		m.affectedIPs = append(m.affectedIPs, ip)
@@ -71,8 +71,8 @@ func (m *vipProblems) add(ip netip.Addr, why cluster.Reason, by cluster.NodeName
 	}
 }
 
-// evaluate returns the problems in the other nodes' reports. A node that did not respond, or is in
-// another network, contributes none.
+// evaluate returns the problems in the other nodes' reports. It is not a problem if a node did not
+// respond or is in another network.
 func (m vipEvaluator) evaluate(reports []nodeReport) (found vipProblems) {
 	for _, l := range reports {
 		for _, s := range l.Lookups {
@@ -93,7 +93,7 @@ func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vi
 		case r.Answered:
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s are answered by a host other than %s",
 				s.IP, r.Via, m.self)
-		case l.echoArrived[m.hostAddr] && m.hostAddr.Is6() == s.IP.Is6(): // an echo reached the host's own IP, so echoes are not filtered
+		case l.echoArrived[m.hostAddr] && m.hostAddr.Is6() == s.IP.Is6(): // a ping reached the host's fixed IP, so pings are not filtered
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s do not reach %s",
 				s.IP, r.Via, m.self)
 		}
@@ -140,9 +140,9 @@ func (m vipEvaluator) describeMAC(mac string) string {
 	return mac
 }
 
-// persistentProblems returns the problems that were found in two consecutive checks. A single
-// finding may be transient: an announcement may be in flight, and the previous primary releases a
-// VIP shortly after the new one binds it.
+// persistentProblems returns the problems that were found in two consecutive checks. A problem
+// found only once may be transient: an announcement of the VIP may still be on its way, or the
+// previous primary may be about to release the VIP.
 func persistentProblems(before, now vipProblems) map[cluster.Reason]string {
 	all := map[cluster.Reason]string{}
 	for why, what := range now.byReason {

@@ -24,8 +24,8 @@ type LoginResult struct {
 	Port uint16 `json:"port,omitempty"`
 }
 
-// loginTimeout limits a test login through a VIP. It is shorter than the time for which the primary
-// waits for the whole check.
+// loginTimeout is the time limit for a test login through a VIP. It is shorter than RequestTimeout,
+// the time for which the primary waits for the whole check.
 const loginTimeout = time.Second
 
 // tryLogins logs in through each of the addresses concurrently.
@@ -52,8 +52,8 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 	return all
 }
 
-// describeLogin returns a login result as text, and whether the login reached the primary as far as
-// is known.
+// describeLogin returns the result of a test login as text. ok is false if the login could not
+// connect or reached a server other than the primary.
 func (m vipEvaluator) describeLogin(l LoginResult) (text string, ok bool) {
 	switch n := m.nodesByID[l.Server]; {
 	case l.Port != 0 && l.Failure != "":

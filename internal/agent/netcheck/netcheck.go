@@ -1,11 +1,12 @@
 // Package netcheck checks this host's client networks and VIPs.
 //
-// VIPVerifier asks the other nodes where they see the VIPs. VIPConflictHandler responds to other hosts
-// that claim a VIP. StrayVIPRemover removes a VIP that an operator added to the wrong host. No
-// failover or switchover waits for these checks, and no decision depends on them: they repeat
-// announcements and notify the operator.
+// VIPVerifier asks the other nodes where they see the VIPs. VIPConflictHandler responds to other
+// hosts that claim a VIP. StrayVIPRemover removes a VIP that an operator added to the wrong host.
+// No failover or switchover waits for these checks, and no decision depends on them. They announce
+// the VIPs again and notify the operator.
 //
-// The tracker checks that each tracked interface has a carrier and that its gateway responds.
+// TrackClientNetworks checks that each tracked interface has a carrier and that its gateway
+// responds.
 package netcheck
 
 import (
@@ -29,8 +30,8 @@ type Node struct {
 	HeldLease    func() lease.Lease
 }
 
-// CheckRequest is a primary's request to another node to check the VIPs. If Login is set, that node
-// also logs in through them to identify the server.
+// CheckRequest is the primary's request to another node to check the VIPs. If Login is set, that
+// node also logs in through the VIPs to find out which server they lead to.
 type CheckRequest struct {
 	vip.LookupRequest
 	Login bool `json:"login,omitempty"`
@@ -42,8 +43,8 @@ type CheckResponse struct {
 	Logins  []LoginResult      `json:"logins,omitempty"`
 }
 
-// CheckVIPs handles a primary's CheckRequest. requester is the primary's own address. server holds
-// the login settings for its server, or is nil if it has none.
+// CheckVIPs handles the primary's CheckRequest. requester is the primary's fixed address. server
+// holds the settings for logging in to the primary's server; if it is nil, no login is tried.
 func CheckVIPs(ctx context.Context, host *vip.LinkProber, q CheckRequest, vips []netip.Addr, requester netip.Addr,
 	server *probe.Target) (s CheckResponse) {
 	q.IPs = slices.DeleteFunc(q.IPs, func(ip netip.Addr) bool { return !slices.Contains(vips, ip) })

@@ -17,13 +17,13 @@ import (
 // strayCheckInterval is how often a host checks for VIPs that it should not have.
 const strayCheckInterval = time.Second
 
-// ConditionDisplayTime is how long a condition stays visible after a stray VIP was removed, or
-// after a VIP was taken from the primary.
+// ConditionDisplayTime is how long the status shows a warning after a VIP was removed from a host
+// that should not have it, or after a VIP was taken from the primary.
 const ConditionDisplayTime = time.Minute
 
 // StrayVIPRemover removes the VIPs from a host that is not the primary. A manually added VIP is not
-// tied to a lease and would stay forever. VIPs that Baton bound are removed by the fence, or expire
-// with the lease.
+// tied to a lease and would stay forever. VIPs that Baton bound are removed when the host is
+// fenced, or expire with the lease.
 type StrayVIPRemover struct {
 	Node
 	Host interface {
@@ -42,9 +42,9 @@ type StrayVIPRemover struct {
 	lastFailure string                     // the last logged removal failure
 }
 
-// mustReleaseVIPs reports whether a host must not have the VIPs: another node is the steady
-// primary, and this host holds no lease. While Baton is paused, an operator may move the VIPs
-// manually.
+// mustReleaseVIPs reports whether this host must not have the VIPs. That is the case if another
+// node is the primary, no failover or switchover is running, and this host holds no lease. The
+// result is false while Baton is paused, because an operator may then move the VIPs manually.
 func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool {
 	return r.Phase == cluster.PhaseSteady && r.Primary != "" && r.Primary != self && !leased && r.Paused == nil
 }
@@ -63,7 +63,8 @@ func (s *StrayVIPRemover) Run(ctx context.Context) {
 	}
 }
 
-// checkOnce removes stray VIPs once and updates the condition.
+// checkOnce removes the VIPs that this host should not have, and updates the node's warning about
+// them.
 func (s *StrayVIPRemover) checkOnce(ctx context.Context, now cluster.Instant) {
 	var failures, removed []string
 	primary, epoch, is := s.findOtherPrimary()

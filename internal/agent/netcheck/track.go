@@ -16,17 +16,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// linkState evaluates one interface of the client network from successive checks. The link counts
-// as lost only after it has failed continuously for the time limit and for the configured number of
-// checks, so a brief outage causes no failover. After recovery it stays suspect for the same time
-// limit: if the gateway itself was down, one node sees it return before another, and must not count
-// as healthier in the meantime.
+// linkState derives the health of one client network interface from successive checks. The link
+// counts as lost only when it has failed for both a minimum time and the configured number of
+// checks, so a brief outage causes no failover.
+//
+// After recovery, the link stays suspect for the same minimum time. If the gateway itself was down,
+// one node sees it return before the others, and that node must not count as healthier meanwhile.
 type linkState struct {
 	streakStart  cluster.Instant // start of the current series of successes or failures
 	failureCount int             // consecutive failed checks
 	successCount int
 	isLost       bool
-	recovering   bool // the link was lost and is not trusted yet
+	recovering   bool // the link was lost and has not yet been healthy for long enough
 }
 
 // state returns the current state of the link.
@@ -104,7 +105,8 @@ func Run(ctx context.Context, o NetworkTrackerOptions) {
 	}
 }
 
-// worstState combines the states of all tracked networks into the worst one, with its evidence.
+// worstState returns the worst of the states of all tracked networks, with the evidence from each
+// network that is in that state.
 func worstState(all []cluster.HealthResult) cluster.HealthResult {
 	for _, s := range []cluster.HealthState{cluster.HealthDown, cluster.HealthSuspect, cluster.HealthUp} {
 		var evidence []string
@@ -131,8 +133,8 @@ type linkProber interface {
 	ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
 }
 
-// trackNetwork checks one network until ctx is cancelled, more often after a failure, and reports every
-// change of its state.
+// trackNetwork checks one network periodically until ctx is cancelled, and reports every change of
+// its state. After a failure, it checks more often.
 func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
@@ -147,8 +149,8 @@ func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProb
 			return
 		}
 
-		// The time limit gives every node time to check its own network. If a gateway fails for all
-		// nodes, none of them must conclude that it is the only isolated node.
+		// This delay gives every node time to check its own network. If a gateway fails for all
+		// nodes, no node may conclude that it alone is isolated.
 		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
 		track.observe(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
 		v := cluster.HealthResult{State: track.state(), Evidence: problem}

@@ -17,8 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Bounds of the interval between two checks by the other nodes. The interval starts at the minimum,
-// is reset when a problem appears or clears, and grows to the maximum.
+// The minimum and maximum interval at which the other nodes are asked to check the VIPs. The
+// interval starts at the minimum and grows to the maximum. It returns to the minimum when a problem
+// appears or clears.
 const (
 	minCheckInterval = time.Second
 	maxCheckInterval = 15 * time.Second
@@ -35,11 +36,12 @@ type Options struct {
 	HostAddr      netip.Addr // this node's fixed address
 	RequestCheck  func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
 	VIPPlacements func() (map[netip.Addr]vip.BoundLocation, error)
-	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
-	// given tokens.
+	// ListenForEchoes starts listening for ICMP echo requests that are sent to one of the given
+	// addresses and contain one of the given tokens.
 	ListenForEchoes func(ips []netip.Addr, tokens []string) (ICMPEchoListener, error)
 	Announce        func([]netip.Addr) error
-	// SetConditions receives the persistent problems. An empty map means that there are none.
+	// SetConditions receives the problems that two consecutive checks have found. An empty map
+	// means that there are none.
 	SetConditions func(map[cluster.Reason]string)
 	Timeline      *timeline.Recorder
 	Log           *slog.Logger
@@ -51,7 +53,8 @@ type ICMPEchoListener interface {
 	Close()
 }
 
-// VIPVerifier has the other nodes check this node's VIPs for as long as this node serves clients.
+// VIPVerifier periodically asks the other nodes to check this node's VIPs, for as long as this node
+// serves clients.
 type VIPVerifier struct {
 	Options
 	lastEpoch servingEpoch // latest epoch passed to Run; only the main loop accesses it
@@ -82,7 +85,7 @@ func (o *VIPVerifier) OnTick(_ context.Context, _ *node.Node, tick node.TickResu
 
 	o.lastEpoch = now
 	select {
-	case <-o.epochs: // discard an update that has not been received yet
+	case <-o.epochs: // discard the previous update if Run has not received it yet
 	default:
 	}
 	o.epochs <- now // never blocks: no other goroutine sends
@@ -110,9 +113,9 @@ func (o *VIPVerifier) Run(ctx context.Context) {
 	}
 }
 
-// verifyPeriodically has the other nodes check the VIPs repeatedly until ctx is cancelled. The first check, and
-// the results after repeated announcements, are added to the timeline. The previous primary's
-// results are added only if it is the only other node.
+// verifyPeriodically asks the other nodes to check the VIPs, repeatedly until ctx is cancelled. The
+// timeline shows the first check, and up to three further checks that follow a problem. It shows
+// the previous primary's result only if the cluster has no third node.
 func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 	defer o.SetConditions(nil)
 	var before vipProblems
@@ -144,7 +147,7 @@ func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 	}
 }
 
-// reannounce announces the VIPs again that some nodes do not find on this host.
+// reannounce sends new announcements for the VIPs that some nodes do not find on this host.
 func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
 	if len(now.affectedIPs) == 0 {
 		if len(before.affectedIPs) > 0 {
@@ -220,8 +223,8 @@ func nodesByServerID(facts map[cluster.NodeName]cluster.Fact) map[uint32]cluster
 	return all
 }
 
-// echoWaitTimeout is how long to wait for an echo request whose reply the sender has already
-// received. The request reached this host earlier, but may not have been read yet.
+// echoWaitTimeout is how long to wait for another node's ping after that node has reported the
+// result. The ping has already reached this host, but the listener may not have read it yet.
 const echoWaitTimeout = 300 * time.Millisecond
 
 // vipsReachedByPing returns the addresses that one node's echo requests reached, or nil if it sent
