@@ -67,8 +67,8 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 	return h.checkResponse(response)
 }
 
-// slackEscapes escapes the three characters that Slack requires ("Formatting text for app
-// surfaces").
+// slackEscapes escapes the three characters that must be escaped in a Slack message (see
+// "Formatting text for app surfaces" in Slack's documentation).
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // secrets returns the signing secret and the secret parts of the URL, for redaction.

@@ -31,7 +31,7 @@ const (
 	sendTimeout    = 10 * time.Second // timeout of one delivery attempt
 	minRetryDelay  = time.Second      // delay after the first failure; doubles with each further one
 	maxRetryDelay  = time.Minute
-	maxNoticeAge   = 30 * time.Minute // an older notice is dropped when delivery fails
+	maxNoticeAge   = 30 * time.Minute // after a failed delivery, notifications older than this are dropped
 )
 
 // NewDispatcher returns a Dispatcher. It starts no goroutines.
@@ -43,8 +43,8 @@ func NewDispatcher(log *slog.Logger, receivers ...Receiver) *Dispatcher {
 	return b
 }
 
-// Enqueue queues a notice for all matching receivers. If a queue is full, its oldest notice is
-// dropped.
+// Enqueue queues a notification for every receiver whose minimum severity it meets. If a queue is
+// full, its oldest notification is dropped.
 func (b *Dispatcher) Enqueue(n Notice) {
 	for _, l := range b.queues {
 		if n.Severity.atLeast(l.MinSeverity) {
@@ -72,8 +72,8 @@ func SendOnce(ctx context.Context, s Sender, all ...Notice) error {
 	return s.Send(ctx, all...)
 }
 
-// isMessageRejected reports whether a receiver rejected this particular message, so that others may
-// still succeed.
+// isMessageRejected reports whether a receiver rejected this particular message. Other messages to
+// the same receiver may still succeed.
 func isMessageRejected(err error) bool {
 	var r *RefusedError
 	var status *httpclient.StatusError

@@ -14,7 +14,7 @@ import (
 type View struct {
 	Now  cluster.Instant
 	Wall time.Time
-	// NotifyingNode is the node that sends the cluster's notifications. Alive reports whether a
+	// NotifyingNode is the node that sends the cluster's notifications. IsAlive reports whether a
 	// node has sent a recent heartbeat. If StoreUnreachable is set, this node reports its own
 	// problems, even if it is not the notifying node.
 	NotifyingNode    cluster.NodeName
@@ -23,7 +23,7 @@ type View struct {
 
 	Record cluster.Record
 	// Outage is how long writes were unavailable in the failover or switchover that led to the
-	// current cluster record. It is nil until the history has that figure.
+	// current cluster record. It is nil until that duration is recorded in the failover history.
 	Outage     *time.Duration
 	Conditions map[cluster.NodeName][]cluster.Condition
 	// InactionReason is the reason why the cluster takes no action despite a problem. It is empty if there is
@@ -38,15 +38,16 @@ type ReasonInfo struct {
 	Explanation, Advice string
 }
 
-// EventDetector derives notifications from successive cluster states. Every node runs one, but only
-// one node sends notifications. If that node fails, its successor sends the notifications that may
-// have been missed. An EventDetector has no clock of its own and is not safe for concurrent use.
+// EventDetector derives notifications from successive cluster states. Every node runs an
+// EventDetector, but only one node sends the notifications. If that node fails, another node takes
+// over and sends the notifications that may have been missed. An EventDetector has no clock of its
+// own and is not safe for concurrent use.
 type EventDetector struct {
 	Cluster string
 	Service bool // true in a service cluster
 	Self    cluster.NodeName
-	// MinDuration is how long a problem must last, or stay resolved, before it is notified. This
-	// suppresses problems that appear only during a failover or switchover.
+	// MinDuration is how long a problem must last, or stay resolved, before a notification is sent.
+	// This suppresses problems that appear only during a failover or switchover.
 	MinDuration time.Duration
 	Explain     func(cluster.Reason) ReasonInfo
 
@@ -58,7 +59,7 @@ type EventDetector struct {
 	standbyNotices  []otherNodeNotice
 }
 
-// issue identifies one problem. An empty node means a problem of the whole cluster.
+// issue identifies one problem. If the field node is empty, the problem affects the whole cluster.
 type issue struct {
 	node   cluster.NodeName
 	reason cluster.Reason
@@ -81,8 +82,8 @@ type primaryChange struct {
 	at      cluster.Instant
 }
 
-// finishedPrimaryChange is a completed failover or switchover that is not notified yet, because the
-// duration of its outage is still expected from the history.
+// finishedPrimaryChange is a completed failover or switchover whose notification has not been sent
+// yet. The notification waits until the failover history records the duration of the outage.
 type finishedPrimaryChange struct {
 	primaryChange
 	kind   Kind
@@ -91,22 +92,24 @@ type finishedPrimaryChange struct {
 	since  cluster.Instant
 }
 
-// outageWaitTimeout is how long to wait for the history to provide the duration of the write
-// outage.
+// outageWaitTimeout is how long a notification waits for the failover history to record the
+// duration of the write outage.
 const outageWaitTimeout = 10 * time.Second
 
-// otherNodeNotice is a notice that another node was responsible for sending.
+// otherNodeNotice is a notification that another node is responsible for sending. This node keeps
+// it for a while, in case the other node fails.
 type otherNodeNotice struct {
 	Notice
 	by cluster.NodeName
 	at cluster.Instant
 }
 
-// standbyRetention is how long a notice that another node should have sent is kept.
+// standbyRetention is how long this node keeps a notification that another node is responsible for
+// sending.
 const standbyRetention = 30 * time.Second
 
-// knownIssueAge is the age from which a problem that predates this agent is assumed to be notified
-// already.
+// knownIssueAge is an age limit for the problems that exist when the agent starts. For an older
+// problem, the agent assumes that a notification was already sent.
 const knownIssueAge = time.Minute
 
 // Update returns the notices that this node must send now.
@@ -145,8 +148,9 @@ func (w *EventDetector) noticesOfFailedSenders(v View) []Notice {
 	return toSend
 }
 
-// detectPrimaryChange emits notifications when the cluster record shows that a failover or
-// switchover has started or ended.
+// detectPrimaryChange detects from the cluster record that a failover or switchover has started or
+// ended. It emits the notification for a start, and leaves the one for an end to
+// notifyPrimaryChangeEnd.
 func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	before, now := w.record, v.Record
 	if now.Epoch == 0 || before.Epoch == now.Epoch && before.Phase == now.Phase {
@@ -167,7 +171,7 @@ func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	r := w.ongoingChange
 	w.ongoingChange = nil
 	if !w.initialized || r == nil || r.from == "" {
-		return // do not notify the state found at agent startup, or the cluster's first epoch
+		return // send nothing for the state found at agent startup, or for the first primary
 	}
 	kind := PrimaryChanged
 	if r.planned && now.Primary == r.from {
@@ -176,8 +180,9 @@ func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	w.completedChange = &finishedPrimaryChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
 }
 
-// notifyPrimaryChangeEnd emits the notice for a finished failover or switchover. It does so once the
-// outage is known, the wait for it has timed out, or the next epoch begins.
+// notifyPrimaryChangeEnd emits the notification for a finished failover or switchover. It first
+// waits until the duration of the outage is known, outageWaitTimeout has passed, or the next epoch
+// begins.
 func (w *EventDetector) notifyPrimaryChangeEnd(v View, emit func(Notice, bool)) {
 	e := w.completedChange
 	if e == nil {
@@ -248,8 +253,8 @@ func (w *EventDetector) detectIssues(v View, emit func(Notice, bool)) {
 	}
 }
 
-// currentIssues returns all problems that this node currently knows of. If the store is
-// unreachable, the reason for inaction is attributed to this node.
+// currentIssues returns all problems that this node currently knows of. v.InactionReason counts as
+// a problem of the whole cluster or, if the store is unreachable, as a problem of this node.
 func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
 	all := map[issue]cluster.Condition{}
 	for node, conditions := range v.Conditions {

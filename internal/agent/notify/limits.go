@@ -13,8 +13,9 @@ type chatAPILimits struct {
 	rateLimitCode int // the error code for exceeding perMinute
 }
 
-// chatLimits are the vendors' documented limits, reduced where the limit applies to the whole
-// request. DingTalk blocks a sender for ten minutes if it exceeds the rate.
+// chatLimits holds the limits that the chat services document. maxBytes is lower than documented
+// where the limit applies to the whole request and not only to the text. DingTalk blocks a sender
+// for ten minutes if the sender exceeds the rate limit.
 var chatLimits = map[string]chatAPILimits{
 	"slack":    {maxBytes: 30_000, perMinute: 60},
 	"dingtalk": {maxBytes: 16_000, perMinute: 20, rateLimitCode: 130101},
@@ -22,10 +23,11 @@ var chatLimits = map[string]chatAPILimits{
 	"wecom":    {maxBytes: 2048, perMinute: 20, rateLimitCode: 45009},
 }
 
-// MaxMessagesPerMinute implements Sender.
+// MaxMessagesPerMinute returns the chat service's rate limit, or 0 for a generic webhook.
 func (h Webhook) MaxMessagesPerMinute() int { return chatLimits[h.Kind].perMinute }
 
-// BatchSize implements Sender. A generic webhook gets one notice per request.
+// BatchSize returns how many of the first notifications fit into one chat message. A generic
+// webhook gets one notification per request.
 func (h Webhook) BatchSize(all []Notice) int {
 	if chatLimits[h.Kind].maxBytes == 0 {
 		return 1

@@ -45,8 +45,8 @@ func explainReason(r cluster.Reason, service bool) ReasonInfo {
 }
 
 // Update queues notifications for what has changed. The argument own is this node's latest state,
-// even if it is not published yet. outage is the write outage of the last failover or switchover,
-// or nil until the history has it.
+// even if it is not published yet. outage is the duration of the write outage in the last failover
+// or switchover, or nil if the failover history has not recorded it yet.
 func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
 	outage *time.Duration) {
 	v := View{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
@@ -64,7 +64,7 @@ func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, 
 	}
 
 	row, _ := reasons.Explain(out.Why)
-	isCondition := out.Why == cluster.NoHealthyNode || out.Why == cluster.CheckFlapping // both are already notified as node conditions
+	isCondition := out.Why == cluster.NoHealthyNode || out.Why == cluster.CheckFlapping // these two reasons already cause notifications as conditions of a node
 	if out.Next == nil && !isCondition && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
 		v.InactionReason, v.InactionDetail = out.Why, out.Detail
 	}
@@ -113,8 +113,8 @@ type TestResult struct {
 	Err        error
 }
 
-// SendTest immediately sends a test notification from this host to one target, or to all if only is
-// empty.
+// SendTest immediately sends a test notification from this host to the target named targetName, or
+// to all targets if targetName is empty.
 func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult, error) {
 	secrets, found := c.NotifySecrets()
 	if err := found.Err(); err != nil {

@@ -1,10 +1,9 @@
-// Package notify sends notifications about problems and primary changes by webhook, chat and mail.
-// It combines the conclusions of package decide, the texts of package reasons and the configured
-// receivers.
+// Package notify sends notifications about problems, failovers and switchovers by webhook, chat and
+// mail. The events come from package decide, and the texts from package reasons.
 //
-// It makes no decision about the cluster, and no caller waits for it. Each receiver has a bounded
-// queue, so one that hangs or fails loses only its own messages. No message or error contains a
-// secret.
+// The package makes no decision about the cluster, and no caller waits for a delivery. Each
+// receiver has its own bounded queue, so a receiver that hangs or fails loses only its own
+// messages. No message or error contains a secret.
 package notify
 
 import (
@@ -39,13 +38,14 @@ const (
 	Critical       Severity = "critical"
 )
 
-// atLeast reports whether s is at least as severe as least. An empty severity counts as Note.
+// atLeast reports whether s is at least as severe as minimum. An empty severity counts as
+// SeverityNotice.
 func (s Severity) atLeast(least Severity) bool {
 	rank := map[Severity]int{Warning: 1, Critical: 2}
 	return rank[s] >= rank[least]
 }
 
-// Notice is one notification.
+// Notice describes one event that is reported to the operator.
 type Notice struct {
 	// ID is the same for the same event, regardless of which node sends it.
 	ID          string           `json:"id"`
@@ -63,7 +63,7 @@ type Notice struct {
 	To          cluster.NodeName `json:"to,omitempty"`
 	TookMS      int64            `json:"took_ms,omitempty"`
 	By          cluster.NodeName `json:"by"` // the node that sends the notice
-	At          string           `json:"at"` // that node's wall clock, RFC 3339
+	At          string           `json:"at"` // the sending node's wall clock time, in RFC 3339 format
 }
 
 // Title returns a one-line summary of the notice.
@@ -124,8 +124,8 @@ type Sender interface {
 // UnbatchedSender can be embedded in a Sender that sends one notice per message and has no rate limit.
 type UnbatchedSender struct{}
 
-// BatchSize implements Sender.
+// BatchSize always returns 1.
 func (UnbatchedSender) BatchSize([]Notice) int { return 1 }
 
-// MaxMessagesPerMinute implements Sender.
+// MaxMessagesPerMinute always returns 0, which means no limit.
 func (UnbatchedSender) MaxMessagesPerMinute() int { return 0 }

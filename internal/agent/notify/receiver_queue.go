@@ -11,8 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// receiverQueue is one receiver's queue. A message that the receiver rejects is retried after the
-// others have been delivered, so that it does not block them.
+// receiverQueue holds the notifications that wait for delivery to one receiver. A notification that
+// the receiver rejects is retried only after the others have been delivered, so that it does not
+// block them.
 type receiverQueue struct {
 	Receiver
 	log *slog.Logger
@@ -80,7 +81,7 @@ func (l *receiverQueue) run(ctx context.Context) {
 			continue
 		}
 		if early := l.rateLimitDelay(); early > 0 {
-			l.wait(ctx, early, false) // notices that arrive meanwhile join the same message
+			l.wait(ctx, early, false) // notifications that arrive during the wait are added to the same message
 			continue
 		}
 
@@ -151,7 +152,8 @@ func (l *receiverQueue) sendBatch(ctx context.Context, batch []Notice) error {
 }
 
 // rateLimitDelay returns how long the next message must wait to stay within the receiver's rate
-// limit. Half of the limit per minute is sent immediately, and the rest is spread evenly.
+// limit. Up to half of the messages allowed per minute are sent at once. Further messages are
+// spread evenly over the minute.
 func (l *receiverQueue) rateLimitDelay() time.Duration {
 	half := l.Sender.MaxMessagesPerMinute() / 2
 	if half == 0 {
