@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// maxPages limits a list of pages to the equivalent of a 256 GiB buffer pool.
+// maxPages is the maximum length of a list of pages. It corresponds to a buffer pool of 256 GiB.
 const maxPages = 16 << 20
 
 // pageSet holds page numbers, keyed by tablespace name. Tablespace IDs differ between servers, but

@@ -29,14 +29,15 @@ type Server interface {
 	LoadBufferPool(ctx context.Context) error
 }
 
-// Preheater makes this node's replica load the pages that the primary uses. It runs only in the
-// steady phase: as soon as a failover or switchover starts, loading stops, so that the server's I/O
-// serves only its clients.
+// Preheater makes this node's replica load the buffer pool pages that the primary uses. Loading
+// stops as soon as a failover or switchover starts, so that it does not compete with clients for
+// the server's I/O.
 type Preheater struct {
 	Self   cluster.NodeName
 	Server Server
 	Config func() config.Preheat
-	// RequestPages requests the list of pages from the primary's agent at Path.
+	// RequestPages sends a request for Path to the primary's agent, and returns the encoded list of
+	// buffer pool pages.
 	RequestPages func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error)
 	ReportStatus func(string) // receives the result of a warm-up, for display
 	Log          *slog.Logger
@@ -44,7 +45,7 @@ type Preheater struct {
 	mu         sync.Mutex
 	record     cluster.Record
 	cancelLoad context.CancelCauseFunc // cancels the load in progress; nil if there is none
-	lastDump   pageSet                 // pages from this server's last buffer pool dump as primary
+	lastDump   pageSet                 // pages from the last buffer pool dump that this server made as the primary
 	dumpAt     cluster.Instant
 	dumpMu     sync.Mutex
 }
@@ -68,7 +69,8 @@ func (p *Preheater) OnRecord(r cluster.Record) {
 	}
 }
 
-// shouldPreheat reports whether this node is a replica in the steady phase that is not rejoining.
+// shouldPreheat reports whether this node should load the primary's pages: it is a replica, it is
+// not being rejoined, and no failover or switchover is running.
 func (p *Preheater) shouldPreheat(r cluster.Record) bool {
 	return r.Phase == cluster.PhaseSteady && r.Primary != "" && r.Primary != p.Self && r.RejoinOf(p.Self) == nil
 }
@@ -96,8 +98,8 @@ func (p *Preheater) Run(ctx context.Context) {
 	}
 }
 
-// preheatOnce warms up the buffer pool once if the cluster record allows it. It takes at most
-// limit.
+// preheatOnce loads the primary's pages into the buffer pool once, if shouldPreheat allows it. The
+// load is cancelled after limit.
 func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	ctx, done := context.WithTimeout(ctx, limit)
 	defer done()
@@ -183,7 +185,8 @@ func writeDumpFile(file string, used pageSet, names map[uint32]string) (n int, e
 	return n, nil
 }
 
-// RegisterHandlers registers the peer handler with which the primary lists its pages.
+// RegisterHandlers registers the handler that sends the list of the primary's buffer pool pages to
+// a replica's agent.
 func (p *Preheater) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, func(ctx context.Context, _ cluster.NodeName, _ []byte, w io.Writer) error {
 		used, err := p.hotPages(ctx)
