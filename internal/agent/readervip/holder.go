@@ -1,10 +1,10 @@
-// Package readervip manages the reader VIPs on this host and, on the primary, assigns them to
+// Package readervip manages the reader VIPs on this host. On the primary, it also assigns them to
 // nodes.
 //
-// One rule must always hold: a VIP is on only one host at a time. A node whose assignment is not
-// renewed removes the VIP, or else its kernel does; only then is the VIP assigned to another node.
-// The store and the decision core do not know about reader VIPs, and no failover or switchover
-// waits for them.
+// One rule must always hold: a VIP is on only one host at a time. If a node's assignment is not
+// renewed, the node removes the VIP, or the VIP expires in the node's kernel. Only then is the VIP
+// assigned to another node. The store and the failover logic do not know about reader VIPs, and no
+// failover or switchover waits for them.
 package readervip
 
 import (
@@ -50,10 +50,10 @@ type Options struct {
 	Self              cluster.NodeName
 	Agent             string // ID of this agent's current run
 	Addresses         []netip.Addr
-	Sites             map[netip.Addr]string // the site of each VIP that only the nodes of one site may bind
+	Sites             map[netip.Addr]string // for each VIP that is restricted to one site, that site
 	Ports             []uint16              // database ports whose connections are reset when a VIP is removed
 	MaxLag            time.Duration
-	FallbackToPrimary bool          // use the primary if no replica is healthy
+	FallbackToPrimary bool          // assign the reader VIPs to the primary if no replica is healthy
 	AssignmentTTL     time.Duration // how long an assignment of reader VIPs is valid
 	Settings          cluster.Settings
 
@@ -65,25 +65,26 @@ type Options struct {
 	Log               *slog.Logger
 }
 
-// Holder binds on this host the reader VIPs that the primary's agent assigns to it. It renews the
-// assignment periodically. Each assignment is valid for a limited time from before the request, and
-// the kernel removes a VIP that is not renewed. On the primary, Holder also assigns the VIPs to the
-// healthy replicas, based on those requests (see package core/readers).
+// Holder binds on this host the reader VIPs that the primary's agent assigns to this node, and
+// periodically requests a renewal of the assignment. An assignment is valid for a limited time,
+// counted from just before the request is sent. The kernel removes a VIP that is not renewed. On
+// the primary, Holder also answers those requests and assigns the VIPs to the healthy replicas (see
+// package core/readers).
 type Holder struct {
 	Options
 	interval   time.Duration
 	resetConns func(context.Context, []netip.AddrPort) (int, error)
 	now        func() cluster.Instant
-	wake       chan struct{} // triggers an immediate release or request
+	wake       chan struct{} // makes Run release the VIPs or request an assignment at once
 
 	mu              sync.Mutex
 	state           clusterState
 	assignments     readers.VIPAssignments
 	desired         map[netip.Addr]cluster.NodeName
-	unboundSince    map[netip.Addr]cluster.Instant // since when each VIP has been on no host
+	unboundSince    map[netip.Addr]cluster.Instant // for each VIP that no host has, the time since which that is so
 	unmanagedClaims map[string]cluster.Instant     // VIP claims by hosts outside the cluster, and when each was last seen
-	// assignedUntil holds the expiry time of each VIP assigned to this node. An entry is deleted
-	// once this node reports to a primary that it does not have the VIP.
+	// assignedUntil holds the expiry time of each VIP assigned to this node. A VIP's entry is
+	// deleted when this node tells a primary that the VIP is not bound here.
 	assignedUntil map[netip.Addr]cluster.Instant
 	// cancelRequest cancels the request in progress. It is nil if there is none.
 	cancelRequest context.CancelFunc
@@ -102,8 +103,9 @@ func New(o Options) *Holder {
 		unmanagedClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }
 
-// Status is shown to operators. It lists the reader VIPs bound on this host, any host outside the
-// cluster that uses one of them and, on the primary, the reader VIPs that are on no host.
+// Status is the state of the reader VIPs as shown to operators. It lists the VIPs bound on this
+// host, and any host outside the cluster that uses one of them. On the primary, it also lists the
+// VIPs that no host has.
 type Status struct {
 	Bound                         []string
 	ConflictDetail, UnboundDetail string
@@ -172,7 +174,8 @@ func (r *Holder) setClusterState(view clusterState) {
 // Run requests and applies assignments until ctx is cancelled.
 func (r *Holder) Run(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, r.wake) {
-		// Report a released VIP immediately, so that it can be assigned to another node.
+		// After releasing a VIP, send the next request at once. It tells the primary that the VIP
+		// can be assigned to another node.
 		for released := r.syncOnce(ctx); released && ctx.Err() == nil; {
 			released = r.syncOnce(ctx)
 		}
@@ -180,18 +183,19 @@ func (r *Holder) Run(ctx context.Context) {
 	}
 }
 
-// syncOnce requests and applies one assignment, and reports whether it released a VIP.
+// syncOnce asks the primary which reader VIPs this node should have, and binds or releases VIPs
+// accordingly. It reports whether it released a VIP.
 func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 	r.mu.Lock()
 	view := r.state
 	r.mu.Unlock()
 	if view.at == 0 {
-		return false // the cluster state is not known yet, so keep any VIPs of a previous agent
+		return false // the cluster state is not known yet, so keep VIPs bound before the agent restarted
 	}
 
 	has, err := r.listBoundVIPs(ctx)
 	if err != nil {
-		// Without a request the assignment is not renewed, so the VIPs expire.
+		// No request is sent now, so the assignment is not renewed and the VIPs expire.
 		r.Log.WarnContext(ctx, "failed to read the reader VIPs", "err", err)
 		return false
 	}
@@ -250,8 +254,8 @@ func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.A
 	return response, err
 }
 
-// HandleRequest returns the primary's assignment for a requesting node, which may be the primary
-// itself.
+// HandleRequest runs on the primary, and returns the reader VIPs that are assigned to the
+// requesting node. That node may be the primary itself.
 func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -263,9 +267,9 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		return readers.AddressResponse{}, fmt.Errorf("a newer request from node %s was already handled", from)
 	}
 	if from == r.Self {
-		// The primary may now assign the reader VIPs that this node reports as unbound to other
-		// nodes. This node must therefore not treat them as its own, even if it becomes the primary
-		// soon.
+		// This node has reported some reader VIPs as not bound here, so they may now be assigned to
+		// other nodes. This node must no longer treat them as its own, even if it starts a new
+		// epoch as primary soon.
 		maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
@@ -278,7 +282,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		return !r.isInSiteOfVIP(n, ip) || r.assignments.HasRecentBindFailure(n, ip, now)
 	}
 	r.desired = readers.AssignVIPs(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
-	maps.DeleteFunc(r.desired, func(ip netip.Addr, n cluster.NodeName) bool { return !r.isInSiteOfVIP(n, ip) }) // the fallback may be in another site
+	maps.DeleteFunc(r.desired, func(ip netip.Addr, n cluster.NodeName) bool { return !r.isInSiteOfVIP(n, ip) }) // the primary, used as the fallback, may be in another site than the VIP
 	return r.assignments.Grant(from, r.desired, now), nil
 }
 
@@ -302,8 +306,8 @@ func (r *Holder) listBoundVIPs(ctx context.Context) (ips []netip.Addr, err error
 	return ips, nil
 }
 
-// releaseVIPs resets the clients of the given VIPs and removes the VIPs. It returns those that it could
-// not remove.
+// releaseVIPs resets the client connections to the given VIPs and removes the VIPs from this host.
+// It returns the VIPs that it could not remove.
 func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
 	if len(ips) == 0 {
 		return nil
@@ -329,8 +333,8 @@ func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (left []neti
 	return nil
 }
 
-// bindVIPs binds the assigned reader VIPs. It returns a description if a host outside the cluster
-// uses one of them.
+// bindVIPs binds the assigned reader VIPs. If a host outside the cluster uses one of them, it
+// returns a description of that conflict.
 func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
 	if len(ips) == 0 {
 		return ""
@@ -381,7 +385,8 @@ func (r *Holder) describeRecentVIPConflicts(now cluster.Instant) string {
 	return strings.Join(slices.Sorted(maps.Keys(r.unmanagedClaims)), "; ")
 }
 
-// describeUnboundVIPs describes the VIPs that have been on no host for longer than a move takes.
+// describeUnboundVIPs describes the reader VIPs that no host has had for longer than it takes to
+// move a VIP between nodes.
 func (r *Holder) describeUnboundVIPs(view clusterState, now cluster.Instant) string {
 	if !view.isAssigner {
 		return ""
