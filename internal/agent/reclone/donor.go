@@ -14,7 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// RegisterHandlers registers the peer handlers for reclones.
+// RegisterHandlers registers the handlers that let other agents check this host for a reclone and
+// fetch a copy of its data.
 func (c *Cloner) RegisterHandlers(link *peer.Link) {
 	link.Handle(checkPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheck, error) {
 		return c.checkHost(ctx, q), nil
@@ -38,8 +39,8 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 	}))
 }
 
-// authorizeCopy returns an error unless the cluster record names this node as the donor for the
-// given node and rejoin request.
+// authorizeCopy checks that the node to may copy this server's data. The cluster record must list
+// the rejoin request q for that node, with this node as the donor.
 func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
 	if j := c.ClusterRecord().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
 		return fmt.Errorf("the cluster record does not allow node %s to copy the data of node %s", to, c.Self)
@@ -73,7 +74,7 @@ func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorData, err err
 	return s, err
 }
 
-// checkRequest asks a host to check its role in a reclone: donor or recipient.
+// checkRequest asks a host whether it is ready to be the donor or the recipient of a reclone.
 type checkRequest struct {
 	IsDonor bool `json:"gives"`
 }
@@ -117,12 +118,13 @@ type CheckResult struct {
 	DonorBytes int64  // approximate size of the donor's data
 	FreeBytes  int64  // free bytes on the file system of DataDir
 	OldBytes   int64  // bytes currently in DataDir
-	OldPrefix  string // where the old data is kept, without the timestamp suffix
+	OldPrefix  string // path at which the old data will be kept, without the timestamp suffix
 	Problems   []string
 }
 
-// CheckHosts checks the recipient and the donor, and changes nothing. own is this host's Cloner, or
-// nil on a witness. link is nil if the cluster has no certificates.
+// CheckHosts checks whether the recipient and the donor are ready for a reclone. It changes
+// nothing. own is this host's Cloner, or nil on a witness. link is nil if the cluster has no
+// certificates.
 func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (CheckResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()

@@ -13,9 +13,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// installCopy stops the server and replaces its data with the donor's copy. It writes the reclone
-// journal first. If the agent restarts and finds both the journal and the copy's marker in the data
-// directory, it knows that the server's GTID state must still be set.
+// installCopy stops the server and replaces its data with the donor's copy. It first writes the
+// reclone journal, the file that records the progress. A restarted agent may find the journal, and
+// the copy's marker file in the data directory. It then knows that the server's GTID state must
+// still be set.
 func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("stopping the server")
 	if err := c.StopServer(ctx); err != nil {
@@ -27,7 +28,7 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 	c.SetUnfinishedReason(c.describeUnfinishedClone(at))
 	if err := at.Dir.InstallCopy(at.ID, at.ReplacedDataPath()); err != nil {
 		if at.HasUnusableCopy() {
-			return err // the reclone journal keeps the node on hold until another attempt
+			return err // the reclone journal keeps the node out of service until another attempt
 		}
 		c.SetUnfinishedReason("")
 		return errors.Join(err, at.Dir.RemoveStaging(), c.journal().Clear(), c.StartServer(ctx)) // the old data is still in place
@@ -84,7 +85,7 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 		return err
 	}
 	if err := at.Dir.RestoreOldData(at.OldDataPath); err != nil {
-		return err // keep the journal, so that the node stays on hold and the restore is completed later
+		return err // keep the journal: the node stays out of service, and the restore is finished later
 	}
 	if err := c.journal().Clear(); err != nil {
 		return err
@@ -96,7 +97,8 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 	return c.StartServer(ctx)
 }
 
-// cleanUpOldData deletes data that is no longer needed, and returns a description of the result.
+// cleanUpOldData deletes the replaced data if it is empty or the operator asked to drop it. It
+// returns a description of the reclone's result.
 func (c *Cloner) cleanUpOldData(at datadir.RecloneState) string {
 	detail := "its data is a copy of " + at.Donor + "'s"
 	size, err := datadir.TotalBytes(at.OldDataPath)

@@ -38,7 +38,7 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 	})
 	stop()
 	if err == nil {
-		err = place.KeepHostFiles(c.hostFiles()) // only now, because the clone may add a key to the keyring
+		err = place.KeepHostFiles(c.hostFiles()) // this must follow the clone, which may add a key to the keyring
 	}
 	if err == nil && server.helper != nil {
 		err = server.helper.KeepChangedFiles()
@@ -46,10 +46,11 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 	return errors.Join(err, server.close())
 }
 
-// cloneServer is the MySQL server that fetches a copy.
+// cloneServer is the MySQL server on this host that fetches a copy of the donor's data with the
+// clone plugin.
 type cloneServer struct {
 	db.Cloner
-	helper *datadir.CloneHelper // nil if it is this host's own server
+	helper *datadir.CloneHelper // the temporary server; nil if this host's own server fetches the copy
 	close  func() error
 }
 
@@ -85,9 +86,9 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info da
 	return &cloneServer{Cloner: clones, helper: seed, close: end}, nil
 }
 
-// canCloneLocally reports whether this host's own server can fetch the copy. It must be running, and the
-// data directory must not be a mount point: the copy would then go inside it, and MySQL refuses to
-// clone into its own data directory.
+// canCloneLocally reports whether this host's own server can fetch the copy. The server must be
+// running, and its data directory must not be a mount point. With a mount point, the copy would go
+// inside the data directory, and MySQL refuses to clone into its own data directory.
 func (c *Cloner) canCloneLocally(ctx context.Context, place datadir.Dir) bool {
 	if place.IsMountPoint() {
 		return false

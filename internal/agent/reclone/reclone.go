@@ -28,7 +28,7 @@ import (
 type Cloner struct {
 	Self          cluster.NodeName
 	Server        func() config.Server       // returns the current server configuration
-	Login         func() datadir.BackupLogin // returns the login with the current password
+	Login         func() datadir.BackupLogin // returns the login for the backup tool, with the current password
 	StateDir      string                     // the agent's state directory
 	Database      db.Server
 	Link          func() *peer.Link // returns the connection to the other agents; nil without certificates
@@ -81,9 +81,9 @@ func (c *Cloner) dataDir(ctx context.Context) (datadir.Dir, error) {
 	return datadir.Resolve(configured), nil
 }
 
-// Run performs a reclone of this host: it fetches a complete copy next to the data, and only then
-// exchanges the two. If the exchange happened before the agent was restarted, Run resumes from
-// there.
+// Run reclones this host's server. It fetches a complete copy into a directory next to the current
+// data, and only then swaps the copy and the data. If the swap happened before an agent restart,
+// Run continues with the steps after it.
 func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err error) {
 	at, err := c.journal().Load()
 	if err != nil {
@@ -124,9 +124,9 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	return c.cleanUpOldData(at), nil
 }
 
-// Resume checks at agent startup whether the previous agent left a reclone unfinished. If so, it
-// returns the reason to put the node on hold. It completes an exchange of the data inside a mount
-// point, and removes a copy that was never installed.
+// Resume checks at agent startup whether a reclone was interrupted. If the server's data is
+// therefore not usable, it returns the reason to keep the node out of service. It also completes an
+// interrupted swap of the data inside a mount point, and removes a copy that was never installed.
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
@@ -156,8 +156,8 @@ func (c *Cloner) describeUnfinishedClone(at datadir.RecloneState) string {
 		at.Donor, c.Self)
 }
 
-// fetchCopy fetches a complete copy of the donor's data next to the current data. The journal
-// records the copy before any of it is written.
+// fetchCopy fetches a complete copy of the donor's data into a directory next to the current data.
+// It records the attempt in the reclone journal before it writes any data.
 func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir.RecloneState) (at datadir.RecloneState, err error) {
 	place, err := c.dataDir(ctx)
 	if err != nil {
@@ -218,9 +218,10 @@ func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir
 	return place.Inspect()
 }
 
-// checkTools returns an error if a tool for copying is missing: MariaDB uses external programs, and
-// MySQL a server plugin. A MySQL donor must be running. A MySQL recipient that cannot fetch the
-// copy itself needs the program for a temporary server.
+// checkTools returns an error if a tool for copying the data is missing. MariaDB needs external
+// backup programs, and MySQL needs the clone plugin. A MySQL donor must also be running. If a MySQL
+// recipient's own server cannot fetch the copy, the program for starting a temporary server must
+// exist.
 func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool) error {
 	if c.Server().Flavor != flavor.MySQL {
 		_, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)

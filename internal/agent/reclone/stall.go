@@ -8,10 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// stallTimeout is how long a step whose work grows with the data may make no progress.
+// stallTimeout is how long a reclone step may run without progress. It is used for steps whose
+// duration depends on the amount of data.
 const stallTimeout = 5 * time.Minute
 
-// runWithStallTimeout runs step, and cancels it when activity, a number of bytes, has not grown for
+// runWithStallTimeout runs step, and cancels it if the result of progressBytes has not grown for
 // stallTimeout. A step that makes progress has no time limit.
 func runWithStallTimeout(ctx context.Context, activity func() uint64, step func(context.Context) error) error {
 	watched, cancel := clock.WithIdleTimeout(ctx, stallTimeout, activity)

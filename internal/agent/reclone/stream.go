@@ -16,10 +16,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// donorData describes a donor's data. It is requested before and after a copy.
+// donorData holds the size and GTID state of a donor's data. The recipient requests it before and
+// after the copy.
 type donorData struct {
 	Bytes  int64  `json:"bytes"`
-	Redo   int64  `json:"redo,omitempty"`   // size of the redo log, which is not in Bytes
+	Redo   int64  `json:"redo,omitempty"`   // size of the redo log, which Bytes does not include
 	Logged string `json:"logged,omitempty"` // the donor's gtid_binlog_state; MariaDB only
 
 	UpgradeInfo datadir.UpgradeInfo `json:"upgrade_info,omitempty"`
@@ -43,7 +44,7 @@ func (d donorData) checkSpace(dir string, free int64) error {
 	return nil
 }
 
-// rejoinRef identifies the rejoin that a request belongs to.
+// rejoinRef identifies the rejoin operation for which a recipient asks the donor for data.
 type rejoinRef struct {
 	ID string `json:"id"`
 }
@@ -118,7 +119,8 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.D
 	if err := c.Link().Call(ctx, s.Node, statePath, rejoinRef{s.RequestID}, &after); err != nil {
 		return "", err
 	}
-	// If the donor was upgraded during the copy, the earlier version makes the recipient upgrade too.
+	// Use the upgrade information from before the copy. If the donor was upgraded during the copy,
+	// the older version number makes the recipient run the upgrade too.
 	if err := place.StageUpgradeInfo(before.UpgradeInfo); err != nil {
 		return "", err
 	}
