@@ -15,7 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// contact is what the latest notice to a lost node has shown.
+// contact is the state of a lost node, as shown by its response to the latest message about the
+// recovery.
 type contact string
 
 const (
@@ -25,8 +26,9 @@ const (
 	contactOld    contact = "runs an agent that is too old to be fenced: stop or upgrade it"
 )
 
-// Run sends notices until ctx is cancelled: to the lost nodes if this node has survived them, and to
-// the rest of its old generation if it is superseded. It needs neither the store nor the main loop.
+// Run tells other nodes about a recovery until ctx is cancelled. If this node is a survivor, it
+// tells the lost nodes. If the cluster was recovered without this node, it tells the other nodes
+// that were left out. Run needs neither the store nor the main loop.
 func (m *Manager) Run(ctx context.Context) {
 	if m.link == nil {
 		return
@@ -44,7 +46,9 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// sendNotices sends node n the notice that it needs, if any, once per heartbeat interval.
+// sendNotices tells node n, once per heartbeat interval, that the cluster was recovered without n.
+// A survivor keeps telling a lost node. A node that was itself left out of the recovery forwards
+// the message until n has received it.
 func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
 	var forwarded cluster.Generation
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
@@ -54,9 +58,10 @@ func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
 		_, isLost := m.opts.ActiveConfig().LostNodeByName(n)
 		switch {
 		case isUnfinished:
-			// No primary serves here yet, and the recovery may still be abandoned or cancelled.
+			// Send nothing: no primary serves here yet, and the recovery may still be abandoned or
+			// cancelled.
 		case superseded.Generation == 0 && isLost:
-			_, _ = m.NotifyLostNode(ctx, n) // the next notice follows after one interval
+			_, _ = m.NotifyLostNode(ctx, n) // after an error, the message is sent again in the next heartbeat interval
 		case superseded.Generation > forwarded && !slices.Contains(superseded.Members, n):
 			if _, err := m.sendNotice(ctx, n, superseded); err == nil {
 				forwarded = superseded.Generation
@@ -72,8 +77,9 @@ func (m *Manager) sendNotice(ctx context.Context, to cluster.NodeName, n notice)
 	return response, err
 }
 
-// NotifyLostNode tells node n about this generation, and reports whether n is fenced and waits for
-// its readmission. If n belongs to a higher generation, this node fences itself instead.
+// NotifyLostNode tells the lost node n that the cluster was recovered without it. It reports
+// whether n has fenced itself and waits to be readmitted. If n knows of a later recovery (a higher
+// generation), this node fences itself instead.
 func (m *Manager) NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
 	own := m.ownNotice()
 	response, err := m.sendNotice(ctx, n, own)
@@ -101,8 +107,9 @@ func (m *Manager) NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFen
 	return state == contactFenced || state == contactRival, err
 }
 
-// dismissOldAgent sends the request of `baton node remove` to an agent that does not know
-// generations. A primary refuses it, but loses its lease quorum once the other nodes have exited.
+// dismissOldAgent stops the agent of a lost node if its version is too old to understand a
+// recovery. It sends the same request as `baton node remove`. A primary refuses that request, but
+// can no longer renew its lease once the other lost nodes' agents have exited.
 func (m *Manager) dismissOldAgent(ctx context.Context, n cluster.NodeName) {
 	var done bool
 	if err := m.link.Call(ctx, n, "dismiss", "baton recover", &done); err != nil {
@@ -110,18 +117,21 @@ func (m *Manager) dismissOldAgent(ctx context.Context, n cluster.NodeName) {
 	}
 }
 
-// SendSettings makes the fenced node n restart as a member of this generation.
+// SendSettings sends the current cluster settings to the fenced node n, which then restarts as a
+// member of the recovered cluster.
 func (m *Manager) SendSettings(ctx context.Context, n cluster.NodeName) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
 	return m.link.Call(ctx, n, readmitPath, m.opts.ActiveConfig().Shared, &struct{}{})
 }
 
-// restoreRetryInterval is the delay before a failed restoration of the settings is retried.
+// restoreRetryInterval is the delay before Baton tries again to restore the settings that a
+// recovery has relaxed.
 const restoreRetryInterval = 10 * time.Second
 
-// watchIncompleteCluster makes the primary report the lost nodes and the relaxed settings. It
-// restores these settings once no node is lost and all replicas receive from the primary.
+// watchIncompleteCluster runs after a recovery. On the primary, it reports the nodes that are still
+// lost and the settings that the recovery has relaxed. It restores those settings once no node is
+// lost and all replicas replicate from the primary.
 func (m *Manager) watchIncompleteCluster(ctx context.Context) {
 	var reported string
 	var restoreErr error
@@ -154,7 +164,8 @@ func areAllReplicasReceiving(st api.Status) bool {
 	})
 }
 
-// describeIncompleteCluster returns what remains of a recovery, or "" if nothing does.
+// describeIncompleteCluster describes the nodes that are still lost and the settings that are still
+// relaxed after a recovery. It returns "" if there are none.
 func (m *Manager) describeIncompleteCluster(restoreErr error) string {
 	c := m.opts.ActiveConfig()
 	var parts []string

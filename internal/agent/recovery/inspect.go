@@ -18,21 +18,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// inspection is what one surviving node finds before a recovery.
+// inspection is the result of the checks that one surviving node performs before a recovery.
 type inspection struct {
 	Refusals []string `json:"refusals,omitempty"`
 	// Silence is the time since this node last heard from a lost node, or since its agent started.
 	Silence time.Duration `json:"silence"`
-	// Fact is the node's current state, which the old store could not receive.
+	// Fact is the node's current state. The node could not publish it in the old store.
 	Fact cluster.Fact `json:"fact"`
 	// Record is the newest cluster record that the node has.
 	Record cluster.Record `json:"record"`
-	// FreeVersion is the lowest settings version above all those that the node knows.
+	// FreeVersion is the next version number of the cluster settings that, as far as the node
+	// knows, is unused.
 	FreeVersion int `json:"free_version"`
 }
 
 const (
-	// minProbeTimeout leaves time for one retransmission of a TCP SYN.
+	// minProbeTimeout is the minimum timeout for connecting to a lost node. It leaves time for one
+	// retransmission of a TCP SYN.
 	minProbeTimeout = 1200 * time.Millisecond
 	// inspectionTimeout limits the inspection of one node, which includes querying its server.
 	inspectionTimeout = 15 * time.Second
@@ -68,7 +70,8 @@ func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next conf
 	return found
 }
 
-// inspect checks whether this node can continue with the given settings. It changes nothing.
+// inspect checks whether this node can take part in a recovery that results in the given settings.
+// It changes nothing.
 func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspection) {
 	c := m.opts.ActiveConfig()
 	refuse := func(format string, args ...any) inspection {
@@ -111,7 +114,7 @@ func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspec
 		}
 	}
 	if len(found.Refusals) > 0 && c.Store.IsExternal() {
-		return found // the store may not respond
+		return found // skip reading the store, which may not respond
 	}
 	stored, archive, err := s.LocalCopy(ctx)
 	if err != nil {
@@ -139,8 +142,9 @@ func (m *Manager) checkSettings(ctx context.Context, c *config.Config, next conf
 	return nil
 }
 
-// checkStore returns the reasons why the store does not permit a recovery. The embedded store must
-// have lost its quorum. An external store is kept, so it must work.
+// checkStore returns the reasons why the state of the store does not permit a recovery. An embedded
+// store must have lost its quorum. An external store must be working, because the recovered cluster
+// continues to use it.
 func checkStore(ctx context.Context, c *config.Config, s Store) []string {
 	if !c.Store.IsExternal() {
 		ctx, cancel := context.WithTimeout(ctx, minProbeTimeout)
@@ -162,12 +166,14 @@ func checkStore(ctx context.Context, c *config.Config, s Store) []string {
 	return nil
 }
 
-// portProbe is one TCP port on which a lost node, or its VIP, must not respond.
+// portProbe is a TCP port of a lost node or of a VIP that is checked before a recovery. The port
+// must not respond.
 type portProbe struct {
 	at   netip.AddrPort
 	what string
-	// host is set if a refused connection counts too, because it shows that this node's host is up.
-	// On the ports for clients, a refusal may come from the firewall gate of a surviving node.
+	// host names the lost node if even a refused connection counts as a response, because it shows
+	// that the node's host is up. host is empty for the client ports, where a refusal may come from
+	// the firewall of a surviving node.
 	host cluster.NodeName
 }
 

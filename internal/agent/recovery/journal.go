@@ -19,19 +19,20 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// order tells a surviving node to take part in a recovery.
+// order is the request that tells a surviving node to begin its part of a recovery.
 type order struct {
 	Settings config.Shared `json:"settings"`
 	Action   auth.Action   `json:"action"` // the entry for the audit log of the new store
 }
 
-// journal is this node's unfinished part of a recovery, or of its own readmission. It takes effect
-// when its settings are saved: an agent that starts with other settings ignores it.
+// journal records this node's progress in an unfinished recovery, or in its own readmission. The
+// journal is valid only once the settings in it have been saved. An agent that starts with other
+// settings ignores the journal.
 type journal struct {
 	order
 	// IsReadmission is true if this lost node joins the store of a recovered cluster.
 	IsReadmission bool `json:"readmission,omitempty"`
-	// Archive is the content of the embedded store that the new store takes over.
+	// Archive is the content of the old embedded store that is copied into the new store.
 	Archive store.Archive `json:"archive,omitempty"`
 	// Suffix is appended to the names of the old store's files.
 	Suffix string `json:"suffix"`
@@ -40,9 +41,10 @@ type journal struct {
 }
 
 const (
-	// restartDelay gives a response time to be sent before the agent is replaced.
+	// restartDelay is how long the agent waits before it restarts, so that it can still send its
+	// response.
 	restartDelay = 100 * time.Millisecond
-	// retryInterval is the pause before a step of the journal is repeated.
+	// retryInterval is the pause before a failed step of a recovery is repeated.
 	retryInterval = 100 * time.Millisecond
 	// callTimeout limits one call to the store or to another agent.
 	callTimeout = 5 * time.Second
@@ -71,8 +73,8 @@ func isSameRecovery(a, b config.Recovery) bool {
 	return a.Generation == b.Generation && slices.Equal(a.Lost, b.Lost)
 }
 
-// handleBegin starts this node's part of a recovery, unless it has started already. It reports
-// whether this node has left the old store, so that the new one can be created.
+// handleBegin starts this node's part of a recovery, unless that part has started already. It
+// reports whether this node has left the old store. The new store can be created only after that.
 func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) (hasLeftOldStore bool, err error) {
 	c, wanted, generation := m.opts.ActiveConfig(), o.Settings.Recovery, m.generation()
 	m.mu.Lock()
@@ -98,15 +100,16 @@ func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) 
 	return false, m.commitAndRestart(j)
 }
 
-// commitAndRestart saves the journal and then its settings, and replaces the agent. The caller must
-// hold mu.
+// commitAndRestart saves the journal, then saves the new cluster settings that it contains, and
+// restarts the agent. The caller must hold mu.
 func (m *Manager) commitAndRestart(j *journal) error {
 	c := m.opts.ActiveConfig()
 	if _, found := config.LoadWithSettings(c.File, j.Settings); found.Err() != nil {
 		return found.Err()
 	}
 	j.Suffix = ".before-recovery-" + m.opts.Wall().UTC().Format("20060102T150405.000")
-	// An operator cancels an unfinished recovery by restoring this copy and the old store.
+	// Keep a copy of the old settings. An operator cancels an unfinished recovery by restoring this
+	// copy and the old store.
 	if err := atomicfile.WriteJSON(c.StoredSettingsFile()+j.Suffix, config.StoredSettings{Shared: c.Shared}); err != nil {
 		return fmt.Errorf("save a copy of the cluster settings: %w", err)
 	}
@@ -203,7 +206,8 @@ func (m *Manager) EnterNewStore(ctx context.Context, s Store) error {
 	return nil
 }
 
-// beginGeneration fills the new store, unless another surviving node has done so.
+// beginGeneration writes the recovered cluster's settings and the archived data to the new store,
+// unless another surviving node has done so.
 func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error {
 	settings, err := j.Settings.Encode()
 	if err != nil {
@@ -223,8 +227,9 @@ func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error
 	return auth.RecordAction(ctx, s, j.Action)
 }
 
-// abandon returns to the previous settings, because other nodes have changed the settings in the
-// external store since the recovery was checked. These nodes are therefore not lost.
+// abandon gives up the recovery and restores the previous settings. It is called if other nodes
+// have changed the settings in the external store since the recovery's checks, which shows that
+// those nodes are not lost.
 func (m *Manager) abandon() error {
 	c := m.opts.Config
 	m.opts.Log.Error("abandoning the recovery: other nodes have changed the cluster settings in the store")

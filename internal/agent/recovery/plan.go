@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// resolveLostNodes returns the sorted names of the nodes that a request declares lost. nodes
-// includes those that an earlier recovery has declared lost.
+// resolveLostNodes returns the sorted names of the nodes that a request declares lost. The argument
+// nodes lists all nodes, including those that an earlier recovery has declared lost.
 func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.NodeName) ([]cluster.NodeName, error) {
 	invalid := func(hint, format string, args ...any) ([]cluster.NodeName, error) {
 		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf(format, args...), Hint: hint}
@@ -45,17 +45,18 @@ func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.N
 	return slices.Compact(lost), nil
 }
 
-// minimumSilence returns how long the lost nodes must have been silent. It is long enough that a
-// short network outage is not mistaken for a loss, that the restart rule applies to the lost nodes,
-// and that a primary has stopped if it still reaches its lease voters but no longer an external
-// store (docs/dev/safety.md, rule 5).
+// minimumSilence returns how long the lost nodes must have been silent before a recovery. The
+// time is long enough for three things (docs/dev/safety.md, rule 5):
+//   - A short network outage is not mistaken for the loss of the nodes.
+//   - The lost nodes' last evidence that no recovery has happened has expired (the restart rule).
+//   - A primary that still reaches its lease voters, but not an external store, has stopped.
 func minimumSilence(s cluster.Settings) time.Duration {
 	return max(min(15*s.GracePeriod(), time.Minute), node.MinSilenceBeforeRecovery, 3*s.Lease)
 }
 
-// situation is everything that the plan of a recovery depends on.
+// situation holds all the input from which a recovery is planned.
 type situation struct {
-	settings        cluster.Settings // with the nodes that are about to be declared lost
+	settings        cluster.Settings // the current settings, still including the nodes about to be declared lost
 	self            cluster.NodeName
 	lost, survivors []cluster.NodeName
 	inspections     map[cluster.NodeName]inspection
@@ -132,7 +133,7 @@ func (s situation) refusals() (all []string) {
 		case s.settings.Service:
 		case f.Server.State != cluster.ServerUp:
 			refuse("the server of %s does not respond, and the election must compare its data: start it", n)
-		case !f.Server.ReadOnly: // the bootstrap would adopt it without an election, and leave its replication running
+		case !f.Server.ReadOnly: // the new cluster would make it the primary without an election or stopping its replication
 			refuse("the server of %s is writable although it is not the primary: run SET GLOBAL read_only = ON there", n)
 		case f.HoldReason != "":
 			refuse("%s is on hold and cannot take part in the election, because %s: power it off and list it in --lost, or restore a backup", n, f.HoldReason)
@@ -144,7 +145,7 @@ func (s situation) refusals() (all []string) {
 	return all
 }
 
-// consequences describes the recovered cluster.
+// consequences describes for the operator how the cluster will differ after the recovery.
 func (s situation) consequences() []string {
 	all := []string{fmt.Sprintf("the cluster continues with %s as generation %d; settings, tokens and history are kept",
 		api.JoinNames(s.survivors), s.next.Recovery.Generation)}
@@ -197,8 +198,9 @@ func (s situation) assessData() *api.RecoveryData {
 	return d
 }
 
-// whyWritesMayBeMissing returns "" if an ordinary election among the surviving nodes would see every
-// write that was acknowledged under the given cluster record.
+// whyWritesMayBeMissing returns why the surviving nodes may lack acknowledged writes. It returns ""
+// if an ordinary election among them would find every write that was acknowledged under the given
+// cluster record.
 func (s situation) whyWritesMayBeMissing(r cluster.Record) string {
 	if s.settings.Durability != cluster.Lossless {
 		return "replication is asynchronous (durability.mode)"

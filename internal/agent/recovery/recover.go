@@ -13,7 +13,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Recover implements server.Recoverer. The dry run and the real start perform the same checks.
+// Recover starts the recovery of a cluster that has lost a majority of its nodes, or returns the
+// progress of that recovery. A dry run performs the same checks but changes nothing. Recover
+// implements server.Recoverer.
 func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
 	c := m.opts.ActiveConfig()
 	declared, err := resolveLostNodes(q, c.AllNodes(), c.Node)

@@ -1,12 +1,14 @@
 // Package recovery continues a cluster on a minority of its nodes after the operator has declared
-// the others lost (`baton recover`), and fences the lost nodes when they return.
+// the others lost (`baton recover`). It also fences the lost nodes when they return.
 //
-// A recovery starts a new generation of the cluster. The surviving nodes restart with settings that
-// list the other nodes as lost, and with a store that has no cluster record. The ordinary bootstrap
-// then elects a primary. Each node keeps a journal until its part is complete, so a recovery that
-// has started on one node finishes on all of them, whichever process is interrupted.
+// Each recovery increases the cluster's generation number. The surviving nodes restart with
+// settings that list the other nodes as lost, and with a store that has no cluster record. They
+// then elect a primary as a new cluster would. Each node records its progress in a journal file. So
+// a recovery that has started on one node finishes on all of them, even if a process is
+// interrupted.
 //
-// See docs/dev/safety.md for what keeps the old generation from accepting writes.
+// A node is superseded once it learns that the cluster was recovered without it. See
+// docs/dev/safety.md for what keeps the lost nodes from accepting writes.
 package recovery
 
 import (
@@ -27,38 +29,47 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Store is the cluster's store, once this node has opened it.
+// Store is the etcd cluster that holds Baton's shared state. It is available once this node has
+// opened it.
 type Store interface {
 	auth.DocumentStore
-	// LocalCopy reads the cluster record and the archive without a quorum.
+	// LocalCopy reads the cluster record and the data that a recovery keeps (store.Archive). It
+	// works even if the store has no quorum.
 	LocalCopy(ctx context.Context) (cluster.Record, store.Archive, error)
 	ReadLease(ctx context.Context) (store.Entry[cluster.Lease], error)
 	FormerEndpoints(ctx context.Context) ([]string, error)
 	BeginGeneration(ctx context.Context, archive store.Archive, kind, name string, value []byte) error
 }
 
-// Agent is the local agent.
+// Agent holds the methods of the local agent that a recovery needs.
 type Agent interface {
-	// CheckRestart returns an error if the agent could not restart in place with the configuration.
+	// CheckRestart returns an error if the agent could not restart in place with the configuration
+	// next.
 	CheckRestart(ctx context.Context, next *config.Config) error
-	// Restart replaces the agent in place, whatever the state of the cluster. It does not return.
+	// Restart replaces the agent's process with a new agent, whatever the state of the cluster. It
+	// does not return.
 	Restart()
-	// Supersede makes the node fence itself, because a higher generation exists.
+	// Supersede makes the node fence itself, because the cluster was recovered without it. g is the
+	// generation number of the recovered cluster.
 	Supersede(g cluster.Generation)
 	// StopReplication makes the local server stop receiving and acknowledging transactions.
 	StopReplication(ctx context.Context) error
-	// ApplyRelayLog starts the applier of the local server, and waits until it has applied received.
+	// ApplyRelayLog starts the applier of the local server, and waits until the server has applied
+	// the GTID set received.
 	ApplyRelayLog(ctx context.Context, received gtid.Set) error
-	// SetErrant reports the transactions that only the server of this superseded node has.
+	// SetErrant reports the transactions that this lost node's server has and the recovered cluster
+	// lacks.
 	SetErrant(errant gtid.Set)
-	// ReportLostNodes raises the condition of an incomplete cluster. An empty detail clears it.
+	// ReportLostNodes shows a warning that nodes are still lost, or settings still relaxed, after a
+	// recovery. An empty detail clears the warning.
 	ReportLostNodes(detail string)
 }
 
 // Settings gives access to the cluster settings.
 type Settings interface {
 	ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error)
-	// DocumentOf returns the kind and the name under which the store holds a version.
+	// DocumentOf returns the kind and the name of the store entry that holds a version of the
+	// settings.
 	DocumentOf(version int) (kind, name string)
 }
 
@@ -73,12 +84,13 @@ type PeerLink interface {
 type Options struct {
 	Config       *config.Config        // the configuration at startup
 	ActiveConfig func() *config.Config // the configuration after the latest reload
-	SavedEpoch   cluster.Epoch         // the newest epoch that earlier agents of this node have seen
+	SavedEpoch   cluster.Epoch         // the newest epoch that this node had seen before the agent started
 	Agent        Agent
 	Settings     Settings
-	// Snapshot returns the latest state of the main loop, and false before its first iteration.
+	// Snapshot returns the latest state of the agent's main loop. The second result is false before
+	// the loop's first iteration.
 	Snapshot func() (api.Snapshot, bool)
-	// JoinedStore returns an error until this node has joined the store.
+	// JoinedStore returns the store, or an error if this node has not joined the store yet.
 	JoinedStore func() (Store, error)
 	// Failpoint is called with the name of each completed step. Tests use it to kill the agent.
 	Failpoint func(point string)
@@ -92,20 +104,20 @@ type Manager struct {
 	link      PeerLink // connection to the other agents; nil without certificates
 	startedAt cluster.Instant
 
-	lastHeartbeat sync.Map // node name to the cluster.Instant of its latest heartbeat
+	lastHeartbeat sync.Map // maps a node name to the cluster.Instant of its latest heartbeat
 
 	mu            sync.Mutex
-	journal       *journal // nil unless this node has an unfinished part
-	isRestarting  bool     // the journal is for the next agent
-	waitingFor    string   // what the unfinished part waits for
-	superseded    notice   // zero unless a higher generation exists
-	isUnsaved     bool     // superseded is not on the disk yet
-	lastErrant    gtid.Set // the errant transactions according to the previous notice
-	applyFailedOn string   // the server incarnation whose relay log could not be applied
+	journal       *journal // nil unless this node's part of a recovery is unfinished
+	isRestarting  bool     // the agent is about to restart; the new agent completes the journal
+	waitingFor    string   // what the unfinished recovery is waiting for
+	superseded    notice   // announces the recovery that left this node out; zero if none
+	isUnsaved     bool     // the field superseded has not been saved to disk yet
+	lastErrant    gtid.Set // the errant transactions found by the previous comparison
+	applyFailedOn string   // ID of the server run whose relay log could not be applied
 	contacts      map[cluster.NodeName]contact
 }
 
-// New returns a Manager with the state that earlier agents have saved.
+// New returns a Manager, and loads the recovery state that was saved on this node's disk.
 func New(o Options) (*Manager, error) {
 	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]contact{}}
 	if err := m.loadJournal(); err != nil {
@@ -122,15 +134,16 @@ const (
 	readmitPath = "recovery/readmit"
 )
 
-// AttachPeerLink registers the peer handlers, and lets the Manager call the other agents. It must be
-// called before the link or the API is served.
+// AttachPeerLink registers the handlers for requests from other agents, and lets the Manager call
+// those agents. Call it before the agent starts to serve requests on link or on the API.
 func (m *Manager) AttachPeerLink(link PeerLink) {
 	m.link = link
 	link.Handle(inspectPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (inspection, error) {
 		return m.inspect(ctx, s), nil
 	}))
 	link.Handle(beginPath, peer.JSONHandler(m.handleBegin))
-	// If two sides were recovered, each lists the other as lost.
+	// Accept these requests from lost nodes too: if two parts of a cluster were recovered
+	// separately, each part lists the other as lost.
 	link.HandleIncludingLostNodes(readmitPath, peer.JSONHandler(m.handleReadmit))
 	link.HandleIncludingLostNodes(noticePath, peer.JSONHandler(m.handleNotice))
 }
@@ -140,12 +153,12 @@ func (m *Manager) RecordHeartbeat(from cluster.NodeName, at cluster.Instant) {
 	m.lastHeartbeat.Store(from, at)
 }
 
-// generation returns the generation to which this node belongs. A node that joined a recovered
-// cluster may know it only from the cluster record.
+// generation returns this node's generation number, which each recovery increases. A node that
+// joined a recovered cluster may know the number only from the cluster record.
 func (m *Manager) generation() cluster.Generation {
 	g := max(m.opts.ActiveConfig().Shared.Recovery.Generation, m.opts.SavedEpoch.Generation())
 	if snap, _ := m.opts.Snapshot(); snap.Record.Reason != cluster.Superseded && !m.opts.Config.Store.IsExternal() {
-		g = max(g, snap.Record.Epoch.Generation()) // a lost node can read the new record in an external store
+		g = max(g, snap.Record.Epoch.Generation()) // not with an external store, where even a lost node can read the new record
 	}
 	return g
 }

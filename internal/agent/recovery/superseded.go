@@ -14,28 +14,31 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// notice announces a generation of the cluster. Surviving nodes send it to the lost nodes, and a
-// lost node passes it on to the other nodes of its old generation.
+// notice is the message that announces a recovery and the cluster's new generation number.
+// Surviving nodes send it to the lost nodes, and a lost node forwards it to the other lost nodes.
 type notice struct {
 	Generation cluster.Generation `json:"generation"`
-	// Members are the nodes of that generation, sorted. The list is empty if the generation is known
-	// only from an endpoint or from an external store.
+	// Members are the nodes of the recovered cluster, sorted. The list is empty if the sender
+	// learned of the recovery only from an endpoint or from an external store.
 	Members []cluster.NodeName `json:"members,omitempty"`
-	// Position is the GTID set of the generation's primary, if the primary sends the notice.
+	// Position is the GTID set of the recovered cluster's primary. It is set only if that primary
+	// is the sender.
 	Position gtid.Set `json:"position,omitzero"`
 	// IsForwarded is true if the sender is itself a lost node.
 	IsForwarded bool `json:"forwarded,omitempty"`
 }
 
-// noticeResponse is the state of a node after it has received a notice.
+// noticeResponse is a node's answer to the announcement of a recovery. It describes the node's
+// state after the announcement.
 type noticeResponse struct {
 	Own          notice             `json:"own"` // the generation to which the node belongs
 	SupersededBy cluster.Generation `json:"superseded_by,omitempty"`
 }
 
-// supersedes reports whether a node of the generation own must stop. Two sides that recovered
-// independently have different generations, except after repeated recoveries; their member lists
-// then decide.
+// supersedes reports whether the recovery that n announces has replaced the cluster of node self,
+// which must then fence itself. own describes the cluster of self. The higher generation number
+// wins. Two sides that were recovered independently can have equal numbers only after repeated
+// recoveries. The side whose member list sorts last then wins.
 func (n notice) supersedes(own notice, self cluster.NodeName) bool {
 	if slices.Contains(n.Members, self) {
 		return false
@@ -59,14 +62,16 @@ func (m *Manager) loadSuperseded() error {
 	return nil
 }
 
-// SupersededBy returns the generation that has replaced this node's cluster, or 0 if none is known.
+// SupersededBy returns the generation number of the recovered cluster that has left this node out,
+// or 0 if no such recovery is known.
 func (m *Manager) SupersededBy() cluster.Generation {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.superseded.Generation
 }
 
-// ownNotice returns the notice for the generation to which this node belongs.
+// ownNotice returns the message that announces this node's own generation number and cluster
+// members.
 func (m *Manager) ownNotice() notice {
 	c := m.opts.ActiveConfig()
 	own := notice{Generation: m.generation(), Members: c.Settings().NodeNames()}
@@ -76,14 +81,16 @@ func (m *Manager) ownNotice() notice {
 	return own
 }
 
-// Supersede fences this node permanently, because it has found a higher generation in source.
+// Supersede fences this node permanently, because the cluster was recovered without it. g is the
+// new generation number, and source says where this node found that number.
 func (m *Manager) Supersede(g cluster.Generation, source string) {
 	if err := m.supersede(notice{Generation: g}, source); err != nil {
 		m.opts.Log.Error("failed to record on disk that this node was declared lost", "err", err)
 	}
 }
 
-// supersede fences this node and saves the notice, so that it stays fenced after a restart.
+// supersede fences this node and saves the announcement n on disk, so that the node stays fenced
+// after a restart.
 func (m *Manager) supersede(n notice, source string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,7 +98,7 @@ func (m *Manager) supersede(n notice, source string) error {
 		return nil
 	}
 	if known := m.superseded; n.Generation > known.Generation || n.Generation == known.Generation && len(n.Members) > len(known.Members) {
-		m.opts.Agent.Supersede(n.Generation) // fence even if the disk is full
+		m.opts.Agent.Supersede(n.Generation) // fence before saving, because the disk may be full
 		m.opts.Log.Error("this node was declared lost, and the cluster continues without it: fencing it", "generation", n.Generation, "source", source)
 		n.Position, n.IsForwarded = gtid.Set{}, true
 		m.superseded, m.isUnsaved = n, true
@@ -104,8 +111,8 @@ func (m *Manager) supersede(n notice, source string) error {
 	return err
 }
 
-// checkNotRemoved returns an error for a lost node that was removed after this agent started. The
-// peer link still accepts its certificate.
+// checkNotRemoved returns an error if the lost node n was removed from the cluster after this agent
+// started. The check is needed because this agent still accepts that node's certificate.
 func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 	if !slices.Contains(namesOf(m.opts.ActiveConfig().AllNodes()), n) {
 		return fmt.Errorf("node %s was removed from the cluster", n)
@@ -113,7 +120,8 @@ func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 	return nil
 }
 
-// handleNotice fences this node if the notice is from a higher generation.
+// handleNotice handles the announcement of a recovery. It fences this node if the recovered cluster
+// has a higher generation number and does not include this node.
 func (m *Manager) handleNotice(ctx context.Context, from cluster.NodeName, n notice) (noticeResponse, error) {
 	c, own := m.opts.ActiveConfig(), m.ownNotice()
 	if err := m.checkNotRemoved(from); err != nil {
@@ -133,8 +141,9 @@ func (m *Manager) handleNotice(ctx context.Context, from cluster.NodeName, n not
 	return response, nil
 }
 
-// findErrantTransactions compares the server of this superseded node with the new primary, so that
-// `baton lost` shows its extra transactions before the node is readmitted.
+// findErrantTransactions compares this lost node's server with the primary of the recovered
+// cluster, so that `baton lost` shows the server's extra transactions before the node is
+// readmitted.
 func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, primary gtid.Set) {
 	if own.Mode != cluster.ModeActive || own.Server.State != cluster.ServerUp || !own.Server.ReadOnly {
 		return
@@ -148,7 +157,8 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 	if !m.applyRelayLog(ctx, own.Server) {
 		return
 	}
-	// The two positions are read at different times, so only a repeated result counts.
+	// The two GTID positions are read at different times, so report the difference only if the
+	// previous comparison had the same result.
 	errant := own.Server.Executed.Subtract(primary)
 	m.mu.Lock()
 	isStable := errant.Equal(m.lastErrant)
@@ -159,8 +169,9 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 	}
 }
 
-// applyRelayLog starts the applier of a restarted server, because only transactions in the binary log
-// can be reported and rewound. It reports whether the server has applied all that it can.
+// applyRelayLog makes a restarted server apply its relay log, because only transactions in the
+// binary log can be reported and rewound. It reports whether the server has applied all the
+// transactions that it can.
 func (m *Manager) applyRelayLog(ctx context.Context, srv cluster.ServerFact) (isDone bool) {
 	m.mu.Lock()
 	hasFailed := m.applyFailedOn == srv.Incarnation
@@ -171,7 +182,7 @@ func (m *Manager) applyRelayLog(ctx context.Context, srv cluster.ServerFact) (is
 	if srv.Replica.Applier {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.opts.Config.Timing.Beat) // the applier continues afterwards
+	ctx, cancel := context.WithTimeout(ctx, m.opts.Config.Timing.Beat) // only the wait times out; the applier keeps running
 	defer cancel()
 	if err := m.opts.Agent.ApplyRelayLog(ctx, srv.Replica.Received); err != nil && ctx.Err() == nil {
 		m.opts.Log.Warn("failed to apply the relay log of this lost node", "err", err)
@@ -182,13 +193,13 @@ func (m *Manager) applyRelayLog(ctx context.Context, srv cluster.ServerFact) (is
 	return false
 }
 
-// handleReadmit makes this superseded node restart with the settings of the recovered cluster.
+// handleReadmit makes this lost node restart with the settings of the recovered cluster.
 func (m *Manager) handleReadmit(ctx context.Context, from cluster.NodeName, s config.Shared) (struct{}, error) {
 	if err := m.checkNotRemoved(from); err != nil {
 		return struct{}{}, err
 	}
 	if m.SupersededBy() == 0 {
-		return struct{}{}, nil // the request was repeated
+		return struct{}{}, nil // a repeated request: the node is already readmitted
 	}
 	next, found := config.LoadWithSettings(m.opts.Config.File, s)
 	err := found.Err()
@@ -201,15 +212,16 @@ func (m *Manager) handleReadmit(ctx context.Context, from cluster.NodeName, s co
 	case err != nil:
 		return struct{}{}, fmt.Errorf("the agent could not start with the cluster's settings: %w", err)
 	case m.isRestarting:
-		return struct{}{}, nil // the request was repeated
+		return struct{}{}, nil // a repeated request: the restart has already begun
 	case m.superseded.Generation != s.Recovery.Generation:
 		return struct{}{}, fmt.Errorf("generation %d has replaced the cluster of this node, not generation %d", m.superseded.Generation, s.Recovery.Generation)
 	}
 	return struct{}{}, m.commitAndRestart(&journal{order: order{Settings: s}, IsReadmission: true})
 }
 
-// IsLeavingGeneration reports whether this agent is superseded, or about to restart in another
-// generation. It must then not save the cluster settings that it reads from the store.
+// IsLeavingGeneration reports whether the cluster was recovered without this node, or this agent is
+// about to restart as part of a recovered cluster. In both cases the agent must not save the
+// cluster settings that it reads from the store.
 func (m *Manager) IsLeavingGeneration() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
