@@ -18,12 +18,13 @@ const (
 	// often, because no failover waits for it.
 	activePollInterval  = 25 * time.Millisecond
 	standbyPollInterval = 100 * time.Millisecond
-	// closedListenerGrace is how long a port may have no listener after its socket was closed. It
-	// covers a program that closes the socket and immediately binds a new one.
+	// closedListenerGrace is how long a port may have no listener after its socket was closed,
+	// before the service counts as stopped. It allows a program to close the socket and immediately
+	// bind a new one.
 	closedListenerGrace = 75 * time.Millisecond
-	// pausedListenerGrace applies instead while a process still has the socket open. In a reload
-	// without SO_REUSEPORT, the old HAProxy process stops listening and keeps the socket, and the
-	// new process tries to bind the port for up to 2 s.
+	// pausedListenerGrace replaces closedListenerGrace while a process still has the socket open.
+	// In a reload without SO_REUSEPORT, the old HAProxy process stops listening and keeps the
+	// socket, and the new process tries to bind the port for up to 2 s.
 	pausedListenerGrace = 2 * time.Second
 )
 
@@ -35,13 +36,14 @@ type ListenerOptions struct {
 	Addresses []netip.Addr
 	IsActive  func() bool
 	// Report receives the ports that have a listener: first the initial state, then every change.
-	// missingSince is the first poll without a listener, for the port that stopped most recently.
+	// missingSince refers to the port that stopped most recently: it is the time of the first poll
+	// that found no listener there.
 	Report func(listening []uint16, missingSince cluster.Instant)
 	Log    *slog.Logger
 }
 
-// WatchListeners polls the kernel for the service's listeners until ctx is done. A failed query is
-// no evidence about the service, so it changes nothing.
+// WatchListeners polls the kernel for the service's listening sockets until ctx is done. A failed
+// query says nothing about the service, so it does not change the reported state.
 func WatchListeners(ctx context.Context, o ListenerOptions) {
 	lister := fence.ListenerLister{Ports: o.Ports, Addresses: o.Addresses}
 	defer lister.Close()
@@ -75,7 +77,8 @@ func WatchListeners(ctx context.Context, o ListenerOptions) {
 	}
 }
 
-// listenerTracker distinguishes a stop of the service from the short gap in a reload.
+// listenerTracker distinguishes a stopped service from one that has no listening socket for a
+// moment during a reload.
 type listenerTracker struct {
 	ports        []uint16
 	isSocketOpen func(inodes []uint32) bool
@@ -84,14 +87,15 @@ type listenerTracker struct {
 	lastMissingSince cluster.Instant     // when the most recently stopped port lost its listener
 }
 
-// listener is the state of one port.
+// listener is the state of the listening sockets on one port of the service.
 type listener struct {
 	inodes       []uint32        // inodes of the sockets that last listened on the port
 	missingSince cluster.Instant // when the port lost its listener; 0 while it has one
 	closedSince  cluster.Instant // when the port's last socket was closed; 0 while one is open
 }
 
-// observe records the sockets that listen at now, and returns the ports that count as listening.
+// observe records the listening sockets that a poll found at the time now. It returns the ports
+// that count as listening, including those whose socket disappeared only a moment ago.
 func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Instant) (listening []uint16) {
 	if t.listeners == nil {
 		t.listeners = map[uint16]listener{}

@@ -22,7 +22,8 @@ import (
 const (
 	// configPollInterval is how often RunChecks looks for a changed configuration.
 	configPollInterval = time.Second
-	// exitGrace is how long a run may continue after its timeout before it counts as stuck.
+	// exitGrace is how long a health check may keep running after its timeout before it counts as
+	// stuck.
 	exitGrace = 500 * time.Millisecond
 )
 
@@ -31,8 +32,8 @@ type CheckOptions struct {
 	Node cluster.NodeName
 	// Config returns the active checks, and the passwords of the Prometheus checks by name.
 	Config func() ([]config.ServiceCheck, map[string]config.Secret)
-	// Report receives the state of all checks: first the pending state, then every change. Calls do
-	// not overlap.
+	// Report receives the state of all checks: first the state before any check has run, then every
+	// change. Calls are never concurrent.
 	Report func([]cluster.CheckResult)
 	Log    *slog.Logger
 }
@@ -50,7 +51,8 @@ func newTracker(c config.ServiceCheck) detect.CheckTracker {
 }
 
 // RunChecks runs the health checks until ctx is done. Each check has its own goroutine, so a slow
-// check delays no other. If a reload changes the checks, they all start again as pending.
+// check does not delay the others. If a configuration reload changes the checks, all of them are
+// reset to the pending state.
 func RunChecks(ctx context.Context, o CheckOptions) {
 	runChecks(ctx, o, func(ctx context.Context, check config.ServiceCheck) serviceprobe.Result {
 		_, passwords := o.Config()
@@ -82,7 +84,7 @@ func runChecks(ctx context.Context, o CheckOptions, probe probeFunc) {
 	}
 }
 
-// scheduler runs one version of the configured checks.
+// scheduler runs the configured health checks. It is replaced when their configuration changes.
 type scheduler struct {
 	options CheckOptions
 	probe   probeFunc
@@ -91,11 +93,12 @@ type scheduler struct {
 	results []cluster.CheckResult
 }
 
-// repeatCheck runs one check until ctx is done. The interval is measured between the starts of two
-// runs, and a run never starts before the previous one has ended.
+// repeatCheck runs one check periodically until ctx is done. The interval is measured between the
+// starts of two runs, and a run never starts before the previous one has ended.
 //
 // A killed command does not exit while it waits for a failed disk or an NFS server. The check then
-// fails in every round until the command exits. That is the only goroutine that outlives ctx.
+// fails in every round until the command exits. The goroutine that waits for such a command is the
+// only one that can outlive ctx.
 func (s *scheduler) repeatCheck(ctx context.Context, index int, check config.ServiceCheck) {
 	tracker := newTracker(check)
 	finished := make(chan serviceprobe.Result, 1)
@@ -120,8 +123,8 @@ func (s *scheduler) repeatCheck(ctx context.Context, index int, check config.Ser
 	}
 }
 
-// awaitResult stores the result of a run. It returns false if the run has not ended within
-// exitGrace after its timeout, or after ctx is done.
+// awaitResult waits for a running check and stores its outcome in result. When timeout passes or
+// ctx is done, it waits for exitGrace more. It returns false if the check has still not ended.
 func awaitResult(ctx context.Context, finished <-chan serviceprobe.Result, timeout time.Duration, result *serviceprobe.Result) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
