@@ -20,7 +20,8 @@ type Agent interface {
 	RestartEndsBGPSessions(ctx context.Context) (bool, error)
 	// HandOverPrimaryRole performs a switchover if this node is the primary.
 	HandOverPrimaryRole(ctx context.Context, why string)
-	// PrepareRestart returns the function that replaces the agent in place.
+	// PrepareRestart prepares an agent restart, and returns the function that replaces the agent's
+	// process.
 	PrepareRestart(ctx context.Context) (replace func() error, err error)
 }
 
@@ -36,7 +37,7 @@ type MainLoop interface {
 func callInMainLoop[T any](ctx context.Context, l MainLoop, query func(*node.Node) T) (T, error) {
 	var result, zero T
 	if err := l.Call(ctx, func(n *node.Node) { result = query(n) }); err != nil {
-		return zero, err // the main loop may still write to result
+		return zero, err // do not read result: the main loop may still write to it
 	}
 	return result, nil
 }
@@ -51,7 +52,8 @@ type ApplierOptions struct {
 	// Exec restarts the agent in place at startup, before it takes part in the cluster. It is nil
 	// if an in-place restart is not possible.
 	Exec func() error
-	// SkipVersion reports whether this node must not apply a version. It may be nil.
+	// SkipVersion reports whether this node must not apply a given version of the cluster settings.
+	// It may be nil.
 	SkipVersion func(config.Shared) bool
 	Log         *slog.Logger
 }
@@ -60,8 +62,8 @@ type ApplierOptions struct {
 type Applier struct {
 	opts     ApplierOptions
 	reloadMu sync.Mutex // held while the configuration is reloaded
-	// waitingVersion is the version for which this node waits for its turn to restart, or 0. Only
-	// Run's goroutine accesses it.
+	// waitingVersion is the settings version that this node will apply when it is its turn to
+	// restart. It is 0 if the node is not waiting. Only Run's goroutine accesses it.
 	waitingVersion int
 }
 

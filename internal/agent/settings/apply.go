@@ -25,9 +25,10 @@ const (
 	retryInterval = 5 * time.Second
 )
 
-// ApplyMissedSettings applies the cluster settings that changed while this agent was down, before
-// it takes part in the cluster. It does not wait for the store, because a primary's lease is
-// running out; Run then applies the settings later.
+// ApplyMissedSettings applies the cluster settings that changed while this agent was down. It is
+// called before the agent takes part in the cluster. It does not wait for an unavailable store,
+// because on a primary the lease would expire meanwhile. In that case Run applies the settings
+// later.
 func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.Settings().StoreTimeout)
 	all, _, err := readVersions(call, a.opts.Store)
@@ -108,8 +109,8 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 	}
 }
 
-// applyVersion performs the next possible step to activate a version on this node. It returns the
-// delay before it must be called again, or 0 if nothing is left to do.
+// applyVersion performs the next possible step to activate a version of the cluster settings on
+// this node. It returns the delay before it must be called again, or 0 if nothing is left to do.
 func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
 	now := a.opts.Agent.ActiveConfig()
 	if a.mustSkip(next) || next.Version == now.Shared.Version && next.Text == now.Shared.Text {
@@ -117,7 +118,8 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		return 0
 	}
 	if next.Version < now.Shared.Version {
-		// The store was restored or recreated, or this host comes from another cluster.
+		// The store's version is older than this node's. Either the store was restored or
+		// recreated, or this host comes from another cluster.
 		adoption, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) rolloutState { return rolloutStateOf(n, now.Shared.Version, clock.Now()) })
 		switch {
 		case err != nil || adoption == adoptionUnknown:
@@ -178,9 +180,9 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 	return failed(err)
 }
 
-// isStillWaitingToRestart reports whether this node already waited for its turn to restart with this
-// version, and must wait longer. It does not parse the settings, because parsing them at every poll
-// would use a third of a CPU core.
+// isStillWaitingToRestart reports whether this node has been waiting for its turn to restart with
+// the settings next, and must keep waiting. It does not parse the settings, because parsing them at
+// every poll would use a third of a CPU core.
 func (a *Applier) isStillWaitingToRestart(ctx context.Context, next config.Shared, since cluster.Instant) bool {
 	if a.waitingVersion != 0 && a.waitingVersion == next.Version {
 		turn, err := callInMainLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })
@@ -192,8 +194,8 @@ func (a *Applier) isStillWaitingToRestart(ctx context.Context, next config.Share
 	return false
 }
 
-// reportOutdatedSettings raises a condition that explains why this node does not run the latest
-// settings. An empty reason clears it.
+// reportOutdatedSettings shows a warning that explains why this node does not use the latest
+// settings. An empty reason clears the warning.
 func (a *Applier) reportOutdatedSettings(why string) {
 	a.opts.Loop.Post(func(n *node.Node) { n.Conditions.Set(cluster.SettingsOutdated, why) })
 }
@@ -214,8 +216,8 @@ func (a *Applier) restoreSettingsInStore(ctx context.Context, own config.Shared)
 	return 0
 }
 
-// saveAndActivate saves a version on this node's disk and then calls activate. If activate
-// fails, the previous version is saved again.
+// saveAndActivate saves a version of the cluster settings on this node's disk and then calls
+// activate. If activate fails, the previous version is restored on disk.
 func (a *Applier) saveAndActivate(next config.Shared, activate func() error) error {
 	file := a.opts.Config.StoredSettingsFile()
 	now := a.opts.Agent.ActiveConfig()
@@ -233,7 +235,8 @@ func (a *Applier) saveAndActivate(next config.Shared, activate func() error) err
 	return err
 }
 
-// applyWithoutRestart applies a version without a restart.
+// applyWithoutRestart saves a version of the cluster settings and activates it by reloading the
+// configuration.
 func (a *Applier) applyWithoutRestart(next config.Shared) error {
 	return a.saveAndActivate(next, func() error {
 		err := a.Reload()

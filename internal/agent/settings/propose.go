@@ -16,7 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// ChangeSettings implements server.SettingsManager.
+// ChangeSettings validates a change of the cluster settings on all nodes, and stores the result as
+// a new version. It implements server.SettingsManager.
 func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
 	// Only a caller on the unix socket may change where secrets are sent. Root on a node can read
 	// the secret files anyway, but a remote administrator cannot.
@@ -47,9 +48,11 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 	})
 }
 
-// ChangeNodes stores a new version of the cluster settings with the given list of nodes. The
-// skipped nodes do not validate that version. A lost node stays lost, unless nodes lists it, which
-// readmits it, or skipped lists it, which removes it.
+// ChangeNodes stores a new version of the cluster settings with the given list of nodes. The nodes
+// in skipped are not asked to validate that version.
+//
+// A lost node is readmitted if it is in the list nodes, and removed if it is in the list skipped.
+// Otherwise it stays lost.
 func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error {
 	const mayRedirect = true // a new node may receive secrets: it has a certificate from the cluster's CA
 	var stillLost []cluster.NodeName
@@ -128,8 +131,9 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	return plan, m.addVersion(ctx, next)
 }
 
-// checkValidationResults returns an error that lists the nodes' objections to new settings, or nil if there
-// are none. All nodes must run the latest version, so that at most two versions are ever active.
+// checkValidationResults returns an error if any node has rejected the new settings. It also fails
+// if a node does not use the latest stored version yet, so that at most two versions are ever
+// active.
 func checkValidationResults(verdicts map[cluster.NodeName]validationResult, newest int) error {
 	var reasons, objections, lagging []string // the rejection reasons are sorted by node name
 	by := map[string][]cluster.NodeName{}
@@ -173,8 +177,8 @@ func rejectNewSecretDestinations(verdicts map[cluster.NodeName]validationResult)
 		Hint:    "make this change as root on a node, without --server"}
 }
 
-// planFromValidationResults returns the effect of new settings on each node. A node without a verdict is
-// marked as skipped.
+// planFromValidationResults returns the effect of new settings on each node. A node without a
+// validation result is marked as skipped.
 func planFromValidationResults(nodes []cluster.Node, verdicts map[cluster.NodeName]validationResult) api.SettingsPlan {
 	plan := api.SettingsPlan{Nodes: []api.SettingsEffect{}}
 	for _, n := range nodes {

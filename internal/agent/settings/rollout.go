@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// rolloutNodeTimeout is how long a node may be unresponsive before the nodes after it stop
-	// waiting for it.
+	// rolloutNodeTimeout is how long a node may be unresponsive before the nodes that restart after
+	// it stop waiting for it.
 	rolloutNodeTimeout = 10 * time.Second
-	// restartTurnTimeout is how long the other nodes wait for a running node that does not apply
-	// the settings.
+	// restartTurnTimeout is how long the other nodes wait for a node that responds but does not
+	// apply the new settings.
 	restartTurnTimeout = time.Minute
 )
 
@@ -45,7 +45,7 @@ func isTurnToRestart(local *node.Node, next config.Shared, since, now cluster.In
 	return true
 }
 
-// rolloutState describes how many nodes run a version of the settings.
+// rolloutState says whether a majority of the nodes uses a version of the settings.
 type rolloutState int
 
 const (

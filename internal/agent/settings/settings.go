@@ -16,7 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Store holds the versions of the settings.
+// Store holds the versions of the cluster settings.
 type Store interface {
 	ListDocumentsWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error)
 	WaitForDocumentChange(ctx context.Context, kind string, after cluster.Revision) error
@@ -33,10 +33,10 @@ type PeerLink interface {
 type Options struct {
 	Config       *config.Config        // the configuration at startup
 	ActiveConfig func() *config.Config // the configuration after the latest reload
-	// JoinedStore returns an error until this node has joined the store.
+	// JoinedStore returns the store, or an error if this node has not joined the store yet.
 	JoinedStore  func() (Store, error)
 	StoreTimeout time.Duration // timeout of one call to the store
-	// CanRestart is true if the agent can be replaced in place.
+	// CanRestart is true if the agent can restart itself by replacing its own process.
 	CanRestart bool
 	// RestartEndsBGPSessions reports whether a restart now would end the primary's BGP sessions.
 	RestartEndsBGPSessions func(context.Context) (bool, error)

@@ -35,8 +35,9 @@ type validationResult struct {
 	Redirects []string `json:"redirects,omitempty"`
 }
 
-// AttachPeerLink registers the peer handler that validates new settings, and lets the Manager call the
-// other agents. It must be called before the link or the API is served.
+// AttachPeerLink registers the handler that validates new settings for other agents, and lets the
+// Manager call those agents. Call it before the agent starts to serve requests on link or on the
+// API.
 func (m *Manager) AttachPeerLink(link PeerLink) {
 	m.link = link
 	link.Handle(validatePath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (validationResult, error) {
@@ -53,7 +54,8 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 	v := validationResult{Version: now.Shared.Version}
 	next, changes, found := now.PreviewSharedSettings(s)
 	if next != nil {
-		// A restart also runs the host checks, and the agent must be able to start again.
+		// Run the agent's startup checks too, so that the agent can start again with the new
+		// settings.
 		found = append(found, preflight.CheckStart(ctx, next)...)
 		found = append(found, preflight.CheckServiceChange(ctx, now, next)...)
 		v.Redirects = now.KeysSendingSecretsToNewHosts(next)
@@ -83,8 +85,8 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 	return v
 }
 
-// validateOnAllNodes has all nodes, except those in without, validate the settings concurrently. A
-// node that does not respond counts as rejecting them.
+// validateOnAllNodes asks all nodes except skippedNodes to validate the settings, concurrently. A
+// node that does not respond counts as rejecting the settings.
 func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, without []cluster.NodeName) (
 	map[cluster.NodeName]validationResult, error) {
 	for _, n := range without {

@@ -77,7 +77,8 @@ func versionToAPI(s config.Shared) api.SettingsVersion {
 	return api.SettingsVersion{Version: s.Version, By: s.Author, Why: s.Reason, At: s.At, Changes: s.Changes, Text: s.Text, Restores: s.Restores}
 }
 
-// CurrentSettings implements server.SettingsManager.
+// CurrentSettings returns the newest version of the cluster settings. It implements
+// server.SettingsManager.
 func (m *Manager) CurrentSettings(ctx context.Context) (api.SettingsVersion, error) {
 	all, err := m.storedVersions(ctx)
 	if err != nil {
@@ -90,7 +91,8 @@ func (m *Manager) CurrentSettings(ctx context.Context) (api.SettingsVersion, err
 	return versionToAPI(now), err
 }
 
-// SettingsVersions implements server.SettingsManager.
+// SettingsVersions returns all stored versions of the cluster settings, newest first. It implements
+// server.SettingsManager.
 func (m *Manager) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
 	all, err := m.storedVersions(ctx)
 	versions := make([]api.SettingsVersion, 0, len(all))
@@ -121,7 +123,7 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 	err = s.CreateDocument(ctx, storeEntryKind, versionName(next.Version), b, maxVersions)
 	switch {
 	case errors.Is(err, store.ErrConflict):
-		all, _, _ := readVersions(ctx, s) // ignore errors: the versions are read only to name the author of the conflict
+		all, _, _ := readVersions(ctx, s) // ignore errors: this read only serves to name who made the conflicting change
 		return newConflictError(config.Shared{Version: next.Version, Author: newestVersion(all).Author, Reason: newestVersion(all).Reason})
 	case err != nil:
 		return api.NewStoreUnavailableError(err)
