@@ -2,8 +2,9 @@ package api
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// Acknowledgement records that an operator is handling a condition, so that other operators do not
-// need to. It ends when the condition ends.
+// Acknowledgement records that an operator is handling a condition (a problem that an agent
+// reports), so that other operators need not handle it. The acknowledgement ends when the condition
+// ends.
 type Acknowledgement struct {
 	Reason cluster.Reason   `json:"reason"`
 	Node   cluster.NodeName `json:"node"`

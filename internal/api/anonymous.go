@@ -9,7 +9,7 @@ import (
 )
 
 // Withheld replaces free text for anonymous callers. It is not empty, so a script that tests
-// whether a field is set gets the same result as a viewer.
+// whether a field is set gets the same result with or without the viewer role.
 const Withheld = "(withheld)"
 
 // publicFields are the JSON names of the string fields that hold names, addresses,
@@ -20,9 +20,10 @@ var publicFields = []string{
 	"reader_vips", "readers", "server_started_at", "server_version", "since", "site", "writer_vips", "writes_stopped_at",
 }
 
-// RedactForRole returns a document as a role may see it. For anonymous callers that is a copy in
-// which every field of type string that is not in publicFields is withheld, so that a new
-// field is private by default. Named types, such as node names and reasons, are kept.
+// RedactForRole returns the document without the text that the role may not see. Anonymous callers
+// get a copy in which Withheld replaces the text of every string field outside publicFields. A new
+// field is therefore private by default. Fields of named types, such as node names and reasons, are
+// kept.
 func RedactForRole[T any](role auth.Role, document T) T {
 	if !role.Allows(auth.Viewer) {
 		redactFreeText(reflect.ValueOf(&document).Elem())

@@ -7,7 +7,7 @@
 package api
 
 import (
-	_ "embed" // needed to embed openapi.json
+	_ "embed" // The embed package is needed to embed openapi.json.
 	"time"
 
 	"github.com/baton-db/baton/internal/core/candidate"
@@ -30,7 +30,7 @@ type ValueWithAge[T any] struct {
 // after publishing it.
 type Snapshot struct {
 	Node     cluster.NodeName
-	Agent    string // incarnation ID of the agent
+	Agent    string // ID of this run of the agent (its incarnation)
 	Build    string
 	Mode     cluster.Mode
 	Wall     time.Time // wall clock time, for display
@@ -59,7 +59,7 @@ type Snapshot struct {
 	// History has the failovers and switchovers as this node last read them, oldest first. It stays
 	// available without a quorum.
 	History []timeline.Switch
-	// ObservePlan describes, in observe mode, what active agents would do.
+	// ObservePlan is set in observe mode. It describes what the agents would do in active mode.
 	ObservePlan *ObserveModePlan
 
 	Addresses ConfiguredAddresses // configured host addresses and VIPs
@@ -110,8 +110,8 @@ type SwitchPlan struct {
 	// Refused is the reason why the request would be refused. It is empty if the failover or
 	// switchover would start.
 	Refused string `json:"refused,omitempty"`
-	// Candidate is the node that would be promoted if the request names none. DecidedBy is the
-	// criterion that selected it.
+	// Candidate is the node that would be promoted if the request does not name a node. DecidedBy
+	// is the criterion that selected the candidate.
 	Candidate cluster.NodeName `json:"candidate,omitempty"`
 	DecidedBy cluster.Reason   `json:"by,omitempty"`
 	// Blocked is the reason why a failover would start but not promote another node.
@@ -165,8 +165,8 @@ type SwitchSummary struct {
 	Reason cluster.Reason   `json:"reason"`
 	At     string           `json:"at,omitempty"` // The start time, in RFC 3339 format.
 	Took   timeline.Millis  `json:"took_ms"`
-	// Ongoing is true until a new primary accepts writes. While it is true, WritesStoppedAt (RFC
-	// 3339) is set, and Took in the status is the outage so far.
+	// Ongoing is true until a new primary accepts writes. While Ongoing is true, WritesStoppedAt is
+	// set (RFC 3339), and the status reports the duration of the outage so far in Took.
 	Ongoing         bool   `json:"ongoing,omitempty"`
 	WritesStoppedAt string `json:"writes_stopped_at,omitempty"`
 }
@@ -223,11 +223,12 @@ type OperationRequest struct {
 	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
 	SlowWriters bool `json:"slow_writers,omitempty"`
 	// Epoch is the epoch that the operator saw when making the request. Zero means the current
-	// epoch. Any other epoch is refused with status 409. A scheduled request is checked only when it is
-	// submitted, not when it is due.
+	// epoch. If Epoch is not the current epoch, the request is refused with status 409. A scheduled
+	// request is checked only when it is submitted, not when it is due.
 	Epoch cluster.Epoch `json:"epoch,omitempty"`
-	// Expect applies to pause, resume, maintenance and maintenance-end. It is the "at" of the entry
-	// that the operator saw, or "none". If another entry exists by now, the request is refused.
+	// Expect protects pause, resume, maintenance and maintenance-end requests from concurrent
+	// changes. It is the "at" time of the pause or maintenance entry that the operator saw, or
+	// "none". If a different entry exists by now, the request is refused.
 	Expect string `json:"expect,omitempty"`
 	// At is the time (RFC 3339) at which to submit the request. Empty means now. Failovers and
 	// rejoins cannot be scheduled.

@@ -27,7 +27,8 @@ type ApplyProgress struct {
 	Estimate *timeline.Millis `json:"estimate_ms,omitempty"`
 }
 
-// newApplyProgress returns nil unless a promotion is waiting for an applier.
+// newApplyProgress returns the progress of the replication applier that a promotion is waiting for,
+// or nil if no promotion is waiting for an applier.
 func newApplyProgress(s Snapshot) *ApplyProgress {
 	if s.World == nil {
 		return nil

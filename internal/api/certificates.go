@@ -29,7 +29,8 @@ type NodeCertificate struct {
 type RenewedCertificate struct {
 	// Cert is the node's new certificate in PEM format. It must be for the node's existing key.
 	Cert string `json:"cert"`
-	// CA is the CA certificate in PEM format. It must have the name and the key of the existing one.
+	// CA is the CA certificate in PEM format. It must have the same name and key as the existing CA
+	// certificate.
 	CA string `json:"ca"`
 }
 
@@ -38,7 +39,8 @@ func (c *Client) Certificates(ctx context.Context) ([]NodeCertificate, error) {
 	return get[[]NodeCertificate](ctx, c, "/v1/certificates")
 }
 
-// InstallCertificate installs a renewed certificate on a node, and returns what the node then uses.
+// InstallCertificate installs a renewed certificate on a node, and returns the certificate that the
+// node uses afterwards.
 func (c *Client) InstallCertificate(ctx context.Context, node cluster.NodeName, r RenewedCertificate) (NodeCertificate, error) {
 	return post[NodeCertificate](ctx, c, "/v1/certificates/"+url.PathEscape(string(node)), r)
 }

@@ -56,8 +56,9 @@ func NewClient(socket string) *Client {
 	return c
 }
 
-// NewRemoteClient returns a client that reaches an agent over the network. trusted has the CA
-// certificates to trust; nil selects the system's certificates. own are client certificates.
+// NewRemoteClient returns a client that reaches an agent over the network. rootCAs has the CA
+// certificates to trust; nil selects the system's certificates. clientCerts are the TLS client
+// certificates.
 func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.Certificate) (*Client, error) {
 	at, err := url.Parse(address)
 	switch {

@@ -102,7 +102,7 @@ func (c *Client) Explain(ctx context.Context) (Explanation, error) {
 	return get[Explanation](ctx, c, "/v1/explain")
 }
 
-// Series returns the load of the cluster in the last hour.
+// Series returns time series of the cluster's load in the last hour.
 func (c *Client) Series(ctx context.Context) (Series, error) {
 	return get[Series](ctx, c, "/v1/series")
 }
@@ -152,8 +152,8 @@ func (c *Client) ReplaceStoreMember(ctx context.Context, n cluster.NodeName) (St
 	return post[StoreMember](ctx, c, "/v1/store/members/"+url.PathEscape(string(n))+"/replace", nil)
 }
 
-// WaitForStoreMember waits until a new member is a voter. If ctx ends first, it returns the member's last
-// known state and the error.
+// WaitForStoreMember waits until a new etcd member becomes a voting member. If ctx ends first, it
+// returns the member's last known state and the error.
 func (c *Client) WaitForStoreMember(ctx context.Context, m StoreMember) (StoreMember, error) {
 	q := url.Values{"id": {m.ID}, "wait": {MaxWait.String()}}
 	path := "/v1/store/members/" + url.PathEscape(string(m.Node)) + "/admit?" + q.Encode()
@@ -178,8 +178,8 @@ func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRe
 	return post[NodeInvitation](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
 }
 
-// RemoveNode performs the next steps of a node's removal. Set the argument again to true if the
-// removal has already started.
+// RemoveNode performs the next steps of a node's removal. Set alreadyStarted to true if an earlier
+// call has started the removal.
 func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
 	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
 		"again": {strconv.FormatBool(again)}}

@@ -24,11 +24,12 @@ type ClientPath struct {
 	// their connections are dead.
 	Tickle bool
 	// SiteVIPs is true if a failover to another site changes the VIP. NameTTL is then the longest
-	// TTL of the DNS names that follow the primary there, or nil if there is no such name.
+	// TTL of the DNS names that are updated to point to the new site. NameTTL is nil if no DNS name
+	// is updated.
 	SiteVIPs bool
 	NameTTL  *time.Duration
-	// SlowestCheck is the health check of a service that takes longest to detect a failure. It is
-	// zero if there is no check.
+	// SlowestCheck is the service health check with the longest failure detection time. It is the
+	// zero value if there is no check.
 	SlowestCheck HealthCheckTiming
 	// Timing has the settings that depend on the round trip between the nodes.
 	Timing config.NetworkTiming
@@ -41,8 +42,8 @@ type HealthCheckTiming struct {
 	Fall           int
 }
 
-// DetectionTime returns the longest time from a failure until the check counts as failing. That is
-// the time for a service that hangs, so that every run times out.
+// DetectionTime returns the longest time from a failure until the check counts as failing. The
+// worst case is a service that hangs, because every run of the check then times out.
 func (c HealthCheckTiming) DetectionTime() time.Duration {
 	return c.Every + time.Duration(c.Fall-1)*max(c.Every, c.Timeout) + c.Timeout
 }
@@ -57,8 +58,9 @@ func (s ClientPath) hostInspectionResult(n cluster.NodeName) (convergence.Host, 
 	return convergence.Host{}, false
 }
 
-// firstAckDelay returns the time from when a new primary started to serve until its first
-// transaction was acknowledged. In a lossless cluster no commit completes before that.
+// firstAckDelay returns the time from when a new primary started to serve until a replica
+// acknowledged its first transaction. In a lossless cluster, no commit completes before this
+// acknowledgement.
 func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
 	if !s.Ended || s.Serving == nil || s.Kind != timeline.KindFailover && s.Kind != timeline.KindSwitchover {
 		return 0, false
@@ -100,8 +102,8 @@ func otherSiteDelays(clientPath ClientPath, b OutageEstimate) []OutagePhase {
 	return []OutagePhase{cached, open}
 }
 
-// arpNeighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or
-// NDP, as clients in the same network do.
+// arpNeighbourSummary describes the cluster hosts that are on the same link as a VIP. These hosts
+// resolve the VIP by ARP or NDP, as clients in that network do.
 type arpNeighbourSummary struct {
 	hosts, hostsIgnoringAnnouncements []string
 	minStaleTime, maxStaleTime        time.Duration // The range of lifetimes of a stale ARP or NDP entry on these hosts.
@@ -190,8 +192,9 @@ func clientConnResetDuration(s timeline.Switch) (timeline.Millis, bool) {
 	return 0, false
 }
 
-// clientKeepaliveDelays reports the keepalive probes that were observed from clients. A server
-// cannot see a client's keepalive settings in any other way.
+// clientKeepaliveDelays estimates how long clients take to detect a dead connection, from the TCP
+// keepalive probes that they sent. A server cannot see a client's keepalive settings in any other
+// way.
 func clientKeepaliveDelays(c *convergence.ClientConnections) []OutagePhase {
 	p := OutagePhase{Name: "clients that were not notified: wait for their own keepalive"}
 	switch h := c.ClientProbes; {

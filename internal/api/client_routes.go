@@ -48,8 +48,8 @@ type ClientRoute struct {
 	State  RouteState       `json:"state"` // ok, wrong or unknown
 }
 
-// clientRoutes returns the configured routes with their current targets. The status must have its
-// health already.
+// clientRoutes returns the configured client routes with their current target nodes. st.Health must
+// already be set.
 func clientRoutes(s Snapshot, st Status) (all []ClientRoute) {
 	for _, vip := range s.Addresses.Writers {
 		all = append(all, vipRoute(s, st, vip, false))
@@ -89,8 +89,8 @@ func vipRoute(s Snapshot, st Status, vip netip.Addr, forReaders bool) ClientRout
 	return r
 }
 
-// isIdleSite reports whether the primary serves in another site than the given one, whose routes
-// are then unused.
+// isIdleSite reports whether the primary serves outside the given site. The client routes of the
+// given site are then unused.
 func (st Status) isIdleSite(site string) bool {
 	primary, isServing := st.findNode(st.Health.WritablePrimary)
 	return site != "" && isServing && primary.Site != site
@@ -104,7 +104,7 @@ func endpointRoute(st Status, e EndpointSetting) ClientRoute {
 	case slices.Contains([]string{"haproxy", "proxysql", "nginx", "mysqlrouter"}, e.Kind):
 		r.Kind = RouteProxy
 	}
-	for _, l := range st.Endpoints { // a host-local endpoint has one entry per host, and the worst one counts
+	for _, l := range st.Endpoints { // A host-local endpoint has one entry per host. The worst state is reported.
 		reporter, _ := st.findNode(cmp.Or(l.On, st.Primary))
 		switch {
 		case l.Endpoint != e.Name || l.Wanted == "" || reporter.RuntimeRole == RoleUnreachable:

@@ -5,7 +5,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// ConnectionTable lists the client connections to the primary that one node knows.
+// ConnectionTable lists the client connections to the primary, as known to one node.
 type ConnectionTable struct {
 	// Node is the node on which the connections were observed. It is empty if this node has no such
 	// data.

@@ -10,7 +10,7 @@ type Error struct {
 	Status     int    `json:"status"` // HTTP status code
 	Message    string `json:"message"`
 	Hint       string `json:"hint,omitempty"` // how to fix the problem
-	LegacyHint string `json:"mend,omitempty"` // the same text as hint, under its former name
+	LegacyHint string `json:"mend,omitempty"` // the same text as Hint, under its former JSON name
 }
 
 func (e *Error) Error() string {
@@ -23,13 +23,14 @@ func (e *Error) Error() string {
 // errorFields is Error without its JSON methods.
 type errorFields Error
 
-// MarshalJSON writes the hint under both names.
+// MarshalJSON writes the hint under its current JSON name, "hint", and its former name, "mend".
 func (e Error) MarshalJSON() ([]byte, error) {
 	e.LegacyHint = e.Hint
 	return json.Marshal(errorFields(e))
 }
 
-// UnmarshalJSON also accepts the error of an older agent, which has only the hint's former name.
+// UnmarshalJSON decodes an error. It also accepts the hint under the former JSON name "mend", which
+// older agents send.
 func (e *Error) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*errorFields)(e))
 	e.Hint, e.LegacyHint = cmp.Or(e.Hint, e.LegacyHint), ""

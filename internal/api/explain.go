@@ -20,7 +20,7 @@ const ExplanationSchema = 1
 type Explanation struct {
 	Schema   int              `json:"schema"`
 	Cluster  string           `json:"cluster"`
-	Service  bool             `json:"service,omitempty"` // True in a service cluster.
+	Service  bool             `json:"service,omitempty"` // True if the cluster manages a service instead of a database.
 	Node     cluster.NodeName `json:"node"`              // the node that produced this document
 	At       string           `json:"at"`                // The creation time of the document, in RFC 3339 format.
 	Epoch    cluster.Epoch    `json:"epoch"`
@@ -87,11 +87,11 @@ type DurationEstimate struct {
 	// Lease is how long the other nodes wait until an unresponsive primary is guaranteed to have
 	// stopped serving. It is zero for a switchover.
 	Lease timeline.Millis `json:"lease_ms,omitempty"`
-	// History is the duration of the remaining steps in past failovers or switchovers. It has zero
-	// runs if there were none.
+	// History has the duration of the steps other than the lease wait and the relay log apply, in
+	// past failovers or switchovers. History.Runs is zero if none was recorded.
 	History timeline.DurationStats `json:"history"`
 	// Backlog is the number of transactions that the new primary must apply first. Apply is the
-	// estimated time for that at its recent apply rate, or nil if the rate is unknown.
+	// estimated time to apply them at the node's recent apply rate, or nil if the rate is unknown.
 	Backlog uint64           `json:"to_apply"`
 	Apply   *timeline.Millis `json:"apply_ms,omitempty"`
 	// Total is the sum of the lease wait, the historical step duration and the apply time. It is
@@ -223,7 +223,7 @@ func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.
 	g.Took = estimateDuration(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
 		timeline.ComputeStats(past, timeline.ElectionDuration), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
 	if g.Blocked != nil || g.Held != nil {
-		g.Took.Total = nil // the outage would last until the operator acts or the obstacle ends
+		g.Took.Total = nil // The outage lasts until the operator acts or failover is unblocked.
 	}
 	g.Risks = describeRisks(s, o, g)
 	return g

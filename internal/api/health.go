@@ -22,7 +22,7 @@ const (
 	HealthUnknown HealthState = "unknown"
 )
 
-// Health is the verdict on a cluster, with the problems that cause it.
+// Health is the overall state of a cluster, with the problems that cause this state.
 type Health struct {
 	// State is healthy, degraded, down or unknown.
 	State HealthState `json:"state"`
@@ -39,14 +39,14 @@ type Problem struct {
 	Severity reasons.Severity `json:"severity"`
 	// Nodes are the nodes that have the problem. The list is empty if it concerns the whole cluster.
 	Nodes []cluster.NodeName `json:"nodes,omitempty"`
-	// ReportedBy are the nodes whose agents have raised the problem as a condition, which an
-	// operator can acknowledge.
+	// ReportedBy are the nodes whose agents have reported the problem in their list of conditions.
+	// An operator can acknowledge a condition.
 	ReportedBy []cluster.NodeName `json:"reported_by,omitempty"`
 	Detail     string             `json:"detail,omitempty"`
 	Since      string             `json:"since,omitempty"` // When the problem began, in RFC 3339 format, if that is known.
 }
 
-// NumProblems returns the number of problems that are worse than a notice.
+// NumProblems returns the number of problems with the severity warning or critical.
 func (h Health) NumProblems() (n int) {
 	for _, p := range h.Problems {
 		if p.Severity != reasons.Notice {
@@ -56,8 +56,9 @@ func (h Health) NumProblems() (n int) {
 	return n
 }
 
-// AssessHealth returns the verdict that the web UI, the fleet view and the CLI show. It reads only
-// fields that agents of earlier versions also report, so that the fleet view can apply it to them.
+// AssessHealth returns the cluster health that the web UI, the fleet view and the CLI show. It
+// reads only status fields that older agents also report, so that the fleet view can assess older
+// agents too.
 func AssessHealth(st Status) Health {
 	h := Health{State: Healthy}
 	outage, isDown := st.findOutage()
@@ -73,13 +74,13 @@ func AssessHealth(st Status) Health {
 	h.Problems = append(h.Problems, st.clusterProblems(isDown)...)
 	for _, n := range st.Nodes {
 		for _, p := range st.nodeProblems(n) {
-			// The outage already names an unreachable primary.
+			// Do not list an unreachable primary again if the outage problem already names it.
 			if p.Reason != cluster.NodeUnreachable || h.State != Down || !slices.Contains(outage.Nodes, n.Name) {
 				h.add(p)
 			}
 		}
 	}
-	if !isDown && !st.Store.Unreachable { // otherwise the readiness only repeats the problems above
+	if !isDown && !st.Store.Unreachable { // otherwise the readiness reasons only repeat the problems above
 		h.addReadinessReasons(st)
 	}
 
@@ -93,10 +94,11 @@ func AssessHealth(st Status) Health {
 	return h
 }
 
-// add appends a problem, or merges it into the same problem of other nodes.
+// add appends a problem to the list. If the same problem is already listed for other nodes, add
+// merges the two entries.
 func (h *Health) add(p Problem) {
 	i := slices.IndexFunc(h.Problems, func(o Problem) bool {
-		return o.Reason == p.Reason && o.Detail == p.Detail && p.Reason != cluster.NodeUnreachable // each node has its own last contact
+		return o.Reason == p.Reason && o.Detail == p.Detail && p.Reason != cluster.NodeUnreachable // not merged, because each node has its own last contact time
 	})
 	if i < 0 {
 		h.Problems = append(h.Problems, p)
@@ -107,14 +109,16 @@ func (h *Health) add(p Problem) {
 	same.ReportedBy = slices.Concat(same.ReportedBy, p.ReportedBy)
 }
 
-// addReadinessReasons adds the obstacles to a failover and its risks, unless they are listed already.
+// addReadinessReasons adds the reasons that would block a failover or make it risky, unless they
+// are already listed as problems.
 func (h *Health) addReadinessReasons(st Status) {
 	if st.Readiness == nil || !st.HasRecord {
 		return
 	}
 	listed := slices.Clone(h.Problems)
 	for _, why := range st.Readiness.Reasons {
-		// Asynchronous replication is a choice of the operator, and would degrade the cluster forever.
+		// Asynchronous replication is not a problem, because the operator chose it. Listing it
+		// would mark the cluster as degraded forever.
 		if why.Reason != cluster.Asynchronous && !slices.ContainsFunc(listed, func(p Problem) bool { return p.Reason == why.Reason }) {
 			h.add(Problem{Reason: why.Reason, Severity: reasons.Warning, Nodes: nodeList(why.Node), Detail: why.Detail})
 		}
@@ -130,18 +134,19 @@ func nodeList(n cluster.NodeName) []cluster.NodeName {
 
 // IsServing reports whether a node is the primary and accepts clients in the current epoch.
 func (st Status) IsServing(n NodeStatus) bool {
-	isInEpoch := n.Serving == st.Epoch || n.Mode == cluster.ModeObserve && !n.ReadOnly // an observing agent opens no gate
+	isInEpoch := n.Serving == st.Epoch || n.Mode == cluster.ModeObserve && !n.ReadOnly // in observe mode, the agent never opens the firewall gate
 	return n.RuntimeRole == RolePrimary && isInEpoch && n.Server == cluster.ServerUp
 }
 
-// servingNode returns the node that accepts writes, or "" if none is known to.
+// servingNode returns the node that accepts writes, or "" if no node is known to accept writes.
 func (st Status) servingNode() cluster.NodeName {
 	if !st.HasRecord {
 		return st.observedServingNode()
 	}
 	n, _ := st.findNode(st.Primary)
 	isHandingOver := st.Phase == cluster.PhaseHandoff && n.RuntimeRole == RolePrimary && n.Server == cluster.ServerUp && !n.ReadOnly
-	// A primary stops serving when its lease expires, which is before its last report is outdated.
+	// Check the lease too. A primary stops serving when its lease expires, and at that time its
+	// last report still counts as current.
 	if (st.IsServing(n) || isHandingOver) && (!st.Lease.Overdue || n.Mode == cluster.ModeObserve) {
 		return n.Name
 	}
@@ -149,8 +154,8 @@ func (st Status) servingNode() cluster.NodeName {
 }
 
 // observedServingNode returns the node that accepts writes in a cluster that Baton does not manage
-// yet. The servers' own state decides, because Baton has no plan for some working topologies, such
-// as two primaries that replicate from each other.
+// yet. It uses the state of the servers, because the ObserveModePlan does not cover some working
+// topologies, such as two primaries that replicate from each other.
 func (st Status) observedServingNode() (serving cluster.NodeName) {
 	plan := st.ObservePlan
 	if st.Service {
@@ -163,7 +168,7 @@ func (st Status) observedServingNode() (serving cluster.NodeName) {
 		isObserved := st.Mode == cluster.ModeObserve || n.Mode == cluster.ModeObserve
 		isWritable := isObserved && n.RuntimeRole != RoleUnreachable && n.Server == cluster.ServerUp && !n.ReadOnly
 		source, _ := st.findNode(cluster.NodeName(n.Source))
-		isReplica := source.Name != "" && source.Source != string(n.Name) // also if the operator has left it writable
+		isReplica := source.Name != "" && source.Source != string(n.Name) // even if the operator has left the replica writable
 		if isWritable && plan != nil && n.Name == plan.Primary {
 			return n.Name
 		}
@@ -174,7 +179,7 @@ func (st Status) observedServingNode() (serving cluster.NodeName) {
 	return serving
 }
 
-// findOutage returns the reason why no node accepts writes, or false if one does.
+// findOutage returns the reason why no node accepts writes. It returns false if there is no outage.
 func (st Status) findOutage() (Problem, bool) {
 	isObserving := !st.HasRecord && st.Mode == cluster.ModeObserve
 	if n, _ := st.findNode(st.servingNode()); n.Name != "" && n.WriteError == "" || isObserving && st.ObservePlan == nil {
@@ -247,10 +252,10 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 		return append(all, Problem{Reason: reason, Severity: reasons.Warning, Nodes: nodeList(n.Name), Detail: detail, Since: since})
 	}
 	if m := st.maintenanceOf(n.Name); m != nil {
-		return warning(cluster.RejectedMaintenance, describeOperatorAction(m.By, m.Why), m.At) // other problems are expected
+		return warning(cluster.RejectedMaintenance, describeOperatorAction(m.By, m.Why), m.At) // other problems are expected during maintenance
 	}
 	if n.RuntimeRole == RoleUnreachable {
-		return warning(cluster.NodeUnreachable, "its agent does not respond", n.LastContact) // its last report is outdated
+		return warning(cluster.NodeUnreachable, "its agent does not respond", n.LastContact) // the node's last report is outdated
 	}
 
 	isExplained := false
@@ -259,10 +264,10 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 		p := Problem{Reason: c.Reason, Severity: entry.Severity, Nodes: nodeList(n.Name), ReportedBy: nodeList(n.Name), Detail: c.Detail, Since: c.Since}
 		switch {
 		case c.Reason == cluster.ReplicaBroken && !n.ApplierStopped && st.servingNode() == "":
-			continue // the receiver cannot connect to a failed primary, which is no fault of the replica
+			continue // Not the replica's fault: its I/O thread cannot connect to a failed primary.
 		case p.Severity == reasons.Normal:
 			p.Severity = reasons.Notice
-		case c.Reason == cluster.StoreDegraded: // every healthy node reports it
+		case c.Reason == cluster.StoreDegraded: // every healthy node reports a degraded store
 			p.Nodes = st.unreachableNodes()
 		case c.Reason == cluster.NodesNotLinked || c.Reason == cluster.ServingWithoutStore || c.Reason == cluster.NodesLost:
 			p.Nodes = nil

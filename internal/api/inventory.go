@@ -43,7 +43,7 @@ type ConfiguredAddresses struct {
 	PrimaryName      string                   // the primary's name in the DNS zone that the agents serve, if any
 }
 
-// inSite returns those of the given VIPs that are limited to a site.
+// inSite filters vips and returns the VIPs that are limited to the given site.
 func (c ConfiguredAddresses) inSite(vips []netip.Addr, site string) (all []string) {
 	for _, a := range vips {
 		if site != "" && c.Sites[a] == site {
@@ -63,8 +63,8 @@ func BuildInventory(s Snapshot) []Item {
 	return listItems(NewStatus(s), vipSites, s.Endpoints)
 }
 
-// InventoryOf is like BuildInventory, for a client that has a status. Of the endpoints other than
-// VIPs, it lists only those that a node reports.
+// InventoryOf is like BuildInventory, but uses a Status, which API clients have. It lists an
+// endpoint that is not a VIP only if a node reports that endpoint.
 func InventoryOf(st Status) []Item {
 	vipSites := map[string]string{}
 	for _, site := range st.Sites {

@@ -16,7 +16,8 @@ func (s Snapshot) lagOf(n cluster.NodeName) cluster.Lag {
 	return s.World.Lags[n]
 }
 
-// FormatLag prints a lag as one word, such as 0s, 12.3s or, for a lower bound, >1m5s.
+// FormatLag formats a replication lag without spaces, such as 0s or 12.3s. If atLeast is true, the
+// lag is a lower bound and is formatted like >1m5s.
 func FormatLag(lag time.Duration, atLeast bool) string {
 	unit := 100 * time.Millisecond
 	switch {

@@ -21,8 +21,9 @@ type LostReport struct {
 	// these transactions, and "possibly" otherwise. AckWhy gives the evidence.
 	Acknowledged string `json:"acknowledged"`
 	AckWhy       string `json:"ack_why,omitempty"`
-	// Comparison is the latest comparison of the rows with the primary. The first one runs soon
-	// after the transactions are found. It is nil if the primary could not be queried yet.
+	// Comparison is the latest comparison of the affected rows with the primary. The first
+	// comparison runs soon after the lost transactions are found. Comparison is nil if the primary
+	// could not be queried yet.
 	Comparison *RowComparison `json:"since,omitempty"`
 	// RewindBlocker is the reason why the lost transactions cannot be undone. It is empty if they
 	// can be undone.
@@ -30,8 +31,9 @@ type LostReport struct {
 	Findings      []string `json:"findings,omitempty"`
 }
 
-// RowComparison counts the affected rows by their state on the primary: as before the transactions
-// (Unchanged), as after them (Same), or in conflict (Changed).
+// RowComparison counts the rows that lost transactions changed, by their current state on the
+// primary. Unchanged rows have their value from before the transactions. Same rows have their value
+// from after the transactions. Changed rows conflict with both values.
 type RowComparison struct {
 	At          string           `json:"at"`
 	Primary     cluster.NodeName `json:"primary"`

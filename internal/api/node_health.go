@@ -28,13 +28,13 @@ type ReplicationState string
 const (
 	Replicating           ReplicationState = "replicating"
 	ReplicationLagging    ReplicationState = "lagging"    // The lag exceeds the configured delay by more than timing.handoff.
-	ReplicationConnecting ReplicationState = "connecting" // The receiver was started, but receives nothing.
+	ReplicationConnecting ReplicationState = "connecting" // The replication I/O thread was started, but receives nothing.
 	ReplicationStopped    ReplicationState = "stopped"
 	ReplicationBroken     ReplicationState = "broken" // Replication has stopped with an error.
 	ReplicationUnknown    ReplicationState = "unknown"
 )
 
-// nodeHealthOf returns a node's state. The status must have its health already.
+// nodeHealthOf returns a node's health. st.Health must already be set.
 func nodeHealthOf(s Snapshot, st Status, n NodeStatus) NodeHealth {
 	hasProblem := func(matches func(Problem) bool) bool {
 		return slices.ContainsFunc(st.Health.Problems, func(p Problem) bool { return slices.Contains(p.Nodes, n.Name) && matches(p) })

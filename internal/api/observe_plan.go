@@ -2,8 +2,8 @@ package api
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// ObserveModePlan describes what the agents would do if they were all active. A node in observe
-// mode reports the plan and executes nothing.
+// ObserveModePlan describes what the agents would do if they were all in active mode. A node in
+// observe mode reports the plan and executes nothing.
 type ObserveModePlan struct {
 	// Inferred is true if there is no cluster record and the topology was inferred from the
 	// servers: Primary accepts writes and Replicas replicate from it.
@@ -13,8 +13,9 @@ type ObserveModePlan struct {
 	// Bootstrap describes how active agents would create the first cluster record. It is nil if a
 	// cluster record exists.
 	Bootstrap *BootstrapPlan `json:"begin,omitempty"`
-	// Changes is true if active agents would change the cluster record now. Reason and Detail
-	// explain the change, or why there would be none despite a problem.
+	// Changes is true if agents in active mode would change the cluster record now. Reason and
+	// Detail explain the change. If there is a problem but no change, they explain why nothing
+	// would change.
 	Changes bool           `json:"changes"`
 	Reason  cluster.Reason `json:"reason,omitempty"`
 	Detail  string         `json:"detail,omitempty"`

@@ -20,7 +20,7 @@ const OutageEstimateSchema = 1
 type OutageEstimate struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
-	Service bool             `json:"service,omitempty"` // True in a service cluster.
+	Service bool             `json:"service,omitempty"` // True if the cluster manages a service instead of a database.
 	Node    cluster.NodeName `json:"node"`              // the node that produced this document
 	At      string           `json:"at"`                // The creation time of the document, in RFC 3339 format.
 	Epoch   cluster.Epoch    `json:"epoch"`
@@ -37,9 +37,9 @@ type OutageEstimate struct {
 	SiteTiming *SiteTiming `json:"site_timing,omitempty"`
 	// RecentSwitches are the latest completed failovers and switchovers, newest first.
 	RecentSwitches []SwitchSummary `json:"last,omitempty"`
-	// Hosts has the settings that were read from each node's host, and Notes their effect on a
-	// failover or switchover. TypicalBehavior describes devices and systems that cannot be
-	// inspected.
+	// Hosts has the settings that were read from each node's host. Notes explains how these
+	// settings affect a failover or switchover. TypicalBehavior describes devices and systems that
+	// Baton cannot inspect.
 	Hosts           []convergence.Host              `json:"hosts,omitempty"`
 	Notes           []convergence.Note              `json:"notes,omitempty"`
 	TypicalBehavior []convergence.DocumentedTimeout `json:"usual,omitempty"`
@@ -59,9 +59,9 @@ type OutageScenario struct {
 	Last *LastOutage `json:"last,omitempty"`
 }
 
-// Scenario names that other packages look up. ScenarioSwitchover is the only one that an operator
-// requests. Clients of other versions compare these names, so they must not change; DescribeScenario
-// has the text for display.
+// The names of the outage scenarios that other packages look up. ScenarioSwitchover is the only
+// scenario that an operator requests. The names must not change, because clients of other versions
+// compare them. DescribeScenario returns the text for display.
 const (
 	ScenarioSwitchover  = "a planned switch"
 	ScenarioHostLost    = "the host is gone, or cut off"
@@ -135,7 +135,7 @@ type EndpointSetting struct {
 	// CacheTTL is how long clients may cache the endpoint's previous target. Zero means no caching.
 	CacheTTL time.Duration
 	IsName   bool   // the endpoint is a DNS name
-	Hostname string // that DNS name
+	Hostname string // the DNS name, if IsName is true
 	Site     string // the only site in which the endpoint follows the primary, if any
 }
 
@@ -237,8 +237,9 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
 
-// failedHealthCheckScenario returns the phases of a failover after a failed health check of a service.
-// The history begins when the check has failed, so it does not show the time to detect that.
+// failedHealthCheckScenario returns the phases of a failover after a failed health check of a
+// service. The history does not include the failure detection time, because recording starts after
+// the check has failed.
 func failedHealthCheckScenario(check HealthCheckTiming, past []timeline.Switch, afterFencing []OutagePhase) OutageScenario {
 	detected := OutagePhase{Name: "detect the failure", Duration: new(timeline.Millis(check.DetectionTime())),
 		Source: fmt.Sprintf("at most: check %s, fall %d, every %s, timeout %s", check.Name, check.Fall, check.Every, check.Timeout)}
@@ -290,7 +291,7 @@ func phasesAfterFencing(set cluster.Settings, t DurationEstimate, past []timelin
 	})
 }
 
-// applicableOutagePhases removes the phases that a service does not have.
+// applicableOutagePhases removes the database-only phases if the cluster manages a service.
 func applicableOutagePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase {
 	return slices.DeleteFunc(phases, func(p OutagePhase) bool {
 		return set.Service && (p.Name == backlogPhaseName || p.Name == promotionPhaseName || p.Name == firstCommitPhaseName)
@@ -328,8 +329,9 @@ func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timelin
 // firstCommitPhaseName names the phase in which clients can connect, but no commit completes yet.
 const firstCommitPhaseName = "first commit"
 
-// firstCommitPhase estimates that phase from the given kind of primary change, or from the other
-// kind if the history has none of the first.
+// firstCommitPhase estimates how long clients wait for their first commit on the new primary. It
+// uses past primary changes of the given kind (failover or switchover). If the history has none, it
+// uses the kind in other.
 func firstCommitPhase(past []timeline.Switch, kind, other timeline.Kind) OutagePhase {
 	p := estimatePhaseFromHistory(firstCommitPhaseName, timeline.FirstCommitDuration(kind), past, "switches")
 	if p.Duration == nil {

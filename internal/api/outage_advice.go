@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Thresholds above which advice is given.
+// Thresholds above which Baton gives advice on how to shorten an outage.
 const (
 	fastProfileLease      = 750 * time.Millisecond // The lease duration of the timing profile "fast".
 	fastProfileHang       = time.Second
@@ -24,7 +24,7 @@ const (
 	defaultKeepaliveTimeout = 2*time.Hour + 675*time.Second
 )
 
-// Values of Advice.AppliesTo that belong to outage scenarios.
+// The values of Advice.AppliesTo that ShortensScenario maps to outage scenarios.
 const (
 	appliesToHostFailure  = "host failure"
 	appliesToIdleClients  = "idle clients of a lost host"
@@ -84,7 +84,8 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 	return a.suggestions
 }
 
-// recommendFastProfile says what the profile fast would save in a LAN.
+// recommendFastProfile adds advice on how much outage time the timing profile "fast" would save in
+// a LAN.
 func (a *advisor) recommendFastProfile(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
 		a.addAdvice(saves, appliesToHostFailure, "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)

@@ -62,8 +62,9 @@ func findLastOutage(whole durationFunc, past []timeline.Switch, parts []OutagePh
 	return l
 }
 
-// compareWithEstimate measures the phase in one failover or switchover and estimates it from the
-// earlier ones. The apply phase gets no estimate, because the backlog at that time is unknown.
+// compareWithEstimate returns the actual duration of the phase in the failover or switchover s,
+// with an estimate based on the earlier history. The relay log apply phase gets no estimate,
+// because the backlog at that time is unknown.
 func (p OutagePhase) compareWithEstimate(s timeline.Switch, earlier []timeline.Switch) PhaseComparison {
 	t := PhaseComparison{Name: p.Name}
 	if p.measureDuration == nil {

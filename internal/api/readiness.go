@@ -67,9 +67,9 @@ func failoverPlan(s Snapshot, force bool) SwitchPlan {
 	return plan
 }
 
-// lastPrimaryChangeSummary returns the summary of the latest failover or switchover. If that
-// operation is blocked, its history ends at its last event, so the reported outage is extended to
-// the time of the snapshot.
+// lastPrimaryChangeSummary returns the summary of the latest failover or switchover. The history of
+// a blocked operation ends at its last event, although the outage continues. In that case the
+// reported outage lasts until the time of the snapshot.
 func lastPrimaryChangeSummary(s Snapshot) *SwitchSummary {
 	if s.LastSwitch == nil || !s.LastSwitch.Ongoing {
 		return s.LastSwitch

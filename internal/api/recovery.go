@@ -13,14 +13,15 @@ import (
 type RecoveryRequest struct {
 	LostSite string             `json:"lost_site,omitempty"`
 	Lost     []cluster.NodeName `json:"lost,omitempty"`
-	// Confirm must repeat the site, or the names separated by commas. A dry run does not need it.
+	// Confirm must repeat LostSite, or the node names in Lost separated by commas. A dry run needs
+	// no confirmation.
 	Confirm string `json:"confirm,omitempty"`
 	// DryRun only returns the plan, or the progress of a recovery that has started.
 	DryRun bool   `json:"dry_run,omitempty"`
 	Why    string `json:"why,omitempty"`
 }
 
-// Confirmation returns the text that confirms the request.
+// Confirmation returns the text that the Confirm field must contain.
 func (q RecoveryRequest) Confirmation() string {
 	if q.LostSite != "" {
 		return q.LostSite
@@ -44,14 +45,15 @@ type Recovery struct {
 	State     RecoveryState      `json:"state"`
 	Lost      []cluster.NodeName `json:"lost"`
 	Survivors []cluster.NodeName `json:"survivors"`
-	// Generation is the generation of the recovered cluster. Its epochs are above those of all
-	// earlier generations.
+	// Generation is the generation number of the recovered cluster. The epochs of a generation are
+	// higher than the epochs of all earlier generations.
 	Generation cluster.Generation `json:"generation"`
 	// Refusals are the reasons why the recovery cannot start.
 	Refusals []string `json:"refusals,omitempty"`
 	// SilenceMS is the time since any surviving node last heard from a lost node.
 	SilenceMS int64 `json:"silence_ms,omitempty"`
-	// Data describes which writes may be lost. It is absent for a service, and after the start.
+	// Data describes which writes may be lost. It is absent in a service cluster, and after the
+	// recovery has started.
 	Data *RecoveryData `json:"data,omitempty"`
 	// Consequences describes the recovered cluster.
 	Consequences []string `json:"consequences,omitempty"`
@@ -65,13 +67,15 @@ type Recovery struct {
 // RecoveryData is what the surviving nodes know about possible data loss.
 type RecoveryData struct {
 	// HasAcknowledgedWrites is true if the surviving nodes have every write that was acknowledged
-	// before they lost contact. Writes that the lost nodes accepted later exist only there.
+	// before they lost contact with the lost nodes. Later writes exist only on the lost nodes that
+	// accepted them.
 	HasAcknowledgedWrites bool `json:"has_acknowledged_writes"`
 	// Position is the GTID set that the surviving nodes have together.
 	Position string `json:"position"`
-	// Missing is the GTID set that the old primary is known to have had in addition.
+	// Missing is the GTID set that the old primary is known to have had and that the surviving
+	// nodes lack.
 	Missing string `json:"missing,omitempty"`
-	// Findings explains the other fields.
+	// Findings explains the other fields of RecoveryData in plain text.
 	Findings []string `json:"findings"`
 }
 

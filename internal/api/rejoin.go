@@ -5,7 +5,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// RejoinInspection is the result of inspecting the hosts of a reclone.
+// RejoinInspection is the result of inspecting the hosts before a reclone, which replaces a node's
+// data with a copy from a donor node.
 type RejoinInspection struct {
 	DataDir    string `json:"data_dir,omitempty"` // the data directory that is replaced
 	DonorBytes int64  `json:"bytes,omitempty"`    // approximate size of the donor's data
@@ -27,7 +28,8 @@ type RejoinPlan struct {
 type RejoinStatus struct {
 	cluster.Rejoin
 	Progress string `json:"progress,omitempty"`
-	// CopiedBytes and TotalBytes are set while a reclone copies. The total is an estimate.
+	// CopiedBytes and TotalBytes are set while a reclone copies the donor's data. TotalBytes is an
+	// estimate.
 	CopiedBytes int64 `json:"copied_bytes,omitempty"`
 	TotalBytes  int64 `json:"total_bytes,omitempty"`
 }

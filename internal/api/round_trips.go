@@ -11,13 +11,14 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// RemoteAck is the cost of waiting for an acknowledgement from another site.
+// RemoteAck describes the latency that a commit gains by waiting for a semi-sync acknowledgement
+// from another site.
 type RemoteAck struct {
 	// Node is the replica whose acknowledgement normally completes a commit, and Site is its site.
 	Node cluster.NodeName `json:"node"`
 	Site string           `json:"site"`
-	// RoundTrip is the round trip from the primary to that replica. Every commit takes at least this
-	// much longer.
+	// RoundTrip is the round-trip time from the primary to Node. It is the minimum latency that is
+	// added to every commit.
 	RoundTrip timeline.Millis `json:"round_trip_ms"`
 }
 
@@ -26,8 +27,9 @@ func (a RemoteAck) String() string {
 		timeline.FormatDuration(a.RoundTrip.Duration()), a.Node, cmp.Or(a.Site, "-"))
 }
 
-// remoteAck returns the cost of cross-site acknowledgement, or nil if commits do not wait for
-// another site or the round trip is unknown.
+// remoteAck returns the commit latency caused by waiting for a semi-sync acknowledgement from
+// another site. It returns nil if commits do not wait for another site or the round-trip time is
+// unknown.
 func remoteAck(s Snapshot) *RemoteAck {
 	q := s.Record.CurrentAckQuorum()
 	if !s.Record.HasPrimary() || q.K == 0 || len(q.Members) < q.K {
@@ -49,8 +51,8 @@ func remoteAck(s Snapshot) *RemoteAck {
 	return &members[q.K-1]
 }
 
-// roundTripBetween returns the round trip between two nodes in different sites. An agent of an
-// earlier version measures none, so the other node's measurement counts too.
+// roundTripBetween returns the round-trip time between two nodes in different sites. It uses the
+// measurement of either node, because older agents do not measure round trips.
 func (s Snapshot) roundTripBetween(a, b cluster.NodeName) (time.Duration, bool) {
 	roundTrip := cmp.Or(s.Facts[a].Value.RoundTrips[b], s.Facts[b].Value.RoundTrips[a])
 	return roundTrip, roundTrip > 0
@@ -75,11 +77,13 @@ func (s Snapshot) longestRoundTrip(from, to []cluster.NodeName) *timeline.Millis
 type SiteLink struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// RoundTrip is the longest round trip between their nodes. It is absent if none was measured.
+	// RoundTrip is the longest round-trip time between the nodes of the two sites. It is absent if
+	// none was measured.
 	RoundTrip *timeline.Millis `json:"round_trip_ms,omitempty"`
 }
 
-// SiteTiming describes the round trips between the sites and their consequences.
+// SiteTiming describes the round-trip times between the sites and their effect on commit latency
+// and on the timing settings.
 type SiteTiming struct {
 	Links []SiteLink `json:"links"`
 	// RemoteAck is absent if commits do not wait for another site.
@@ -87,8 +91,8 @@ type SiteTiming struct {
 	// Profile and Lease are the current settings.
 	Profile config.Profile  `json:"profile"`
 	Lease   timeline.Millis `json:"lease_ms"`
-	// Recommended describes the fastest timing that tolerates the round trips. It is empty while a
-	// round trip is unknown.
+	// Recommended describes the fastest timing settings that tolerate the measured round-trip
+	// times. It is empty while a round-trip time is unknown.
 	Recommended string `json:"recommended,omitempty"`
 
 	advice config.TimingAdvice

@@ -15,12 +15,13 @@ const (
 	SeriesLength   = time.Hour
 )
 
-// maxSeriesMarks limits the memory of a cluster that changes its primary constantly.
+// maxSeriesMarks is the maximum number of primary changes in a Series. It limits memory use if the
+// primary changes constantly.
 const maxSeriesMarks = 360
 
 // Series is the response of GET /v1/series: the load of the cluster in the last hour.
 type Series struct {
-	At              time.Time    `json:"at"` // The time of the node's newest state.
+	At              time.Time    `json:"at"` // The time of the agent's latest snapshot.
 	IntervalSeconds int          `json:"interval_s"`
 	Samples         []Sample     `json:"samples"`  // oldest first
 	Switches        []SeriesMark `json:"switches"` // oldest first
@@ -38,7 +39,7 @@ type Sample struct {
 	LagSeconds map[cluster.NodeName]float64 `json:"lag_s,omitempty"`
 }
 
-// SeriesMark is a change of the primary.
+// SeriesMark marks a failover or switchover in a Series.
 type SeriesMark struct {
 	At      time.Time        `json:"at"`
 	Epoch   cluster.Epoch    `json:"epoch"`
@@ -47,17 +48,18 @@ type SeriesMark struct {
 	Planned bool             `json:"planned,omitempty"` // True for a switchover.
 }
 
-// SeriesRecorder derives a Series from an agent's snapshots, so that it needs no query of a server.
-// The zero value is ready to use. It is not safe for concurrent use.
+// SeriesRecorder builds a Series (the cluster's load over time) from an agent's snapshots, without
+// querying a database server. The zero value is ready to use. It is not safe for concurrent use.
 type SeriesRecorder struct {
-	// now and the times of all entries are on a timeline that follows the monotonic clock, so that
-	// a jump of the wall clock neither reorders nor expires entries. wall is the wall clock at now.
+	// now and the times of all samples and marks follow the monotonic clock. A jump of the wall
+	// clock therefore neither reorders nor expires them. wall is the wall clock time that
+	// corresponds to now.
 	now, wall time.Time
 	samples   []Sample
 	marks     []SeriesMark
 
 	primary    cluster.NodeName // the last primary that the cluster record has named
-	position   gtid.Set         // the primary's position in the last sample in which it was known
+	position   gtid.Set         // the primary's last known GTID set in a sample
 	positionAt time.Time
 }
 
@@ -118,8 +120,8 @@ func (r *SeriesRecorder) Series() Series {
 	return recorded.shiftedTo(r.wall.UTC())
 }
 
-// Prepend adds the entries of another node's current series that are older than the first sample
-// of this node. It fills the gap after a restart of the agent.
+// Prepend fills the gap in the series after a restart of the agent. other is the current series of
+// another node. Prepend copies the entries that are older than this node's first sample.
 func (r *SeriesRecorder) Prepend(other Series) {
 	if len(r.samples) == 0 {
 		return

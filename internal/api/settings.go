@@ -55,7 +55,7 @@ type SettingsPlan struct {
 	// changes.
 	Version int              `json:"version"`
 	Nodes   []SettingsEffect `json:"nodes"`
-	Service bool             `json:"service,omitempty"` // True in a service cluster.
+	Service bool             `json:"service,omitempty"` // True if the cluster manages a service instead of a database.
 }
 
 // SettingsEffect is the effect of a settings change on one node.

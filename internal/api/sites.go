@@ -65,7 +65,7 @@ func (c *Client) StatusWithLoss(ctx context.Context, nodes []cluster.NodeName) (
 	return get[Status](ctx, c, "/v1/status?"+url.Values{"lost": {strings.ReplaceAll(JoinNames(nodes), ", ", ",")}}.Encode())
 }
 
-// DescribeLoss returns a loss forecast in one line, without its reasons.
+// DescribeLoss formats the predicted result of losing some nodes as one line, without the reasons.
 func DescribeLoss(f cluster.LossForecast, service bool) string {
 	terms := cluster.TerminologyFor(service)
 	var text string

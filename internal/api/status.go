@@ -29,7 +29,7 @@ type Status struct {
 	Mode    cluster.Mode     `json:"mode"`
 	At      string           `json:"at"` // The creation time of the document, in RFC 3339 format.
 
-	// Health is the verdict on the cluster. Agents of earlier versions do not report it.
+	// Health is the overall state of the cluster and its problems. Older agents do not report it.
 	Health Health `json:"health,omitzero"`
 
 	HasRecord bool             `json:"known"` // True if a cluster record exists in the store.
@@ -62,7 +62,7 @@ type Status struct {
 	// Sites lists the sites in order of preference, each with the effect of its loss. It is empty if
 	// all nodes are in one site.
 	Sites []SiteStatus `json:"sites,omitempty"`
-	// IfLost is the effect of losing the nodes that the request named in the parameter lost.
+	// IfLost is the predicted effect of losing the nodes that the query parameter "lost" names.
 	IfLost *cluster.LossForecast `json:"if_lost,omitempty"`
 	// WriterVIPs and ReaderVIPs are the configured VIPs, whether or not a node has bound them.
 	WriterVIPs []string `json:"writer_vips,omitempty"`
@@ -79,9 +79,9 @@ type Status struct {
 	Requests   []cluster.Request `json:"requests,omitempty"`
 	Preview    *SwitchPreview    `json:"preview,omitempty"`
 	LastSwitch *SwitchSummary    `json:"last_switch,omitempty"`
-	// Applying is set while a promotion waits for an applier.
+	// Applying is set while a promotion waits for a relay log to be applied.
 	Applying *ApplyProgress `json:"applying,omitempty"`
-	// ObservePlan describes, in observe mode, what active agents would do.
+	// ObservePlan is set in observe mode. It describes what the agents would do in active mode.
 	ObservePlan *ObserveModePlan `json:"would,omitempty"`
 }
 
@@ -102,7 +102,8 @@ type AckStatus struct {
 	K          int                `json:"k"`
 	Members    []cluster.NodeName `json:"members,omitempty"`
 	Joining    cluster.NodeName   `json:"joining,omitempty"`
-	// Remote is the cost of waiting for another site. It is absent if commits do not wait for one.
+	// Remote is the commit latency caused by waiting for another site. It is absent if commits do
+	// not wait for another site.
 	Remote *RemoteAck `json:"remote,omitempty"`
 }
 
@@ -176,14 +177,14 @@ type NodeStatus struct {
 	// DelaySeconds is the configured delay of a delayed replica.
 	DelaySeconds int `json:"delay_s,omitempty"`
 
-	Acks      bool          `json:"acks,omitempty"` // the node is in the ack set
+	Acks      bool          `json:"acks,omitempty"` // the node is one of the replicas that commits wait for (the ack set)
 	Gate      string        `json:"gate,omitempty"`
 	Serving   cluster.Epoch `json:"serving,omitempty"`
 	Fenced    cluster.Epoch `json:"fenced,omitempty"`
 	Addresses []string      `json:"addresses,omitempty"`
 	Readers   []string      `json:"readers,omitempty"` // reader VIPs on this node
 
-	// Kernel is absent if the node's agent has never reported, or is of an earlier version.
+	// Kernel is absent if the node's agent has never reported, or is too old to report its kernel.
 	Kernel cluster.Kernel `json:"kernel,omitzero"`
 
 	// LastContact is when the node's agent last reported, in RFC 3339 format. It is absent if unknown.
@@ -224,7 +225,7 @@ func NewStatus(s Snapshot) Status {
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
-		st.Detail = st.Terminology().Text("this cluster's first primary") // The cluster record's detail describes the state before the bootstrap.
+		st.Detail = st.Terminology().Text("this cluster's first primary") // Replace the record's detail, which describes the state before bootstrap.
 	}
 	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict

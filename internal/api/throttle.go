@@ -10,8 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DefaultThrottleLagLimit returns the throttle check's limit for callers that give none. Lag is sampled
-// once per heartbeat, so a lower limit would react to single samples.
+// DefaultThrottleLagLimit returns the replication lag limit that the throttle check uses if the
+// caller gives no limit. Lag is sampled once per heartbeat, so a lower limit would react to single
+// samples.
 func DefaultThrottleLagLimit(s cluster.Settings) time.Duration {
 	return max(2*time.Second, 2*s.HeartbeatInterval)
 }
@@ -67,8 +68,9 @@ func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration)
 		FormatLag(lag.Time, false), worst, limit)}
 }
 
-// whyIgnoredByThrottleCheck returns why the throttle check ignores a replica's lag, or "" if the lag
-// counts. failed is true if the cause is a fault and not the operator's choice.
+// whyIgnoredByThrottleCheck returns why the throttle check ignores a replica's lag, or "" if the
+// check uses that lag. failed is true if the replica is ignored because of a fault, and false if
+// the operator chose its state.
 func whyIgnoredByThrottleCheck(s Snapshot, n cluster.NodeName) (why string, failed bool) {
 	seen, known := s.Facts[n]
 	f := seen.Value

@@ -15,8 +15,8 @@ type WebUI struct {
 	URL string `json:"url,omitempty"`
 	// Nodes has the address of each node that has a listener.
 	Nodes map[cluster.NodeName]string `json:"nodes,omitempty"`
-	// CAFile is the path of the CA certificate that the browser must trust. It is empty if the
-	// listener has a certificate of its own.
+	// CAFile is the path of the CA certificate that the browser must trust. It is empty if a
+	// separate certificate is configured for the HTTP listener.
 	CAFile string `json:"ca_file,omitempty"`
 	// ConfigFile is the path of the responding node's configuration.
 	ConfigFile string `json:"config_file,omitempty"`
