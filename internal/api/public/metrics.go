@@ -263,7 +263,7 @@ func collectReadiness(emit emitFunc, r cluster.Readiness) {
 	if r.Winner != "" {
 		emit("baton_failover_winner", 1, string(r.Winner))
 	}
-	seen := map[cluster.Reason]bool{} // Several nodes may have the same reason, which must be exported once.
+	seen := map[cluster.Reason]bool{} // Export each reason only once, even if several nodes have it.
 	for _, why := range r.Reasons {
 		if !seen[why.Reason] {
 			seen[why.Reason] = true

@@ -27,7 +27,7 @@ func newMuxListener(l net.Listener, tlsConfig *tls.Config) *muxListener {
 	return &muxListener{Listener: l, tlsConfig: tlsConfig, acceptedConns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// Accept implements net.Listener. A client that sends nothing does not block it.
+// Accept implements net.Listener. A client that connects but sends nothing does not block Accept.
 func (e *muxListener) Accept() (net.Conn, error) {
 	e.startOnce.Do(func() { go e.acceptLoop() })
 	select {

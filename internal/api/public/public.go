@@ -51,19 +51,21 @@ type HostObservation struct {
 	MaxAge time.Duration // age after which the observation is stale
 	Node   cluster.NodeName
 	Epoch  cluster.Epoch
-	// Service is true in a service cluster.
+	// Service is true if the cluster manages a service instead of a database.
 	Service bool
-	// NotPrimary and NotReplica explain why writers or readers must not be routed here. Each is
-	// empty if they may be. Unhealthy describes what is wrong with this node.
+	// NotPrimary is the reason why writers must not be routed to this node, or empty if writers are
+	// allowed. NotReplica is the same for readers. Unhealthy describes what is wrong with this
+	// node.
 	NotPrimary, NotReplica, Unhealthy string
 	// AppliedAt is the time up to which this server has applied the primary's transactions: At
 	// minus the replication lag (node.LagForReadRouting). It is 0 if the lag is unknown.
 	AppliedAt cluster.Instant
-	// Interval is the longest regular time until the next observation.
+	// Interval is the longest expected time until the next observation.
 	Interval time.Duration
 }
 
-// lag returns this server's lag at the time now. It grows while the next observation is overdue.
+// lag returns this server's replication lag at the time now. The result grows while the next
+// observation is overdue.
 func (o *HostObservation) lag(now cluster.Instant) time.Duration {
 	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }
@@ -96,7 +98,7 @@ type handler struct {
 	source        StatusSource
 	now           func() cluster.Instant
 	metrics       http.Handler
-	documentSlots chan struct{} // semaphore that limits concurrent document requests
+	documentSlots chan struct{} // semaphore for requests to /cluster, /history and /metrics
 
 	// These HTTP header values are allocated once and reused in all responses.
 	textContentType, jsonContentType, noStoreHeader, allowedMethods []string
@@ -141,8 +143,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// checkPrimary reports whether this node may receive writes. It evaluates the lease at the current
-// time; the main loop's observation can only make the check fail.
+// checkPrimary reports whether this node may receive writes. It checks the lease against the
+// current time. The main loop's latest observation can make the check fail, but is never enough to
+// make it pass.
 func (h *handler) checkPrimary() checkResult {
 	obs := h.source.LastObservation()
 	if obs == nil {
@@ -225,7 +228,7 @@ func parseLagLimit(u *url.URL) (time.Duration, error) {
 			return 0, fmt.Errorf("unknown parameter %s; use %s?lag=10s", strconv.Quote(name), u.Path)
 		}
 	}
-	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // For compatibility, /replica accepts several values and uses the first.
+	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // For compatibility, /replica accepts several lag limits and uses the first.
 		return 0, fmt.Errorf("the parameter lag is given %d times; give it once", n)
 	}
 

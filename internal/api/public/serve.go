@@ -19,7 +19,7 @@ const (
 	readTimeout    = 5 * time.Second
 	writeTimeout   = 10 * time.Second
 	idleTimeout    = 30 * time.Second
-	maxHeaderBytes = 12 << 10 // The limit leaves room for cookies of other sites on the host; net/http adds 4 kB.
+	maxHeaderBytes = 12 << 10 // Leaves room for cookies of other web apps on the host. net/http adds 4 kB.
 
 	maxConns          = 256 // The maximum number of concurrent connections.
 	maxLongLivedConns = 256 // The maximum number of additional connections for open web UI pages.
@@ -149,7 +149,7 @@ func (c *limitListener) releaseConnSlot(g *limitedConn) {
 	g.class = connClosed
 }
 
-// connClass is the quota in which a connection is counted.
+// connClass identifies the connection limit that a connection counts toward.
 type connClass int
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// LoadServerTLS returns the TLS configuration of a listener. With a CA, it requires client
-// certificates.
+// LoadServerTLS returns the TLS configuration of a listener. If files.CA is set, the configuration
+// requires client certificates.
 func LoadServerTLS(files config.TLS) (*tls.Config, error) {
 	c := &reloadingCertificate{files: files}
 	if _, err := c.get(nil); err != nil {
