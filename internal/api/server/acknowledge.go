@@ -53,8 +53,8 @@ func (s *Server) acknowledgeCondition(w http.ResponseWriter, r *http.Request) er
 	return writeJSON(w, http.StatusOK, t)
 }
 
-// Acknowledgements lists the acknowledged conditions and deletes the acknowledgements of conditions
-// that have ended.
+// Acknowledgements lists the conditions (problems reported by nodes) that operators have
+// acknowledged. It also deletes the acknowledgements of conditions that have ended.
 func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, error) {
 	all := []api.Acknowledgement{}
 	snap, ok := s.Live.Snapshot()
@@ -71,7 +71,7 @@ func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, e
 		case json.Unmarshal(value, &t) != nil || acknowledgementKey(t) != name:
 		case hasCondition(snap, t.Reason, t.Node):
 			all = append(all, t)
-		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node has reported, and the condition has ended
+		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node's latest report no longer has the condition
 			if err := s.Notes.DeleteDocument(ctx, acknowledgementStoreKind, name); err != nil {
 				s.Log.DebugContext(ctx, "failed to delete an obsolete acknowledgement", "name", name, "err", err)
 			}

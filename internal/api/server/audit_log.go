@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// auditWriteTimeout limits the time to write an audit log entry to the store. An unavailable store
-// does not block the action, because this node's log also records it.
+// auditWriteTimeout limits the time to write an audit log entry to the store. If the store is
+// unavailable, the action still runs, because this node's own log also records the action.
 const auditWriteTimeout = time.Second
 
 // auditActionStart records the start of an action in the audit log.
@@ -43,7 +43,7 @@ func (s *Server) auditActionResult(ctx context.Context, a auth.Action, err error
 }
 
 func (s *Server) writeAuditEntry(ctx context.Context, a auth.Action) {
-	// The caller may disconnect before the entry is written.
+	// Write the entry even if the caller disconnects first.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditWriteTimeout)
 	defer cancel()
 	if err := auth.RecordAction(ctx, s.Notes, a); err != nil {

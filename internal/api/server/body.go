@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// decodeBody reads one JSON document of at most limit bytes into v. example is a valid body, for the
-// hint of an error.
+// decodeBody reads one JSON document of at most limit bytes into v. example is a valid request
+// body, which is shown in the hint if decoding fails.
 func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, v any, example string) error {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit))
 	d.DisallowUnknownFields()
@@ -33,8 +33,8 @@ func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, v any, exam
 	return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err), Hint: "send for example " + example}
 }
 
-// validateWhy limits the reason that an operator gives, because it is copied into the cluster record,
-// the audit log and notifications.
+// validateWhy checks the length of the reason that an operator gives. The length is limited because
+// the reason is copied into the cluster record, the audit log and notifications.
 func validateWhy(why string) error {
 	if n := utf8.RuneCountInString(why); n > api.MaxWhyLength {
 		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf(`"why" has %d characters, but the limit is %d`, n, api.MaxWhyLength),

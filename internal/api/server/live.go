@@ -78,14 +78,15 @@ func (l *LiveState) Snapshot() (api.Snapshot, bool) {
 	return l.current, l.hasSnapshot
 }
 
-// Series returns the load of the cluster in the last hour.
+// Series returns time series of the cluster's load in the last hour.
 func (l *LiveState) Series() api.Series {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.series.Series()
 }
 
-// PrependSeries adds the part of another node's series that is older than this node's.
+// PrependSeries extends this node's load time series with the older samples from another node's
+// series.
 func (l *LiveState) PrependSeries(other api.Series) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,8 +94,8 @@ func (l *LiveState) PrependSeries(other api.Series) {
 }
 
 // EventsSince returns the events after the given sequence number, and a channel that is closed when
-// more events arrive. A number that this agent has not issued (because it restarted) returns all
-// events. Dropped events appear as a gap in Seq.
+// more events arrive. If the number is higher than any that this agent has issued (the agent has
+// restarted), EventsSince returns all events. Dropped events appear as a gap in Seq.
 func (l *LiveState) EventsSince(after uint64) ([]api.Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,9 +126,9 @@ func eventsBetweenSnapshots(a, b api.Snapshot) []api.Event {
 	return events
 }
 
-// reportableConditions returns the conditions of a node that should be reported. A node in
-// maintenance has none. A condition that persists after the maintenance is reported as beginning at
-// that time.
+// reportableConditions returns the conditions of a node that should be reported as events. It
+// returns none for a node in maintenance. A condition that outlasts the maintenance is therefore
+// reported as beginning when the maintenance ends.
 func reportableConditions(s api.Snapshot, n cluster.NodeName) []cluster.Condition {
 	if s.Record.MaintenanceOf(n) != nil {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// inviteTimeout limits a membership change. etcd refuses the change for 5 s after a member has
-// joined or left, and indefinitely without a quorum.
+// inviteTimeout is the timeout for an etcd membership change. etcd refuses a change for 5 s after a
+// member has joined or left, and for as long as it has no quorum.
 const inviteTimeout = 15 * time.Second
 
 func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {

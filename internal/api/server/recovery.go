@@ -10,8 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Recoverer recovers a cluster from the loss of a majority, and brings the lost nodes back. It
-// writes its own audit log entries, because the old store accepts none.
+// Recoverer recovers a cluster that has lost a majority of its nodes, and readmits the lost nodes.
+// It writes its own audit log entries, because the store that has lost its quorum accepts no
+// writes.
 type Recoverer interface {
 	// Recover plans or starts a recovery, or returns the progress of one that has started.
 	Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error)

@@ -19,7 +19,7 @@ type handler = func(http.ResponseWriter, *http.Request) error
 // Route describes one operation of the API.
 type Route struct {
 	Method, Path string
-	// MinRole is the minimum role for the route. An individual request may need more; see
+	// MinRole is the minimum role for the route. An individual request may need a higher role; see
 	// requiredRole.
 	MinRole      auth.Role
 	Summary      string       // A one-line description of the route.
@@ -73,7 +73,8 @@ func actionRoute[In, Out any](method, path string, minRole auth.Role, summary st
 // withAuditName returns the route with the given name for the audit log.
 func (r Route) withAuditName(name string) Route { r.AuditName = name; return r }
 
-// databaseOnly returns the route marked as refused in a service cluster.
+// databaseOnly returns a copy of the route that only database clusters serve. A service cluster
+// refuses it.
 func (r Route) databaseOnly() Route { r.DatabaseOnly = true; return r }
 
 // Routes returns all routes of the API.

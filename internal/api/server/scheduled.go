@@ -22,8 +22,8 @@ const (
 	maxScheduleAhead = 366 * 24 * time.Hour
 	// schedulePollInterval is how often the primary's agent reads the scheduled requests.
 	schedulePollInterval = 10 * time.Second
-	// maxScheduleDelay is how late a scheduled request may still be submitted. A later execution
-	// would surprise the operator.
+	// maxScheduleDelay is the longest delay after its due time at which a scheduled request is
+	// still submitted. A later execution would surprise the operator.
 	maxScheduleDelay = 5 * time.Minute
 )
 
@@ -112,8 +112,8 @@ func (s *Server) cancelRequestsOfToken(r *http.Request, token string) ([]api.Sch
 }
 
 // runScheduler submits scheduled requests when they are due, until ctx is canceled. Only the
-// primary's agent does this. It deletes a request before it submits it, so that an interruption
-// cannot cause a second execution.
+// primary's agent submits them. Each request is deleted from the schedule before it is submitted,
+// so that an interruption cannot make it run twice.
 func (s *Server) runScheduler(ctx context.Context) {
 	for {
 		pause := schedulePollInterval
@@ -144,7 +144,7 @@ func (s *Server) submitDueRequests(ctx context.Context, snap api.Snapshot) time.
 			return left
 		}
 		if s.Notes.DeleteDocumentIfPresent(ctx, scheduledRequestStoreKind, p.ID) != nil {
-			return schedulePollInterval // Another agent has claimed the request, or the next poll will retry.
+			return schedulePollInterval // Another agent took the request, or the deletion failed. Poll again later.
 		}
 		s.submitScheduledRequest(ctx, snap, p, s.Now().Sub(at))
 	}

@@ -70,8 +70,8 @@ func (s *Server) settingsVersions(ctx context.Context) ([]api.SettingsVersion, e
 	return versions, err
 }
 
-// redactSettings redacts credentials that were written into the settings. An administrator gets the
-// exact text, in order to edit it.
+// redactSettings hides credentials in the settings text from all roles except administrator. An
+// administrator needs the exact text in order to edit it.
 func redactSettings(v api.SettingsVersion, role auth.Role) api.SettingsVersion {
 	if role.Allows(auth.Administrator) {
 		return v

@@ -60,8 +60,9 @@ func Listen(path string) (net.Listener, error) {
 	return &socketListener{Listener: l, path: path, fileInfo: info}, nil
 }
 
-// grantGroupAccess gives the viewer group access to the socket, if the group exists. It also gives
-// the group access to the socket's final directory if only root can enter that directory.
+// grantGroupAccess gives the viewer group access to the socket, if the group exists. dir is the
+// directory into which the socket will be moved. If only root can enter dir, the group also gets
+// access to dir.
 func grantGroupAccess(socket, dir string) error {
 	g, err := user.LookupGroup(api.ViewerGroup)
 	if err != nil || os.Geteuid() != 0 {

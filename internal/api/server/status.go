@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// handleStatus responds with the cluster's status. With the parameter lost, it adds the forecast
-// for the loss of those nodes.
+// handleStatus responds with the cluster's status. If the query parameter "lost" lists nodes, the
+// status includes the predicted effect of losing them.
 func (s *Server) handleStatus(w http.ResponseWriter, r *http.Request) error {
 	snap, err := s.snapshot()
 	if err != nil {

@@ -36,8 +36,8 @@ func (s *Server) handleRequestState(w http.ResponseWriter, r *http.Request) erro
 	return writeJSON(w, http.StatusOK, state)
 }
 
-// deleteRefusedRequest deletes a refused request, which stays in the store until it has been read.
-// If the deletion fails, the next reader retries.
+// deleteRefusedRequest deletes a refused request from the store, where it is kept until a client
+// has read the refusal. If the deletion fails, the next read of the request retries it.
 func (s *Server) deleteRefusedRequest(ctx context.Context, id string) {
 	if err := s.Agent.DeleteRequest(ctx, id); err != nil {
 		s.Log.DebugContext(ctx, "failed to delete a refused request", "id", id, "err", err)

@@ -69,7 +69,7 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusAccepted, state)
 }
 
-// checkEpoch refuses a request that the operator made for another epoch than the current one.
+// checkEpoch refuses a request whose epoch differs from the cluster's current epoch.
 func checkEpoch(q cluster.Request, r cluster.Record) error {
 	if q.Epoch == r.Epoch {
 		return nil

@@ -36,7 +36,7 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeBody(w, r, api.MaxBody, &req, `{"name": "ci", "role": "operator", "lasts": "2160h"}`); err != nil {
 		return err
 	}
-	// The values are not validated yet, so their length is limited.
+	// Limit the length of the values, because they are not validated yet.
 	what := fmt.Sprintf("create the token %.64s with the role %.16s", req.Name, req.Role)
 	if req.ValidFor != "" {
 		what += fmt.Sprintf(", valid for %.32s", req.ValidFor)

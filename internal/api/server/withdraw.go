@@ -44,9 +44,9 @@ func (s *Server) cancelSwitchover(w http.ResponseWriter, r *http.Request) error 
 	return writeJSON(w, http.StatusOK, s.Live.markRequestCancelled(q))
 }
 
-// awaitSwitchoverCancelled waits until the switchover request is no longer pending and the primary has
-// stopped waiting for the candidate to catch up. The wait is needed because the primary can begin
-// the switchover before it sees the withdrawal.
+// awaitSwitchoverCancelled waits until the switchover request is no longer pending and the primary
+// has stopped waiting for the candidate to catch up. The wait is needed because the primary can
+// begin the switchover before it sees the cancellation.
 func (s *Server) awaitSwitchoverCancelled(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
@@ -73,9 +73,9 @@ func (l *LiveState) submittedRequest(id string) cluster.Request {
 	return l.trackRequest(cluster.Request{ID: id}).request
 }
 
-// markRequestCancelled returns the state of a withdrawn request. It marks the request as refused if it is
-// still pending, which happens when another node read and deleted the refusal before this node saw
-// it.
+// markRequestCancelled returns the state of a canceled request. If the request is still pending on
+// this node, it is marked as refused. This happens when another node read and deleted the refused
+// request before this node saw the refusal.
 func (l *LiveState) markRequestCancelled(q cluster.Request) api.RequestState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
