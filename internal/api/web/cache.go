@@ -9,7 +9,8 @@ import (
 const (
 	cacheTTL         = 5 * time.Second
 	cacheLoadTimeout = 3 * time.Second
-	// firstLoadWait is how long a page waits for a cache's first value before it is rendered without.
+	// firstLoadWait is how long a page waits for a cache to load its first value. After that, the
+	// page is rendered without the value.
 	firstLoadWait = 100 * time.Millisecond
 )
 
@@ -47,7 +48,8 @@ func (c *backgroundCache[T]) refresh(now time.Time, load func(context.Context) (
 	<-done
 }
 
-// startLoad requires c.mu. If the load fails, the previous value remains.
+// startLoad starts to load a new value in the background. The caller must hold c.mu. If the load
+// fails, the cache keeps the previous value.
 func (c *backgroundCache[T]) startLoad(now time.Time, load func(context.Context) (T, error)) <-chan struct{} {
 	c.startedAt, c.loads = now, c.loads+1
 	number, done := c.loads, make(chan struct{})

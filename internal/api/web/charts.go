@@ -21,7 +21,7 @@ const (
 	// The size of the SVG view box in charts.html.
 	chartWidth  = 360
 	chartHeight = 100
-	numColors   = 6 // as defined in page.css
+	numColors   = 6 // the number of chart line colors in page.css
 	// maxLegendMarks is the number of failovers and switchovers that a chart's legend names.
 	maxLegendMarks = 3
 )
@@ -37,7 +37,7 @@ type chart struct {
 }
 
 type chartLine struct {
-	Node            cluster.NodeName // empty for a value of the primary
+	Node            cluster.NodeName // empty if the line shows a metric of the primary
 	Color           int
 	Path, Area      string // SVG path data
 	Latest, Highest string // Latest is empty if the current value is unknown.
@@ -51,10 +51,10 @@ type chartMark struct {
 	At, X    string
 }
 
-// RecentMarks returns the marks that the legend names.
+// RecentMarks returns the failovers and switchovers that the chart's legend lists.
 func (c chart) RecentMarks() []chartMark { return c.Marks[max(0, len(c.Marks)-maxLegendMarks):] }
 
-// measurement selects one line's values from the samples.
+// measurement selects the values for one chart line from the samples.
 type measurement struct {
 	node  cluster.NodeName
 	color int
@@ -142,7 +142,7 @@ type plot struct {
 	samples    []api.Sample
 	start, now time.Time
 	length     time.Duration
-	maxGap     time.Duration // A line is interrupted between two samples that are further apart.
+	maxGap     time.Duration // A line has a gap between samples that are more than maxGap apart.
 	top        float64       // the value at the top of the chart
 }
 
@@ -158,7 +158,7 @@ func (p plot) highest(m measurement) (highest float64) {
 	return highest
 }
 
-// drawLine leaves a gap wherever the value is unknown.
+// drawLine builds the chart line for a metric. The line has a gap wherever the value is unknown.
 func (p plot) drawLine(m measurement) chartLine {
 	line := chartLine{Node: m.node, Color: m.color, Highest: formatQuantity(p.highest(m))}
 	var path, area strings.Builder
@@ -167,7 +167,7 @@ func (p plot) drawLine(m measurement) chartLine {
 	endSegment := func() {
 		if len(points) > 0 {
 			joined := strings.Join(points, " ")
-			fmt.Fprintf(&path, "M%sh0", joined) // h0 makes a single sample visible as a dot
+			fmt.Fprintf(&path, "M%sh0", joined) // the SVG command h0 makes a single sample visible as a dot
 			fmt.Fprintf(&area, "M%s %d %s %s %dz", p.x(first), chartHeight, joined, p.x(last), chartHeight)
 		}
 		points = nil

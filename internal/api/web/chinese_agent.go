@@ -1,6 +1,7 @@
 package web
 
-// chineseAgentMessages has the messages about the agent's work on its host: copies, rewinds, checks of the VIPs and hooks.
+// chineseAgentMessages has the translations of messages about the agent's work on its host: data
+// copies, rewinds, VIP checks and hooks.
 var chineseAgentMessages = []bilingual{
 	{"applying one transaction for %ws, %d rows so far", "一个事务已回放 %s 秒，已处理 %s 行"},
 	{"commits wait, and the binary log has been neither written nor read for %s", "提交在等待，二进制日志已有 %s 没有被读写"},

@@ -18,7 +18,8 @@ var chineseMessages = slices.Concat(chinesePageMessages, chineseElectionMessages
 	chineseConditionsMessages, chineseRequestsMessages, chineseAgentMessages, chineseStepsMessages, chineseDataMessages,
 	chineseFleetMessages, chineseChecksMessages, chineseCompoundMessages)
 
-// chineseCompoundMessages has the general ways in which agents combine messages.
+// chineseCompoundMessages has the translations of the generic formats with which agents combine
+// several messages.
 var chineseCompoundMessages = []bilingual{
 	{"%w (%m)", "%s（%s）"},
 	{"%w (%m), %m", "%s（%s）、%s"},

@@ -23,14 +23,15 @@ type clusterView struct {
 	AgeMillis      int64 // the age of the snapshot
 
 	role     auth.Role
-	snapshot api.Snapshot // not redacted
+	snapshot api.Snapshot // The snapshot is not redacted for the user's role.
 	series   func() api.Series
 }
 
 // problemView is a problem with its acknowledgements.
 type problemView struct {
 	api.Problem
-	// IsForecast is true for an obstacle that a failover would meet. Its reason's text is in the present tense.
+	// IsForecast is true if the problem would only affect a future failover. The text of its reason
+	// is nevertheless in the present tense.
 	IsForecast       bool
 	Acknowledgements []api.Acknowledgement
 	// Unacknowledged are the nodes on which this user can still acknowledge the problem.
@@ -59,8 +60,8 @@ func (s *webUI) buildClusterView(role auth.Role) *clusterView {
 	return v
 }
 
-// snapshotAge returns for how long the next snapshot is overdue. An idle agent publishes one per poll
-// interval, which is several seconds in a cluster with a long lease.
+// snapshotAge returns how long the next snapshot is overdue. An idle agent publishes one snapshot
+// per poll interval. That interval is several seconds in a cluster with a long lease.
 func (s *webUI) snapshotAge(snap api.Snapshot) time.Duration {
 	return max(0, s.Now().Sub(snap.Wall)-snap.Settings.PollInterval())
 }
@@ -80,7 +81,8 @@ func (s *webUI) newProblemView(p api.Problem, c *clusterView) problemView {
 	return view
 }
 
-// mayOperate reports whether the user is offered operations. Each of them needs the store.
+// mayOperate reports whether the page offers cluster operations to the user. Every operation needs
+// a reachable store.
 func (c *clusterView) mayOperate() bool {
 	return c.role.Allows(auth.Operator) && c.HasRecord && c.HasQuorum()
 }
@@ -95,7 +97,8 @@ func (c *clusterView) HasQuorum() bool { return c.Node != "" && !c.Store.Unreach
 // IsReady reports whether a failover would work without any risk.
 func (c *clusterView) IsReady() bool { return c.Readiness != nil && c.Readiness.State == "ready" }
 
-// HealthCode returns the health state, or "no-quorum" if the state is unknown for that reason.
+// HealthCode returns the cluster's health state, or "no-quorum" if the state is unknown because
+// this node has no quorum.
 func (c *clusterView) HealthCode() string {
 	if c.Health.State == api.HealthUnknown && c.Store.Unreachable {
 		return "no-quorum"
@@ -103,7 +106,7 @@ func (c *clusterView) HealthCode() string {
 	return string(c.Health.State)
 }
 
-// Icon returns the name of the tab's icon.
+// Icon returns the name of the browser tab's icon.
 func (c *clusterView) Icon() string { return tabIcon(c.HealthCode()) }
 
 // WouldLoseQuorum reports whether the loss of the primary's host would leave no quorum.
@@ -143,7 +146,8 @@ func (c *clusterView) FailoverTarget() cluster.NodeName {
 	return c.Preview.Failover.Candidate
 }
 
-// UnlistedVerdict returns why Baton takes no action, unless a problem or a wait already says so.
+// UnlistedVerdict returns the reason why Baton takes no action. It returns nil if the page already
+// lists that reason as a problem or a wait condition.
 func (c *clusterView) UnlistedVerdict() *api.Verdict {
 	if c.Verdict == nil || slices.ContainsFunc(c.Problems, func(p problemView) bool { return p.Reason == c.Verdict.Reason }) ||
 		slices.ContainsFunc(c.Waiting, func(w api.WaitCondition) bool { return w.For == c.Verdict.Reason }) {
@@ -174,8 +178,8 @@ func (c *clusterView) RejectionOf(n cluster.NodeName) *api.RejectedCandidate {
 	return nil
 }
 
-// History returns the failovers and switchovers, newest first. It is not redacted, so the templates show
-// free text from it only to viewers.
+// History returns the failovers and switchovers, newest first. The result is not redacted, so the
+// templates must show its free text only to users with at least the viewer role.
 func (c *clusterView) History() []timeline.Switch {
 	all := slices.Clone(c.snapshot.History)
 	slices.Reverse(all)

@@ -26,7 +26,8 @@ type FleetOptions struct {
 	Authenticator *auth.Authenticator
 	Log           *slog.Logger
 	Provider      *OIDCProvider // If nil, users can log in only with tokens.
-	// RequireLogin refuses anonymous users, who otherwise see the list without free text.
+	// RequireLogin refuses anonymous users. If it is false, they see the list of clusters without
+	// free text.
 	RequireLogin bool
 	// CatalogueError returns why the catalogue table is not current. It is nil if there is no table.
 	CatalogueError func() error
@@ -94,7 +95,8 @@ func (s *fleetUI) wrapJSON(minRole auth.Role, get func(fleet.Filter, auth.Role) 
 	}
 }
 
-// parseFleetFilter returns the filter in a request's query. The page's form sends empty values.
+// parseFleetFilter returns the cluster filter in a request's query. It accepts empty values,
+// because the page's form sends them.
 func parseFleetFilter(r *http.Request) (fleet.Filter, error) {
 	query := r.URL.Query()
 	for name, values := range query {
@@ -151,13 +153,14 @@ func (s *fleetUI) listCatalogue(filter fleet.Filter, _ auth.Role) (any, error) {
 
 func (s *fleetUI) listTargets(filter fleet.Filter, _ auth.Role) (any, error) {
 	groups, ok := s.monitor.Targets(filter)
-	if !ok { // After an error, Prometheus keeps the targets that it has.
+	if !ok { // Prometheus keeps its current scrape targets if it receives an error.
 		return nil, &api.Error{Status: http.StatusServiceUnavailable, Message: "the list of agents is not complete yet", Hint: "try again in a moment"}
 	}
 	return groups, nil
 }
 
-// serveHealth reports whether this server does its own work. The state of the clusters has no effect.
+// serveHealth reports the health of the fleet server itself. The state of the clusters does not
+// affect the result.
 func (s *fleetUI) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	switch {
 	case s.monitor.View(s.Now()).ListErr != nil:
@@ -193,7 +196,7 @@ func (v fleetView) Worst() string {
 	return "ok"
 }
 
-// Icon returns the name of the tab's icon.
+// Icon returns the name of the browser tab's icon.
 func (v fleetView) Icon() string { return tabIcon(v.Worst()) }
 
 type fleetRow struct {

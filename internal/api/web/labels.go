@@ -83,12 +83,13 @@ var labels = map[string]map[string]bilingual{
 		"reconnect": {"Reconnect to the source", "重新连接复制源"}, "rewind": {"Undo errant transactions", "撤销多余事务"}, "reclone": {"Reclone", "重新克隆"},
 		"accept-history": {"Accept the GTID history", "接受 GTID 历史"}, "align-position": {"Align the GTID position", "对齐 GTID 位点"},
 		"server-id": {"Change server_id", "修改 server_id"}, "catch-up": {"Catch up", "追赶主库"},
-		// These steps are followed by a name.
+		// In a timeline, the following step codes are followed by a name, as in "hook NAME".
 		"hook": {"Hook", "钩子"}, "endpoint": {"Update endpoint", "更新接入点"},
 		"seen-from": {"Client route checked from", "检查客户端路径，来自"}, "seen-by": {"Target reported by", "报告指向的接入点"}},
 }
 
-// label returns the display name of a code. A code that a newer agent has written is shown as it is.
+// label returns the display name of a code. An unknown code, such as one from a newer agent, is
+// returned unchanged.
 func (w wording) label(kind string, code any) string {
 	text, ok := labels[kind][fmt.Sprint(code)]
 	switch {
@@ -123,7 +124,8 @@ func toneOf(code any) string {
 	return ""
 }
 
-// toneIcon returns the name of the symbol that accompanies a colour, for users who cannot distinguish it.
+// toneIcon returns the name of the icon that accompanies a status color, for users who cannot
+// distinguish colors.
 func toneIcon(code any) string {
 	if tone := toneOf(code); tone != "" {
 		return tone

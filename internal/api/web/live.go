@@ -21,17 +21,18 @@ const (
 	// failover or switchover, and idlePollInterval otherwise.
 	switchPollInterval = 50 * time.Millisecond
 	idlePollInterval   = 150 * time.Millisecond
-	// heartbeatInterval is the longest time between two events. The script shows the page as stale when
-	// its data is 2.5 seconds old.
+	// heartbeatInterval is the longest time between two server-sent events. The browser script
+	// marks the page as stale when the page's data is 2.5 seconds old.
 	heartbeatInterval = 400 * time.Millisecond
-	// chartInterval is how long the rendered charts are reused. They cost more than all other sections.
+	// chartInterval is how long the rendered charts are reused. Charts are more expensive to render
+	// than all other page sections.
 	chartInterval = 2 * time.Second
 	// streamWriteTimeout is how long a browser may take to read an update.
 	streamWriteTimeout = 10 * time.Second
 )
 
-// commonSections are the sections that are updated on every open page, and pageSections those of single
-// pages. The section NAME is rendered by the template "section-NAME".
+// commonSections are the page sections that are updated on every open page. pageSections lists the
+// additional sections of each page. The template "section-NAME" renders the section NAME.
 var (
 	commonSections = []string{"status", "peers"}
 	pageSections   = map[string][]string{
@@ -71,14 +72,16 @@ func (s *webUI) renderSection(name string, v *pageContext, data any) (string, er
 	return b.String(), nil
 }
 
-// renderSharedSections returns the sections that do not depend on the user's own request.
+// renderSharedSections returns the page sections that viewers can share: all except the one that
+// shows the user's own operation request.
 func (s *webUI) renderSharedSections(v *pageContext) (map[string]string, error) {
 	generation := s.progress.numPolls()
 	s.renders.mu.Lock()
 	defer s.renders.mu.Unlock()
 	snap, _ := s.API.Live.Snapshot()
 	v.Service = snap.Settings.Service // The stream may have begun before the agent's first snapshot.
-	// The key has no value that a client can invent, so that the cache stays small.
+	// Put only known page and node names in the key, so that a client cannot grow the cache with
+	// invented names.
 	key := renderCacheKey{wording: v.wording, role: v.Who.Role}
 	if pageSections[v.Page] != nil {
 		key.page = v.Page
@@ -125,7 +128,7 @@ func (s *webUI) renderSections(v *pageContext) (map[string]string, error) {
 func (s *webUI) streamSections(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w)
 	v, err := s.pageContext(r)
-	if err != nil { // The session of an open page has ended. The page continues with the public state.
+	if err != nil { // The session has ended. Continue to update the page as an anonymous user.
 		v.Who = auth.Principal{Role: auth.Anonymous}
 	}
 	defer v.client.Close()

@@ -13,7 +13,8 @@ func (s *webUI) showLogin(w http.ResponseWriter, _ *http.Request, v *pageContext
 	return s.render(w, http.StatusOK, "login", v)
 }
 
-// submitLogin validates a token and gives the browser a session, which ends when the token does.
+// submitLogin validates a token and starts a browser session. The session ends when the token
+// expires or is revoked.
 func (s *webUI) submitLogin(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	t, err := s.Authenticator.CheckToken(r, strings.TrimSpace(r.PostFormValue("token")))
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// showLoginLink shows the page that a login link opens. It consumes nothing, because chat and mail
-// programs fetch links for a preview. Its script copies the secret from the URL's fragment into a
-// form, which the user submits.
+// showLoginLink shows the page that a login link opens. It does not redeem the one-time link,
+// because chat and mail programs fetch links for a preview. The page's script copies the secret
+// from the URL's fragment into a form, which the user submits.
 func (s *webUI) showLoginLink(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
 	return s.render(w, http.StatusOK, "login_link", v)
 }

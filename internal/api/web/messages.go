@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
-// messageVerb matches a verb in the English formats of chineseMessages.
+// messageVerb matches a format verb, such as %s, in the English formats of chineseMessages.
 var messageVerb = regexp.MustCompile(`%[dwlqvsm]`)
 
 // verbExpressions has the regular expression for each verb.
@@ -33,8 +33,9 @@ var (
 	servicePatterns  = sync.OnceValue(func() []messagePattern { return newMessagePatterns(true) })
 )
 
-// newMessagePatterns returns the patterns for one kind of cluster. A service cluster needs both wordings,
-// because its agents do not reword every message.
+// newMessagePatterns returns the message patterns for a database cluster or a service cluster. A
+// service cluster needs patterns in both terminologies, because its agents leave some messages in
+// database terminology.
 func newMessagePatterns(service bool) (all []messagePattern) {
 	for _, m := range chineseMessages {
 		if service {
@@ -58,8 +59,8 @@ func newMessagePattern(english, chinese string) messagePattern {
 	}
 }
 
-// match returns the values in a message of this format. It compares the literal parts first, which rejects
-// almost all other messages without the regular expression.
+// match returns the values of the format verbs if text matches the pattern. It compares the literal
+// parts first, which rejects almost all other messages without running the regular expression.
 func (p *messagePattern) match(text string) (values []string, ok bool) {
 	if !strings.HasPrefix(text, p.literals[0]) || !strings.HasSuffix(text, p.literals[len(p.literals)-1]) {
 		return nil, false
@@ -75,8 +76,9 @@ func (p *messagePattern) match(text string) (values []string, ok bool) {
 	return nil, false
 }
 
-// translateMessage translates a message that an agent has written in English. Agents store and exchange
-// finished sentences, so it recognizes them by their format. It returns any other text unchanged and false.
+// translateMessage translates an agent's English message into Chinese. Agents store and exchange
+// only formatted text, so the message is matched against the known format strings. If no format
+// matches, translateMessage returns the text unchanged and false.
 func translateMessage(text string, service bool) (string, bool) {
 	patterns := databasePatterns
 	if service {
@@ -87,8 +89,9 @@ func translateMessage(text string, service bool) (string, bool) {
 	return result.text, result.isKnown
 }
 
-// translationBudget limits the total length of the parts of one message that are compared with the
-// patterns, so that a very long message cannot delay a page. The remaining parts stay in English.
+// translationBudget limits how many bytes of one message, summed over its parts, are compared with
+// the patterns. The remaining parts stay in English. The limit prevents a very long message from
+// delaying a page.
 const translationBudget = 64 << 10
 
 // messageTranslator translates one message and its parts.
@@ -119,8 +122,8 @@ func untranslated(text string) messageTranslation {
 	return result
 }
 
-// translate returns the translation that leaves the least English, so a general format cannot hide a
-// specific one.
+// translate returns the translation that leaves the least English text. A specific format therefore
+// wins over a general one.
 func (t *messageTranslator) translate(text string) messageTranslation {
 	if known, ok := t.parts[text]; ok {
 		return known
@@ -128,7 +131,8 @@ func (t *messageTranslator) translate(text string) messageTranslation {
 	if t.budget -= len(text); t.budget < 0 {
 		return untranslated(text)
 	}
-	// Two known messages win among equals, or else the last value of the first would include the second.
+	// On a tie, prefer reading the text as two known messages. Otherwise the last value of the
+	// first message would include the whole second message.
 	best, partial := t.translateSequence(text)
 	for i := range t.patterns {
 		if values, ok := t.patterns[i].match(text); ok {
@@ -159,7 +163,7 @@ func (t *messageTranslator) fill(p *messagePattern, values []string) messageTran
 		case "%d":
 			part.unchanged = 0
 		case "%v":
-			if !clauseEnd.MatchString(value) { // No other message can follow, so nothing is left to translate.
+			if !clauseEnd.MatchString(value) { // The value contains no further message, so it needs no translation.
 				part.unchanged = 0
 			}
 		}
@@ -176,8 +180,9 @@ var clauseEnd = regexp.MustCompile(`[,;.] `)
 // messageSeparators maps the separators with which agents join messages to the Chinese ones.
 var messageSeparators = map[string]string{"; ": "；", ". ": "。"}
 
-// translateSequence translates a text as two joined messages. It returns the best result in which both are
-// known, and the best in which only one is. It tries every separator, because a message can contain one itself.
+// translateSequence translates a text as two messages joined by a separator. complete is the best
+// translation in which both messages are known. partial is the best in which only one is known.
+// Every separator in the text is tried, because a message can itself contain a separator.
 func (t *messageTranslator) translateSequence(text string) (complete, partial messageTranslation) {
 	for i := 1; i+2 < len(text) && t.budget > 0; i++ {
 		separator, ok := messageSeparators[text[i:i+2]]

@@ -17,7 +17,7 @@ type confirmationView struct {
 	Kind         cluster.RequestKind
 	To           cluster.NodeName
 	Node         cluster.NodeName
-	AgentZone    string // the time zone of a scheduled time that is entered without the script
+	AgentZone    string // the time zone for a scheduled time that is entered without JavaScript
 	MaxWhyLength int
 
 	Plan       *api.SwitchPlan       // The plan is set only for a switchover or failover.
@@ -57,7 +57,8 @@ func (s *webUI) showConfirmation(w http.ResponseWriter, r *http.Request, v *page
 	return s.render(w, http.StatusOK, "confirm", v)
 }
 
-// fillPrimaryChangePlan adds the nodes that can become primary, or the reason why the chosen node cannot.
+// fillPrimaryChangePlan adds the nodes that can become primary to the dialog, or the reason why the
+// chosen node cannot become primary.
 func (q *confirmationView) fillPrimaryChangePlan(c *clusterView) {
 	if c.Preview == nil {
 		q.Refused = "this node cannot compute a plan now"
@@ -102,7 +103,7 @@ func parseOperation(r *http.Request) (api.OperationRequest, error) {
 		Node: cluster.NodeName(r.FormValue("node")), Force: r.FormValue("force") != "", Why: r.FormValue("why"),
 		SlowWriters: r.FormValue("slow_writers") != ""}
 	if text := r.FormValue("at"); text != "" {
-		at, err := time.Parse(time.RFC3339, text) // The script converts the time from the browser's zone.
+		at, err := time.Parse(time.RFC3339, text) // The browser script sends RFC 3339, converted from the browser's time zone.
 		if err != nil {
 			at, err = time.ParseInLocation("2006-01-02T15:04", text, time.Local)
 		}
@@ -156,7 +157,7 @@ func (s *webUI) acknowledgeCondition(w http.ResponseWriter, r *http.Request, v *
 			return err
 		}
 	}
-	s.acknowledgements.refresh(s.Now(), s.API.Acknowledgements) // so that the next page shows the acknowledgement
+	s.acknowledgements.refresh(s.Now(), s.API.Acknowledgements) // Reload the cache, so that the next page shows the acknowledgement.
 	redirectRelative(w, "./")
 	return nil
 }

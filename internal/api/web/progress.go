@@ -60,7 +60,8 @@ func (f *failoverProgress) addViewer() (leave func()) {
 	if f.viewers++; f.viewers == 1 {
 		ctx, stop := context.WithCancel(context.Background())
 		done := make(chan struct{})
-		// What happened while no page was open is neither a step nor part of the cached sections.
+		// Reset the state. Changes that happened while no page was open must not appear as steps,
+		// and the cached page sections are outdated.
 		f.previousStatus, f.startedAt, f.pollCount = api.Status{}, time.Time{}, f.pollCount+1
 		go func() { defer close(done); f.pollLoop(ctx) }()
 		f.stopPolling = func() { stop(); <-done }
@@ -163,8 +164,8 @@ func (f *failoverProgress) numPolls() uint64 {
 	return f.pollCount
 }
 
-// recentSteps returns the steps of the last observed failover or switchover and its start, unless
-// they are older than stepRetention.
+// recentSteps returns the steps and the start time of the last observed failover or switchover. It
+// returns nothing if the last step is older than stepRetention.
 func (f *failoverProgress) recentSteps() (steps []ProgressStep, startedAt string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -223,7 +224,8 @@ var phaseTexts = map[cluster.Phase]string{
 	cluster.PhasePromoting: "%s is being promoted",
 }
 
-// nodeForPhaseLabel returns the argument of the phase's text, or "" if the text has none.
+// nodeForPhaseLabel returns the node name to insert into the current phase's text in phaseTexts, or
+// "" if that text names no node.
 func nodeForPhaseLabel(s api.Status) cluster.NodeName {
 	switch s.Phase {
 	case cluster.PhaseHandoff:

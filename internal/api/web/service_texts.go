@@ -5,8 +5,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
-// serviceTexts has the UI texts for a service cluster, where replacing the role names in the database
-// text is not enough.
+// serviceTexts overrides UI texts for a service cluster. It has only the texts that need more
+// changes than replacing the database role names.
 var serviceTexts = map[string]bilingual{
 	"Primary: %s":                                                 {"Active: %s", "主用节点：%s"},
 	"Primary %s does not accept writes":                           {"%s is active but does not serve clients", "%s 是主用节点，但没有提供服务"},

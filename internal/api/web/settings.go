@@ -18,13 +18,14 @@ type settingsView struct {
 	Versions []api.SettingsVersion
 }
 
-// settingsGroup is one section of the configuration. The keys outside any section have the name "".
+// settingsGroup is one section of the configuration. Keys outside any section form the group with
+// the name "".
 type settingsGroup struct {
 	Name   string
 	Values []settingValue
 }
 
-// settingValue has a key as `baton config set` expects it.
+// settingValue is one setting. Its Key has the form that `baton config set` expects.
 type settingValue struct{ Key, Value string }
 
 func (s *webUI) showSettings(w http.ResponseWriter, r *http.Request, v *pageContext) error {

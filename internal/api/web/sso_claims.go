@@ -11,8 +11,8 @@ import (
 // claims are the OpenID Connect provider's claims about a user.
 type claims map[string]any
 
-// verificationClaims maps each claim that a user may be able to set freely to the claim with which
-// the provider confirms it.
+// verificationClaims maps each claim that users may be able to edit, such as email, to the claim
+// that says whether the provider has verified it.
 var verificationClaims = map[string]string{"email": "email_verified", "phone_number": "phone_number_verified"}
 
 // isUnverified reports whether a claim needs the provider's confirmation and lacks it. Some providers
@@ -55,8 +55,9 @@ func (c claims) lookUp(path string) any {
 	return nil
 }
 
-// addMissing adds the claims of extra that c lacks. It adds a confirmation only if both have the same
-// value for the claim that it confirms.
+// addMissing copies the claims that c lacks from extra. A verification claim, such as
+// email_verified, is copied only if c and extra have the same value for the verified claim, such as
+// email.
 func (c claims) addMissing(extra claims) {
 	for name, confirmation := range verificationClaims {
 		if c[name] == nil {
@@ -72,8 +73,8 @@ func (c claims) addMissing(extra claims) {
 	}
 }
 
-// groups returns the values of the claim that roles are assigned to. If the claim is not usable,
-// problem has the cause and the remedy.
+// groups returns the user's groups from the named claim, which determines the user's role. If the
+// claim is not usable, problem has the cause and the remedy.
 func (c claims) groups(claim string) (names []string, problem string) {
 	switch value := c.lookUp(claim).(type) {
 	case string:
@@ -109,7 +110,8 @@ func (p *OIDCProvider) roleForGroups(groups []string) auth.Role {
 	return best
 }
 
-// describeGroups tells a refused user what the provider sent.
+// describeGroups returns a hint for a refused user that lists the groups that the identity provider
+// sent.
 func describeGroups(claim string, groups []string) string {
 	if len(groups) == 0 {
 		return fmt.Sprintf("the claim %s is empty", claim)

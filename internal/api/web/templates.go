@@ -16,7 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// parseTemplates returns the templates for each wording. addCluster adapts the commands in a text.
+// parseTemplates returns the templates for each combination of language and terminology. addCluster
+// adds the --cluster flag to the commands in a text.
 func parseTemplates(addCluster func(string) string) map[wording]*template.Template {
 	all := map[wording]*template.Template{}
 	for _, language := range languages {
@@ -97,8 +98,9 @@ func markUpTimes(text string) string {
 
 const dateTimeLayout = "2006-01-02 15:04:05 UTC"
 
-// timeElement shows an RFC 3339 time in UTC with the given layout. The script replaces that text with
-// the local or the relative time, as format says.
+// timeElement returns an HTML time element that shows an RFC 3339 time in UTC with the given
+// layout. format tells the browser script whether to replace that text with the local or the
+// relative time.
 func timeElement(at, format, layout string) template.HTML {
 	t, err := time.Parse(time.RFC3339Nano, at)
 	if err != nil {

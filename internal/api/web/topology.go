@@ -57,7 +57,8 @@ func (c *clusterView) Lanes() []lane {
 	return lanes
 }
 
-// rootNode returns the node in the middle of the graph: the primary, or the last one during an election.
+// rootNode returns the node in the middle of the topology graph: the primary, or the previous
+// primary during an election.
 func (c *clusterView) rootNode() cluster.NodeName {
 	if !c.HasRecord && c.ObservePlan != nil {
 		return c.ObservePlan.Primary
@@ -68,8 +69,8 @@ func (c *clusterView) rootNode() cluster.NodeName {
 // routeView is a VIP, proxy or DNS name in the topology graph.
 type routeView struct {
 	api.ClientRoute
-	// HasEdge is true if a line leads to the target. Any other target is only named, because its line
-	// would cross the cards.
+	// HasEdge is true if the graph draws a line from the route to its target node. Otherwise it
+	// shows only the target's name, because a line would cross the node cards.
 	HasEdge bool
 }
 
@@ -79,7 +80,7 @@ func (r routeView) IsWrong() bool { return r.State == api.RouteWrong }
 // IsUnknown reports whether the route's target could not be verified.
 func (r routeView) IsUnknown() bool { return r.State == api.RouteUnknown }
 
-// Tone returns the route's colour.
+// Tone returns the color class of the route in the topology graph.
 func (r routeView) Tone() string {
 	switch {
 	case r.IsWrong():
@@ -98,7 +99,8 @@ func (r routeView) Icon() string {
 	return string(r.Kind)
 }
 
-// Product returns the endpoint type, unless it only repeats the kind of the route.
+// Product returns the endpoint type, such as haproxy, or "" if the type is the same as the route's
+// kind.
 func (r routeView) Product() string {
 	if string(r.Type) == r.Icon() {
 		return ""
@@ -106,7 +108,8 @@ func (r routeView) Product() string {
 	return string(r.Type)
 }
 
-// nodeView is a node's card, its edge and its detail page.
+// nodeView is the template data for a node: its card and replication line in the topology graph,
+// and its detail page.
 type nodeView struct {
 	api.NodeStatus
 	cluster *clusterView
@@ -141,7 +144,8 @@ func (n *nodeView) RoleCode() string {
 	return n.cluster.RoleName(api.RoleReplica)
 }
 
-// RoleLabel returns the code of the role on the node's badge, which includes temporary roles.
+// RoleLabel returns the role code for the node's badge. Unlike RoleCode, it also returns temporary
+// roles, such as candidate.
 func (n *nodeView) RoleLabel() string {
 	switch {
 	case n.RuntimeRole == api.RolePromoting, n.RuntimeRole == api.RoleCandidate, n.RuntimeRole == api.RoleHeld:
@@ -162,7 +166,7 @@ func (n *nodeView) HostPort() string {
 	return net.JoinHostPort(n.Address, strconv.Itoa(n.Port))
 }
 
-// ProductName returns the vendor's spelling of the flavor.
+// ProductName returns the product name of the node's database server, such as MariaDB or MySQL.
 func (n *nodeView) ProductName() string {
 	return cmp.Or(map[string]string{"mariadb": "MariaDB", "mysql": "MySQL"}[n.Flavor], n.Flavor)
 }
@@ -173,15 +177,18 @@ func (n *nodeView) ShortVersion() string {
 	return strings.TrimSpace(n.ProductName() + " " + version)
 }
 
-// HasUnusualServerState is false for a writable primary and for a read-only replica.
+// HasUnusualServerState reports whether the server is not up, is a read-only primary, or is a
+// writable replica.
 func (n *nodeView) HasUnusualServerState() bool {
 	return n.Server != cluster.ServerUp || n.ReadOnly == (n.Name == n.cluster.rootNode())
 }
 
-// FollowsPrimary reports whether the node's source is the node in the middle of the graph.
+// FollowsPrimary reports whether the node replicates from the primary, or from the previous primary
+// during an election.
 func (n *nodeView) FollowsPrimary() bool { return n.Source == string(n.cluster.rootNode()) }
 
-// LineStyle returns how the node's edge is drawn.
+// LineStyle returns the style of the node's replication line in the topology graph: solid, dashed
+// or dotted.
 func (n *nodeView) LineStyle() string {
 	switch {
 	case n.Replication != api.Replicating && n.Replication != api.ReplicationLagging:
@@ -200,7 +207,8 @@ func (n *nodeView) Maintenance() *cluster.Maintenance {
 // MayOperate reports whether the user is offered operations.
 func (n *nodeView) MayOperate() bool { return n.cluster.mayOperate() }
 
-// HasActions reports whether the node has buttons. The primary must be switched over before maintenance.
+// HasActions reports whether the page shows action buttons for the node. The primary has none
+// unless it is in maintenance, because a switchover must precede its maintenance.
 func (n *nodeView) HasActions() bool {
 	return n.MayOperate() && (!n.IsPrimary() || n.Maintenance() != nil)
 }

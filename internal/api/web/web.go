@@ -161,7 +161,7 @@ type pageContext struct {
 	wording
 	Secure  bool // True if the connection is secure enough for a login.
 	Page    string
-	IsFleet bool // True for the pages of `baton fleet serve`, which have no cluster and no client.
+	IsFleet bool // True for the pages of `baton fleet serve`, which have no cluster and no API client.
 	Cluster string
 	Node    string
 	// Theme is "light" or "dark" if the user has chosen one.
@@ -239,7 +239,8 @@ func (s *webUI) pageContext(r *http.Request) (*pageContext, error) {
 	return v, err
 }
 
-// requestTheme returns the theme that the user has chosen, or "" for the browser's own.
+// requestTheme returns the color theme that the user has chosen, or "" to use the browser's
+// preference.
 func requestTheme(r *http.Request) string {
 	if c, err := r.Cookie("baton-theme"); err == nil && (c.Value == "light" || c.Value == "dark") {
 		return c.Value
