@@ -152,7 +152,8 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	}
 }
 
-// clientHostPattern matches host names and IP addresses. They need no quoting in the code to paste.
+// clientHostPattern matches host names and IP addresses. A matching host is safe to insert without
+// quoting into the generated client settings.
 var clientHostPattern = regexp.MustCompile(`^[\w.:-]+$`)
 
 func parseClientAddress(address string) (host string, port int, isValid bool) {

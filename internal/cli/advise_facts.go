@@ -17,7 +17,7 @@ import (
 // based on.
 type clientAdviceInput struct {
 	cluster       string
-	source        string // The source is the agent's node name or the configuration file's path.
+	source        string // the agent's node name, or the configuration file's path
 	missingReason string // Why the agent could not provide its information.
 	facts         advise.ClusterInfo
 }
@@ -128,8 +128,9 @@ func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 	return f
 }
 
-// addEndpoint adds the address that clients use for an endpoint. For most proxies and cloud
-// addresses, the configuration has only the management address and not the client address.
+// addEndpoint adds to info the address at which clients connect to an endpoint. For most proxies
+// and cloud addresses, that address is unknown, because the configuration contains only their
+// management address.
 func addEndpoint(f *advise.ClusterInfo, c *config.Config, i int) {
 	endpoint, port := c.Endpoints[i], c.Server.Port
 	name := endpoint.Hostname()

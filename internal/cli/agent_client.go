@@ -37,9 +37,10 @@ func (e *Env) agentClient() (*api.Client, error) {
 // defaultRunDir is the directory of the agents' sockets unless run_dir is set.
 const defaultRunDir = "/run/baton"
 
-// findSocketWithoutConfig returns the socket of the selected cluster, or else the only agent socket
-// on this host, for users who may not read the configuration. It returns false for other users, and
-// if there is not exactly one such socket.
+// findSocketWithoutConfig finds the agent's socket for a user who has no permission to read the
+// configuration. It looks for the socket of the selected cluster, or for any agent socket if no
+// cluster is selected. It returns false if it does not find exactly one socket, or if opening the
+// configuration does not fail with a permission error.
 func (e *Env) findSocketWithoutConfig() (string, bool) {
 	f, err := os.Open(e.config)
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/config/installed"
 )
 
-// CleanOptions are the options for Wiring.Clean.
+// CleanOptions are the options of `baton clean`, which are passed to Dependencies.Clean.
 type CleanOptions struct {
 	Config    *config.Config // The configuration is nil if the file cannot be read.
 	Cluster   string         // the only cluster to clean; all clusters if empty
@@ -24,10 +24,11 @@ type CleanResult struct {
 	DryRun   bool       `json:"dry_run,omitempty"`
 	Removed  []Leftover `json:"removed"`
 	Kept     []Leftover `json:"kept"`
-	ReadOnly bool       `json:"read_only,omitempty"` // True if the server is reachable again and is read-only.
+	ReadOnly bool       `json:"read_only,omitempty"` // True if clients can reach the database server again, but it is read-only.
 }
 
-// Leftover is a network object that an agent left on this host.
+// Leftover is a firewall table, VIP, route or other network object that a dead agent left on this
+// host.
 type Leftover struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
@@ -86,8 +87,9 @@ It never changes the database server, its data, or any file.`,
 	return cmd
 }
 
-// clusterToClean returns the name of the cluster whose network state is removed. It returns "",
-// which means all clusters, if the user named none and the host has at most one.
+// clusterToClean returns the name of the cluster whose network state `baton clean` removes. It
+// returns "", which means all clusters, if the user named no cluster and the host has at most one
+// cluster.
 func (e *Env) clusterToClean() (string, error) {
 	inFile := config.ReadClusterName(e.config)
 	switch name := cmp.Or(e.cluster.name, e.cluster.flag); {

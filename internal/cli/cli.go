@@ -75,7 +75,7 @@ type Env struct {
 	progress    *progress  // The progress display is nil unless the command shows its progress.
 	wiring      Dependencies
 
-	// Global flags.
+	// The following fields hold the global flags.
 	output  string // The output format: "table" or "json".
 	config  string
 	socket  string
@@ -86,7 +86,7 @@ type Env struct {
 }
 
 func isUTF8Locale(getenv func(string) string) bool {
-	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} { // the first variable that is set applies (locale(7))
+	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} { // The first of these variables that is set decides; see locale(7).
 		if v := getenv(name); v != "" {
 			v = strings.ToLower(v)
 			return strings.Contains(v, "utf-8") || strings.Contains(v, "utf8")
@@ -174,8 +174,9 @@ func (e *Env) Prepare(root *cobra.Command) {
 // format.
 const extraFormatAnnotation = "format"
 
-// wrapCommands makes cmd and its subcommands validate the global flags and record that parsing
-// succeeded. Later errors are not usage errors.
+// wrapCommands wraps the RunE function of cmd and of all its subcommands. The wrapper validates the
+// global flags, and then records that the command line was parsed. From then on, an error is no
+// longer a usage error by default.
 func (e *Env) wrapCommands(cmd *cobra.Command) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -199,7 +200,8 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 	}
 }
 
-// selectTarget selects the agent and the cluster that a command acts on, unless it acts on the fleet.
+// selectTarget selects the agent and the cluster that a command acts on. For a `baton fleet`
+// command, it only checks the flags.
 func (e *Env) selectTarget(cmd *cobra.Command, args []string) error {
 	if isFleetCommand(cmd) {
 		return checkFleetFlags(cmd)
@@ -218,8 +220,8 @@ func newGroupCommand(use, short string, commands ...*cobra.Command) *cobra.Comma
 	return cmd
 }
 
-// argCountValidator returns a validator for the number of arguments. format receives the command's path
-// and the actual number.
+// argCountValidator returns a validator for the number of arguments. The error message is
+// errorFormat, formatted with the command's path and the actual number of arguments.
 func argCountValidator(least, most int, format string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
@@ -254,16 +256,17 @@ func isInterrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), conte
 // Commands returns the command tree, for generating and checking documentation.
 func Commands() *cobra.Command { return newRootCommand(&Env{Out: io.Discard, Err: io.Discard}) }
 
-// Dependencies has the functions that commands need from packages that cli may not import. The import
-// rule ensures that the command line itself cannot harm a database. cmd/baton sets all fields.
+// Dependencies holds the functions that commands need from other packages. Package cli is not
+// allowed to import those packages, so that the command line itself cannot harm a database.
+// cmd/baton sets all fields.
 type Dependencies struct {
 	// Run runs this host's agent until ctx is canceled.
 	Run func(ctx context.Context, c *config.Config) error
 	// Check validates a configuration against this host and the database servers, without changing
 	// anything. It includes Config.CheckFiles.
 	Check func(context.Context, *config.Config) config.Findings
-	// CheckStart runs the part of Check whose errors prevent the agent from starting. A server that
-	// is down is not such an error.
+	// CheckStart runs only those checks of Check that must pass before the agent can start. A
+	// database server that is down does not prevent the start.
 	CheckStart func(context.Context, *config.Config) config.Findings
 	// IssueCertificates creates a cluster's CA and the nodes' certificates.
 	IssueCertificates func(cluster string, nodes []config.Node, vips []netip.Addr) (generate.Certificates, error)
@@ -272,8 +275,8 @@ type Dependencies struct {
 	AccountsSQL func(generate.Accounts) (string, error)
 	// Setup configures this host as a node of a cluster.
 	Setup SetupFunc
-	// StopsServer reports whether the systemd unit whose main process is mainPID runs this node's
-	// database server.
+	// StopsServer reports whether stopping a systemd unit stops this node's database server.
+	// mainPID is the main process of the unit.
 	StopsServer func(ctx context.Context, c *config.Config, mainPID int) (bool, error)
 	// Join adds this host to a running cluster.
 	Join JoinFunc

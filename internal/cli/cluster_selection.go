@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/config/installed"
 )
 
-// readOnlyCommands lists the commands that change nothing. On a host with several clusters, they
-// show the default cluster. All other commands fail unless a cluster is selected.
+// readOnlyCommands lists the commands that change nothing. If a host has several clusters and the
+// user selects none, these commands show the default cluster, and all other commands fail.
 var readOnlyCommands = []string{
 	"baton actions", "baton advise client", "baton check health", "baton check primary", "baton check replica",
 	"baton check throttle", "baton config check", "baton config history", "baton config keepalived", "baton config show",
@@ -35,8 +35,8 @@ type clusterSelection struct {
 	isEnabled bool   // false in baton-lab, whose commands act on no installed cluster
 	flag      string // the value of --cluster
 	name      string // the selected cluster; empty if only a file or a socket was selected
-	// hint is the cluster that is added to the commands that messages suggest to the user. It is
-	// empty if those commands need no --cluster flag.
+	// hint is the cluster to name with --cluster when a message suggests a baton command to the
+	// user. It is empty if the suggested commands need no --cluster flag.
 	hint installed.Cluster
 }
 
@@ -52,8 +52,8 @@ func (e *Env) registerClusterFlag(root *cobra.Command) {
 		})
 }
 
-// selectCluster sets the configuration file of the cluster that a command acts on. BATON_CLUSTER is
-// only a default: a flag that names a file or an agent replaces it.
+// selectCluster selects the cluster that a command acts on, by setting the path of its
+// configuration file. BATON_CLUSTER is ignored if a flag names a configuration file or an agent.
 func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	path := cmd.CommandPath()
 	if !e.cluster.isEnabled || slices.Contains(commandsWithoutCluster, path) || path == "baton setup" && len(args) > 0 {
@@ -61,7 +61,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	}
 	flag := cmd.Flag("cluster").Value.String()
 	switch {
-	case path == "baton certificate renew" && cmd.Flag("dir").Changed: // the files name their cluster
+	case path == "baton certificate renew" && cmd.Flag("dir").Changed: // The certificate files contain the cluster name.
 		return nil
 	case cmd.Flag("config").Changed:
 		if inFile := config.ReadClusterName(e.config); flag != "" && inFile != "" && inFile != flag && path != "baton drill" { // `baton drill` validates --cluster itself
@@ -69,7 +69,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 		}
 		return nil
 	case e.remote.server != "", e.socket != "" && !isLocalCommand(cmd):
-		return nil // verifyAgentCluster compares the agent's cluster with the flag
+		return nil // verifyAgentCluster checks later that the agent's cluster matches --cluster.
 	case path == "baton clean" && cmd.Flag("all").Value.String() == "true":
 		return nil
 	}
@@ -120,8 +120,8 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 	return nil
 }
 
-// verbatimCommands lists the commands that print settings or data. Their output is not changed by
-// addClusterToCommandHints.
+// verbatimCommands lists the commands that print settings or data, which must not be altered.
+// addClusterToCommandHints never inserts --cluster into their output.
 var verbatimCommands = []string{"baton config history", "baton config keepalived", "baton config show", "baton export", "baton lost"}
 
 func (e *Env) setClusterForCommandHints(cmd *cobra.Command, c installed.Cluster) {
@@ -130,7 +130,7 @@ func (e *Env) setClusterForCommandHints(cmd *cobra.Command, c installed.Cluster)
 	}
 }
 
-// selectInstalledCluster selects the cluster that setup or join has installed.
+// selectInstalledCluster selects the cluster that `baton setup` or `baton join` has just installed.
 func (e *Env) selectInstalledCluster(r SetupResult) {
 	e.config = cmp.Or(r.Config, e.config)
 	if len(installed.List().Without(r.Cluster)) > 0 {
@@ -138,8 +138,8 @@ func (e *Env) selectInstalledCluster(r SetupResult) {
 	}
 }
 
-// verifyAgentCluster returns an error if --cluster names another cluster than that of an agent that
-// was selected by its address or socket.
+// verifyAgentCluster returns an error if the agent does not belong to the cluster that --cluster
+// names. The check applies only if the user selected the agent by its address or socket.
 func (e *Env) verifyAgentCluster(ctx context.Context, c *api.Client) error {
 	if e.cluster.flag == "" || e.cluster.name != "" || e.socket == "" && e.remote.server == "" {
 		return nil

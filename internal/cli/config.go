@@ -48,7 +48,8 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	return e.reportFindings(found.WithStrictSeverity())
 }
 
-// reportFindings prints the findings. If any of them is an error, the command exits with code 2.
+// reportFindings prints the errors and warnings of a configuration check. If there is an error, the
+// command exits with code 2.
 func (e *Env) reportFindings(found config.Findings) error {
 	if found == nil {
 		found = config.Findings{} // Use an empty slice, so that the JSON is [] and not null.

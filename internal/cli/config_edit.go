@@ -124,8 +124,8 @@ func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, becomes string
 // reads from the store.
 const settingsPollInterval = 250 * time.Millisecond
 
-// awaitSettings waits until all included nodes use the new version. It tolerates connection errors,
-// because the queried agent may restart too.
+// awaitSettings waits until all nodes, except the skipped ones, use the new version of the
+// settings. It tolerates connection errors, because the agent that it queries may also restart.
 func (e *Env) awaitSettings(ctx context.Context, c *api.Client, plan api.SettingsPlan) error {
 	tick := time.NewTicker(settingsPollInterval)
 	defer tick.Stop()
@@ -225,8 +225,9 @@ goes further back. Version 0 means the settings in the nodes' own files.`,
 	return cmd
 }
 
-// undoTarget returns the version that undoes the latest change up to the given version, or -1 if
-// there is no change left. An undo is not a change, but the restore of any other version is.
+// undoTarget returns the version of the settings that `baton config undo` restores when the given
+// version is current. It returns -1 if no change is left to undo. Earlier undos do not count as
+// changes, so repeated undos go further back. Restoring any other version does count as a change.
 // versions is sorted newest first.
 func undoTarget(version int, versions []api.SettingsVersion) int {
 	targets := map[int]int{}
@@ -378,8 +379,8 @@ func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChangeF
 // findingLinePattern matches the line number in a validation error about the new settings.
 var findingLinePattern = regexp.MustCompile(`new settings:(\d+): `)
 
-// editorComments returns the comment lines shown above the settings in the editor: the reason for a
-// rejection, or else an introduction.
+// editorComments returns the comment lines that the editor shows above the settings. They explain
+// why the previous edit was rejected, or give an introduction if there was no rejection.
 func editorComments(version int, why string) string {
 	var b strings.Builder
 	if why = strings.TrimSpace(why); why != "" {

@@ -132,8 +132,8 @@ func lastOutageText(l api.LastOutage) string {
 		timeline.FormatDuration(off.Duration()), direction)
 }
 
-// printClientDelays prints the additional delays of some clients. Long delays are rounded to
-// seconds.
+// printClientDelays prints how much longer some kinds of clients wait after the new primary accepts
+// connections. Long delays are rounded to seconds.
 func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 	if len(all) == 0 {
 		return
@@ -179,7 +179,8 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	t.Flush()
 }
 
-// endpointCallsText formats the call latencies that an agent has measured since it started.
+// endpointCallsText formats how long the updates and checks of an endpoint took, as measured by an
+// agent since it started.
 func endpointCallsText(c convergence.EndpointLatency) string {
 	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {

@@ -43,7 +43,8 @@ type DrillReport interface {
 	Failed() bool // Failed reports whether the drill could not restore the cluster's earlier state.
 }
 
-// DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
+// DrillFunc runs a drill. If an error occurs after the fault was injected, the function returns
+// both the report and the error.
 type DrillFunc func(context.Context, DrillOptions) (DrillReport, error)
 
 func newDrillCommand(e *Env) *cobra.Command {
@@ -186,8 +187,8 @@ func (p reportFile) writeReport(r DrillReport) error {
 	return err
 }
 
-// closeFile closes the report file. If no report was written, it keeps an older report and removes
-// an empty file.
+// closeFile closes the report file, and removes the file if it is empty. If this drill wrote no
+// report, the report of an earlier drill stays in the file.
 func (p reportFile) closeFile() {
 	if p.file == nil {
 		return

@@ -13,8 +13,8 @@ import (
 // database server stops.
 const dropInReason = "the database server is being stopped"
 
-// stoppingUnitPID returns the main process of the unit whose drop-in runs this command, or 0 if the
-// command is not the drop-in's switchover.
+// stoppingUnitPID returns the main PID of the systemd unit that is being stopped, if cmd is the
+// switchover that Baton's systemd drop-in requests. For any other command it returns 0.
 func stoppingUnitPID(cmd *cobra.Command) int {
 	if why := cmd.Flag("why"); why == nil || why.Value.String() != dropInReason || cmd.Name() != "switchover" {
 		return 0
@@ -23,9 +23,10 @@ func stoppingUnitPID(cmd *cobra.Command) int {
 	return pid
 }
 
-// skipSwitchoverForOtherUnits makes the switchover that the systemd drop-in requests do nothing
-// unless the unit that is being stopped runs this cluster's server. The check is here and not in
-// the drop-in, because earlier versions have copied the drop-in to other units.
+// skipSwitchoverForOtherUnits wraps the switchover command. When Baton's systemd drop-in runs the
+// command, the wrapper checks that the stopping unit runs this cluster's database server, and
+// otherwise skips the switchover. The check is here and not in the drop-in, because earlier Baton
+// versions have copied the drop-in to other units.
 func (e *Env) skipSwitchoverForOtherUnits(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -49,9 +50,9 @@ func (e *Env) skipSwitchoverForOtherUnits(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// withWriteThrottling runs a switchover with --slow-writers, because the alternative for a server
-// that stops is a failover. An agent of an earlier version rejects the option, so the request is
-// then repeated without it.
+// withWriteThrottling runs a switchover with --slow-writers. Slowing the writers is acceptable
+// here: the server is being stopped, so a failed switchover would lead to a failover. If an agent
+// of an earlier version rejects the option, the request is repeated without the option.
 func withWriteThrottling(cmd *cobra.Command, run func() error) error {
 	option := cmd.Flag("slow-writers").Value
 	if err := option.Set("true"); err != nil {

@@ -73,8 +73,9 @@ func exitErrorf(code exitCode, format string, args ...any) error {
 // UsageErrorf returns an error for an invalid command line, with exit code 2.
 func UsageErrorf(format string, args ...any) error { return exitErrorf(exitUsage, format, args...) }
 
-// NodeRemovedError returns the error with which a running agent exits after its node was removed.
-// Under systemd it has its own exit code, so that the unit neither restarts nor counts as failed.
+// NodeRemovedError returns the error with which a running agent exits after its node was removed
+// from the cluster. Under systemd the error has a dedicated exit code, so that systemd neither
+// restarts the unit nor marks it as failed.
 func NodeRemovedError(err error) error {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return UsageErrorf("%w", err)

@@ -64,8 +64,9 @@ func isFleetCommand(cmd *cobra.Command) bool {
 	return strings.HasPrefix(cmd.CommandPath()+" ", "baton fleet ")
 }
 
-// checkFleetFlags refuses the global flags that select one agent. It also refuses an empty filter, as
-// from an unset shell variable, which would select the whole fleet.
+// checkFleetFlags rejects the global flags that select a single agent. It also rejects a flag with
+// an empty value, which an unset shell variable can cause: an empty filter would select the whole
+// fleet.
 func checkFleetFlags(cmd *cobra.Command) error {
 	for _, name := range []string{"server", "socket", "config"} {
 		if cmd.Flags().Changed(name) {
@@ -97,7 +98,8 @@ func (f *fleetFlags) withFleet(run func(ctx context.Context, all *fleet.Fleet, f
 	}
 }
 
-// asFleetUsageError gives an error about invalid input the exit code for usage errors.
+// asFleetUsageError turns a fleet.InputError into a usage error (exit code 2). It returns other
+// errors unchanged.
 func asFleetUsageError(err error) error {
 	if _, ok := errors.AsType[*fleet.InputError](err); ok {
 		return UsageErrorf("%w", err)
@@ -115,8 +117,9 @@ func (f *fleetFlags) credentials() fleet.Credentials {
 	return fleet.Credentials{CA: f.env.remote.ca, TokenFile: f.env.remote.token, Token: config.NewSecret(os.Getenv("BATON_TOKEN"))}
 }
 
-// sources returns the sources that the flags name. Without such a flag, the source is the default
-// fleet file, or else this host.
+// sources returns where to find the fleet's clusters, as specified by --fleet, --sockets and
+// --etcd. Without these flags it uses the default fleet file. If that file does not exist, it uses
+// the clusters on this host.
 func (f *fleetFlags) sources() fleet.Sources {
 	s := fleet.Sources{File: f.file, EtcdEndpoints: f.etcd, Credentials: f.credentials(), Timeout: f.agentTimeout}
 	switch _, err := os.Stat(f.fileName()); {
@@ -145,7 +148,7 @@ func listLocalClusters() ([]fleet.Entry, error) {
 			socket = cfg.Socket()
 		}
 		if c.Name != "" {
-			entries = slices.Insert(entries, 0, fleet.Entry{Name: c.Name, Agents: []string{socket}}) // the first entry of a name applies
+			entries = slices.Insert(entries, 0, fleet.Entry{Name: c.Name, Agents: []string{socket}}) // Insert at the front: if a name is listed twice, the first entry wins.
 		}
 	}
 	return entries, nil

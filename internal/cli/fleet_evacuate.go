@@ -59,7 +59,7 @@ continues. No primary moves.`,
 	return cmd
 }
 
-// checkEvacuatedPlace returns a problem unless the filter names either a site or a host.
+// checkEvacuatedPlace returns an error message unless exactly one of --site and --host is given.
 func checkEvacuatedPlace(filter fleet.Filter) []string {
 	if (filter.Site == "") == (filter.Host == "") {
 		return []string{"name either a site with --site NAME, or a host with --host ADDRESS"}

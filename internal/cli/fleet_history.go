@@ -71,7 +71,7 @@ func readFleetHistory(ctx context.Context, clusters []fleet.Observation, since t
 			return nil
 		})
 	}
-	_ = queries.Wait() // Each cluster has its own error.
+	_ = queries.Wait() // The goroutines return nil and store each cluster's error in errs.
 
 	history := fleetHistory{Outages: []clusterOutage{}}
 	for i, c := range clusters {
@@ -86,7 +86,7 @@ func readFleetHistory(ctx context.Context, clusters []fleet.Observation, since t
 	return history
 }
 
-// parsePastTime parses a point in time, or a duration that ends now.
+// parsePastTime parses a time in the past, given as a timestamp or as an age such as 2h or 7d.
 func parsePastTime(text string, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now, nil

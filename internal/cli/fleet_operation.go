@@ -14,12 +14,14 @@ import (
 	"github.com/baton-db/baton/internal/fleet/operation"
 )
 
-// fleetOperation holds the flags and the steps that the commands for planned work on many clusters
-// share: select the clusters, show the plan, confirm, execute and report.
+// fleetOperation implements the commands that change many clusters, such as `baton fleet evacuate`.
+// It holds their common flags and runs their common steps: select the clusters, show the plan, ask
+// for confirmation, execute and report.
 type fleetOperation struct {
 	env  *Env
 	name string // the command, such as "evacuate"
-	// showsSurvival adds the column SURVIVES to the plan.
+	// showsSurvival adds the column SURVIVES to the plan. The column shows whether a cluster keeps
+	// working without the evacuated nodes.
 	showsSurvival bool
 
 	options                  operation.Options
@@ -93,7 +95,8 @@ func (o *fleetOperation) selectClusters(ctx context.Context, all *fleet.Fleet, f
 	return selected, nil
 }
 
-// selectAndRun runs the operation that goal describes on the clusters that match the filter.
+// selectAndRun selects the clusters that match the filter, and runs an operation on them. goal
+// defines the operation, for example an evacuation or a pause.
 func (o *fleetOperation) selectAndRun(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, goal operation.Goal) error {
 	selected, err := o.selectClusters(ctx, all, filter)
 	if err != nil {
@@ -192,13 +195,14 @@ func fleetProblemsError(results []operation.Result) error {
 	switch {
 	case code == exitOK:
 		return nil
-	case code == exitRefused && changed: // exitRefused promises that nothing was changed
+	case code == exitRefused && changed: // The exit code exitRefused would mean that nothing was changed.
 		code = exitFailed
 	}
 	return exitErrorf(code, "%s", strings.Join(parts, "; "))
 }
 
-// showEvent prints a step as a line, and shows a wait in the progress display.
+// showEvent shows an event of the running operation. A step is printed as a line, whereas waiting
+// appears only in the progress display.
 func (o *fleetOperation) showEvent(event operation.Event) {
 	if o.env.IsJSONOutput() {
 		return

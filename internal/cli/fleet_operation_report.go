@@ -17,7 +17,7 @@ import (
 type fleetReport struct {
 	Operation string `json:"operation"`
 	DryRun    bool   `json:"dry_run,omitempty"`
-	// Executed is false if the command ended after the plan.
+	// Executed is false if the command only showed the plan.
 	Executed bool               `json:"executed"`
 	Skipped  []string           `json:"skipped,omitempty"`
 	Clusters []operation.Result `json:"clusters"`

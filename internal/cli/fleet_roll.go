@@ -14,7 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/fleet/operation"
 )
 
-// rollFlags are the flags of `baton fleet roll` that are not stored in its goal directly.
+// rollFlags are the flags of `baton fleet roll` that do not map directly to a field of
+// operation.Roll.
 type rollFlags struct {
 	restartedSince      string
 	takeOver, startOver bool
@@ -74,7 +75,8 @@ again for the unfinished node, so it must be safe to repeat.`,
 
 var serverVersionPattern = regexp.MustCompile(`^[1-9][0-9]{0,3}(\.[0-9]{1,4}){1,2}$`)
 
-// completeGoal parses the remaining flags into the goal, and returns the problems of all its flags.
+// completeGoal parses the flags that need conversion and stores them in roll. It returns an error
+// message for each invalid flag of the roll.
 func (r rollFlags) completeGoal(cmd *cobra.Command, goal *operation.Roll) (problems []string) {
 	if err := goal.Command.Validate(cmd.Context()); err != nil {
 		problems = append(problems, "--run: "+err.Error())

@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/fleet"
 )
 
-// defaultFleetAddress is below the ports of the agents, which begin at 7480.
+// defaultFleetAddress is the default listen address of `baton fleet serve`. Its port is just below
+// the agents' ports, which begin at 7480.
 const defaultFleetAddress = "127.0.0.1:7479"
 
 func newFleetServeCommand(e *Env, flags *fleetFlags) *cobra.Command {

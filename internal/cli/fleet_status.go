@@ -113,7 +113,8 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 
 var healthColors = map[fleet.Health]string{fleet.HealthCritical: red, fleet.HealthUnknown: red, fleet.HealthWarning: yellow}
 
-// firstLines returns at most limit lines. The last one counts those that were omitted.
+// firstLines returns at most limit lines. If lines are omitted, the last returned line says how
+// many.
 func firstLines(lines []string, limit int) []string {
 	if limit = max(limit, 2); len(lines) <= limit {
 		return lines
@@ -176,7 +177,8 @@ func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Fil
 	}
 }
 
-// describeClusters returns a line for every cluster, without the values that change all the time.
+// describeClusters returns one status line per cluster, keyed by cluster name. The lines omit
+// values that change constantly, such as the replication lag.
 func describeClusters(r fleet.Report, surveyErr error) map[string]string {
 	lines := map[string]string{}
 	if surveyErr != nil {

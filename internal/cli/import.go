@@ -160,8 +160,8 @@ func (e *Env) printImportResult(result importer.Result, out string) error {
 	return UsageErrorf("the configuration is not complete: %s", pluralize(len(missing), "error"))
 }
 
-// importReport lists the old settings by outcome, starting with those that need the operator's
-// attention.
+// importReport formats the settings of the other failover manager, grouped by the result of their
+// conversion. The settings that need the operator's attention come first.
 func importReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {
@@ -229,8 +229,8 @@ func writeImportedConfig(result importer.Result, out string) (files []string, er
 	return files, nil
 }
 
-// rejectPlaceholders returns an error if an imported configuration still lacks values. Validation
-// does not find them inside commands and URLs.
+// rejectPlaceholders returns an error if an imported configuration still contains the placeholder
+// FILL-IN. The normal validation does not find placeholders inside commands and URLs.
 func rejectPlaceholders(file string, text []byte) error {
 	var errs []error
 	for i, line := range strings.Split(string(config.DecodeToUTF8(text)), "\n") {

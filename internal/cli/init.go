@@ -99,8 +99,8 @@ func (n *initFlags) registerFlags(cmd *cobra.Command) {
 	n.service.registerFlags(cmd)
 }
 
-// defaultServerUnit returns the usual systemd unit of a server flavor. `baton setup` replaces it on a
-// host whose server runs in another unit.
+// defaultServerUnit returns the usual systemd unit name for MySQL or MariaDB. If a host's server
+// runs in a different unit, `baton setup` corrects the name on that host.
 func defaultServerUnit(flavorName string) string {
 	if flavorName != flavor.MySQL {
 		return "mariadb"

@@ -100,8 +100,8 @@ func parseServicePorts(lists []string) (ports []int, err error) {
 	return ports, err
 }
 
-// parseChecks converts the check flags, and names each check after its kind: http, http-2, tcp.
-// Package config validates the values.
+// parseChecks converts --check and --check-command to health checks. Each check is named after its
+// kind, with a number for repeats: http, http-2, tcp. Package config validates the values.
 func (f serviceInitFlags) parseChecks() (checks []config.ServiceCheck, err error) {
 	count := map[string]int{}
 	add := func(c config.ServiceCheck) {
@@ -130,7 +130,8 @@ func (f serviceInitFlags) parseChecks() (checks []config.ServiceCheck, err error
 	return checks, err
 }
 
-// parseHTTPCheck parses URL or URL#POINTER=VALUE. RFC 6901 defines a JSON pointer as a URL fragment.
+// parseHTTPCheck parses a health check of the form URL or URL#POINTER=VALUE. POINTER is a JSON
+// pointer, written as a URL fragment as RFC 6901 defines.
 func parseHTTPCheck(text string) config.ServiceCheck {
 	address, fragment, _ := strings.Cut(text, "#")
 	pointer, value, _ := strings.Cut(fragment, "=")

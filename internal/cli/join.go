@@ -49,7 +49,7 @@ If the command is interrupted, run it again to continue.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			e.setInstallTarget(cmd, &o.SetupOptions)
-			o.Invitation = strings.Join(args, "") // Join the arguments, because a terminal may have wrapped the invitation.
+			o.Invitation = strings.Join(args, "") // Concatenate the arguments: line wrapping may have split the pasted invitation.
 			return e.joinCluster(cmd.Context(), o, p)
 		},
 	}

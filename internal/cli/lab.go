@@ -62,7 +62,7 @@ func rewriteLabArgs(args []string) []string {
 	}
 	whole := len(args)
 	if args[0] != "help" {
-		whole-- // the last word is still being typed
+		whole-- // In shell completion, the last word is still incomplete.
 	}
 	cmd, rest, err := Commands().Find(args[1:max(1, whole)])
 	if err != nil || cmd.Name() != "lab" {

@@ -18,9 +18,10 @@ func isLocalCommand(cmd *cobra.Command) bool {
 	return cmd != nil && (slices.Contains(localCommands, cmd.CommandPath()) || isLocalCommand(cmd.Parent()))
 }
 
-// chooseLocalOrRemoteAgent decides whether a command addresses this host or a remote agent. A flag
-// that contradicts the command, such as --server for a local command, is an error. BATON_SERVER is
-// only a default, so it is ignored in that case.
+// chooseLocalOrRemoteAgent decides whether a command addresses this host or a remote agent. It
+// returns an error if a flag contradicts the command, such as --server for a command that acts on
+// this host. A contradicting BATON_SERVER is ignored instead, because that variable is only a
+// default.
 func (e *Env) chooseLocalOrRemoteAgent(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	explicit := flags.Changed("server")

@@ -55,7 +55,8 @@ If the command is interrupted, run it again to continue.`,
 type readmission struct {
 	env    *Env
 	client *api.Client
-	// repair is the rejoin that is requested if the node cannot replicate. Its method may be empty.
+	// repair is the rejoin request to submit if the node cannot replicate. Its Method field may be
+	// empty.
 	repair               api.OperationRequest
 	hasStarted, isMember bool
 	repairID             string // the ID of the rejoin request, once it is submitted
@@ -125,7 +126,8 @@ func (r *readmission) advance(ctx context.Context) (string, error) {
 	return r.requestRepair(ctx, row)
 }
 
-// requestRepair requests the rejoin of a node that cannot replicate as it is.
+// requestRepair submits a rejoin request, such as a rewind or a reclone, for a node that cannot
+// replicate with its current data.
 func (r *readmission) requestRepair(ctx context.Context, row api.NodeStatus) (string, error) {
 	plan, err := r.client.PlanRejoin(ctx, r.repair)
 	if err != nil {
@@ -144,7 +146,8 @@ func (r *readmission) requestRepair(ctx context.Context, row api.NodeStatus) (st
 	return fmt.Sprintf("a %s of the server was requested", plan.Method), nil
 }
 
-// awaitRepair returns the progress of the requested rejoin, or its failure.
+// awaitRepair checks the requested rejoin without blocking. It returns a progress message, or an
+// error if the rejoin failed or was refused.
 func (r *readmission) awaitRepair(st api.Status) (string, error) {
 	n := r.repair.Node
 	switch done := st.Rejoined; {

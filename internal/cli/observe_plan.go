@@ -9,10 +9,12 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// labeledLine is one line of the observe mode plan, with its label.
+// labeledLine is a line of text with a label. Such lines describe what agents in observe mode would
+// do in active mode.
 type labeledLine struct{ label, text string }
 
-// observePlanLines describes what active agents would and would not do, and why.
+// observePlanLines describes what the agents would and would not do if they ran in active mode
+// instead of observe mode, and why.
 func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
 	terms := cluster.TerminologyFor(service)
 	var lines []labeledLine

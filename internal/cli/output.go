@@ -81,9 +81,9 @@ func (e *Env) colorize(color, text string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
-// StripControlChars removes terminal control characters from s. Much of the output comes from servers'
-// error messages.
+// StripControlChars removes terminal control characters from s. This is needed because much of
+// Baton's output contains error messages from database servers.
 func StripControlChars(s string) string { return timeline.Sanitize(s) }
 
-// DashIfEmpty returns the printable form of s, or "-" if it is empty.
+// DashIfEmpty returns s without control characters, or "-" if the result is empty.
 func DashIfEmpty(s string) string { return cmp.Or(StripControlChars(s), "-") }

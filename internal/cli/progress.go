@@ -23,8 +23,9 @@ const (
 	barCells                   = 20
 
 	eraseLine = "\r\x1b[K"
-	// These escape sequences turn line wrapping off and on. A wrapped line cannot be erased, and
-	// some characters take two columns.
+	// These escape sequences turn line wrapping off and on. The progress line is drawn with
+	// wrapping off, because a wrapped line cannot be erased. Limiting its length is not enough,
+	// because some characters take two columns.
 	wrapOff, wrapOn = "\x1b[?7l", "\x1b[?7h"
 )
 
@@ -35,7 +36,7 @@ type progressStep struct {
 	done, total int64
 }
 
-// progressSample is the number of bytes that were done at one point in time.
+// progressSample records how many bytes had been transferred at one point in time.
 type progressSample struct {
 	at   time.Time
 	done int64
@@ -54,10 +55,11 @@ type progress struct {
 	startedAt       time.Time
 	lastLineAt      time.Time // when the command or the display last wrote a line
 	isLineDrawn     bool      // True while the progress line is visible on the terminal.
-	isCursorMidLine bool      // True if the command's output has not ended its line, as at a prompt.
+	isCursorMidLine bool      // True if the command's last output had no final newline, as after a prompt.
 }
 
-// progressBarWidth returns the width of a terminal that this process may redraw, and 0 otherwise.
+// progressBarWidth returns the width in columns that is available for a progress bar on f. It
+// returns 0 if f is not a terminal on which this process may redraw a line.
 func progressBarWidth(f *os.File) int {
 	if !term.IsTerminal(int(f.Fd())) || os.Getenv("TERM") == "dumb" {
 		return 0

@@ -21,8 +21,8 @@ type longRunningCommand struct {
 	stepFromStatus func(api.Status) progressStep // This function is nil if the cluster status does not show the command's step.
 }
 
-// longCommands lists the long-running commands by path. It excludes commands that stream their
-// output or hand the terminal to another program.
+// longCommands lists the long-running commands by command path. It excludes commands that stream
+// their output, and commands that let another program use the terminal.
 var longCommands = map[string]longRunningCommand{
 	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
 	"baton switchover":           {"waiting for the switchover", primaryChangeStep},
@@ -66,8 +66,9 @@ var longCommands = map[string]longRunningCommand{
 // statusPollInterval is how often a waiting command reads the cluster's status.
 const statusPollInterval = 500 * time.Millisecond
 
-// showProgress displays the progress of a long command on standard error until stop is called.
-// With JSON output, standard error is reserved for the error.
+// showProgress displays the progress of a long-running command on standard error until stop is
+// called. With JSON output it displays nothing, because standard error is then reserved for the
+// error object.
 func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 	long, isLong := longCommands[cmd.CommandPath()]
 	if !isLong || e.IsJSONOutput() {

@@ -70,7 +70,8 @@ with ` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
 func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryRequest, timeout time.Duration) error {
 	query := q
 	query.DryRun = true
-	// With --confirm, the start itself runs the checks and returns the plan.
+	// With --confirm, no separate dry run is needed: the request that starts the recovery also runs
+	// the checks and returns the plan.
 	first := query
 	if q.Confirm != "" {
 		first = q

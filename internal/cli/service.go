@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// databaseOnlyCommands lists the commands that a service cluster refuses, and the flags of other
-// commands that it refuses. The `baton check` commands are not listed. The agent refuses them
-// itself, which saves a second request in every check.
+// databaseOnlyCommands lists the commands, and the flags of other commands, that are refused in a
+// service cluster. The `baton check` commands are not listed, because the agent refuses them
+// itself. This saves a second request in every health check.
 var databaseOnlyCommands = []string{
 	"baton advise client", "baton drill", "baton hook mha", "baton hook orchestrator", "baton hook replication-manager",
 	"baton lost", "baton rejoin", "baton switchover --slow-writers",
@@ -35,8 +35,9 @@ func (e *Env) refuseIfServiceCluster(cmd *cobra.Command) error {
 	return nil
 }
 
-// findServiceCluster returns the name of the cluster that a command addresses, and whether it is
-// known to be a service. If that cannot be determined, the command itself reports the cause.
+// findServiceCluster returns the name of the cluster that a command acts on, and whether it is a
+// service cluster. On an error, isService is false; the command then runs and reports the error
+// itself.
 func (e *Env) findServiceCluster(cmd *cobra.Command) (name string, isService bool) {
 	if isLocalCommand(cmd) || e.socket == "" && e.remote.server == "" {
 		if c, _ := config.Load(e.config); c != nil {
@@ -70,8 +71,8 @@ func printServiceTable(b *strings.Builder, st api.Status) {
 	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// maxCheckDetail is the number of characters of a check's detail that fit into the table of nodes.
-// The node's conditions have the whole detail.
+// maxCheckDetail is the maximum length, in characters, of a health check's message in the table of
+// nodes. The full message appears in the node's conditions (its list of problems).
 const maxCheckDetail = 40
 
 // healthChecksText returns the number of passing checks if all pass, and otherwise the worst result.

@@ -59,7 +59,8 @@ func (e *Env) printSiteForecasts(b *strings.Builder, x api.Explanation) {
 	}
 }
 
-// printSiteTiming prints the round trips between the sites, and what follows from them.
+// printSiteTiming prints the round-trip times between the sites, the recommended timing settings,
+// and the latency that the round trips add to commits.
 func (e *Env) printSiteTiming(b *strings.Builder, x api.OutageEstimate) {
 	t := x.SiteTiming
 	if t == nil {

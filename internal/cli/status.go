@@ -179,7 +179,8 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	}
 }
 
-// healthText returns the verdict on the cluster, with the number of its problems.
+// healthText returns the cluster's overall health, followed by the number of problems if it is not
+// healthy.
 func (e *Env) healthText(h api.Health) string {
 	if h.State == api.Healthy {
 		return string(h.State)
@@ -242,8 +243,8 @@ func storeText(s api.StoreStatus) string {
 	return text
 }
 
-// kernelModeText lists the nodes by kernel mode, such as "normal mode on db1; fallback mode
-// (reset-packets) on db2, db3".
+// kernelModeText lists which nodes run in normal mode, and which use fallbacks for missing Linux
+// kernel features. Example: "normal mode on db1; fallback mode (reset-packets) on db2, db3".
 func kernelModeText(nodes []api.NodeStatus) string {
 	var modes []string
 	byMode := map[string][]cluster.NodeName{}
@@ -301,7 +302,8 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// printEndpointTable prints the targets of the endpoints other than VIPs.
+// printEndpointTable prints the node that each endpoint, such as a proxy or DNS name, points to.
+// VIPs are not included.
 func printEndpointTable(b *strings.Builder, st api.Status) {
 	if len(st.Endpoints) == 0 {
 		return

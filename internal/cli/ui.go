@@ -123,7 +123,8 @@ func (r uiResult) print(b *strings.Builder) {
 	}
 }
 
-// explainOldAgent replaces the error of an agent that lacks the route of a command.
+// explainOldAgent replaces an HTTP 404 error with the message that the agent is too old for the
+// command. It returns other errors unchanged.
 func explainOldAgent(err error, command string) error {
 	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Status == http.StatusNotFound {
 		return exitErrorf(exitRefused, "the agent is too old for `%s`: upgrade it and run `baton restart`, or use another node", command)
