@@ -24,15 +24,15 @@ type HostInfo struct {
 	// Mismatches lists further configuration keys whose values do not match this host.
 	Mismatches []HostMismatch
 	// OtherClusters holds the configurations of the other clusters on this host. HeldClaims lists
-	// the ports, addresses and files that this cluster already uses, and for which it has priority
-	// in a conflict.
+	// the ports, addresses and files that this cluster already uses. This cluster keeps them if
+	// another cluster's configuration conflicts.
 	OtherClusters []*Config
 	HeldClaims    []string
 	// FirewallGateError explains why nftables cannot implement Baton's firewall gate on this host.
 	// It is empty if the firewall gate works.
 	FirewallGateError string
-	// MissingGateFeature names the missing nftables feature if the kernel can close the firewall
-	// gate but cannot open it.
+	// MissingGateFeature names the nftables feature that the kernel lacks. It is set if the kernel
+	// can close Baton's firewall gate (block clients) but cannot open it.
 	MissingGateFeature string
 	// Kernel describes the kernel of a data node. IsKernelTooOld is true before Linux 4.18.
 	Kernel         cluster.Kernel
@@ -44,8 +44,8 @@ type HostInfo struct {
 	// NftablesRulesetFlushers lists the units and files of the host's own firewall that begin with
 	// "flush ruleset". Reloading them would remove Baton's firewall rules.
 	NftablesRulesetFlushers []string
-	// RecloneProblems explains why this host cannot take part in a reclone although server.stop is
-	// configured.
+	// RecloneProblems explains why this host cannot take part in a reclone (a full data copy
+	// between nodes), although server.stop is configured.
 	RecloneProblems []string
 	// RealtimeError explains why the agent is not permitted to use real-time priority or lock its
 	// memory. It is empty if both are permitted.
@@ -100,8 +100,8 @@ type ServerInfo struct {
 	// Privileges lists the known privilege problems of Baton's accounts.
 	Privileges []PrivilegeProblem
 
-	// Settings holds further server variables, in the server's own notation. A variable that
-	// package preflight queries is absent if the server does not have it.
+	// Settings holds further server variables, in the server's own notation. Package preflight
+	// queries them and omits those that the server does not have.
 	Settings map[string]string
 	// Filters lists the server's binlog and replication filters in option file syntax. They are
 	// unknown for a remote MySQL server.
@@ -179,11 +179,10 @@ func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerI
 	return c.findings.sorted()
 }
 
-// CheckStart is the variant of Check that an agent runs before it changes anything. It covers only
-// the local host and the local server. Conditions that may clear by themselves, such as a server
-// that does not respond yet or an interface that is down, do not prevent the start. In observe
-// mode, no server finding prevents the start, because the agent's job is then to report such
-// problems.
+// CheckStart is the variant of Check that an agent runs at startup, before it changes anything. It
+// covers only the local host and the local server. Temporary problems, such as a server that does
+// not respond yet or an interface that is down, do not prevent the start. In observe mode, problems
+// of the server never prevent the start, because the agent's job is then to report them.
 func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
 	c := &checker{cfg: cfg, isAgentStartup: true}
 	c.checkHost(ctx, host)
@@ -276,8 +275,8 @@ func (c *checker) reportKeyProblem(s Severity, key, problem, remedy string) {
 	c.findings = append(c.findings, f)
 }
 
-// addFinding adds a finding about a host or server, with the statement or command that shows the
-// problem.
+// addFinding adds a finding about a host or server. showCommand is the SQL statement or shell
+// command that shows the problem.
 func (c *checker) addFinding(s Severity, about, problem, shown, remedy string) {
 	c.findings = append(c.findings, Finding{Key: about, Problem: problem, Evidence: shown, Remedy: remedy, Severity: s})
 }

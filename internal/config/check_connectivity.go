@@ -42,8 +42,8 @@ func (c *checker) reportMissingTLS(n Node, why string) {
 		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
 }
 
-// UnreachableAddresses returns the addresses at which the server of n must be reachable but does
-// not listen with the given bind_address.
+// UnreachableAddresses returns the addresses at which the server of node n must be reachable, but
+// which the bind_address value bind does not cover.
 func (c *Config) UnreachableAddresses(n Node, bind string) (unreachable []netip.Addr) {
 	wanted := []netip.Addr{n.Address}
 	for _, a := range addressesUsableIn(slices.Concat(c.Addresses, c.Readers.Addresses), n.Site) {

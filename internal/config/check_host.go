@@ -95,8 +95,9 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 	}
 }
 
-// checkVIPOfOtherSite warns about a VIP of another site that is in the local node's network, although
-// no node of that site is. Only the hosts of that site can prove that the VIP is outside their networks.
+// checkVIPOfOtherSite warns if a VIP of another site is in the local node's network, but no node of
+// that site is in this network. It only warns, because only the hosts of the other site can prove
+// that the VIP is outside their networks.
 func (c *checker) checkVIPOfOtherSite(seen HostInfo, key string, a Address) {
 	self := c.cfg.Self()
 	for _, in := range seen.Interfaces {

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// refuseOldKernel reports a kernel on which Baton cannot work, and returns whether it has.
+// refuseOldKernel adds a finding and returns true if the kernel is too old for Baton.
 func (c *checker) refuseOldKernel(seen HostInfo) bool {
 	if !seen.IsKernelTooOld {
 		return false
@@ -22,14 +22,16 @@ func (c *checker) refuseOldKernel(seen HostInfo) bool {
 	return true
 }
 
-// kernelFallbackEffects describes what each fallback replaces, and what is weaker with it.
+// kernelFallbackEffects describes, for each fallback mode, the missing kernel feature and the
+// resulting limitation.
 var kernelFallbackEffects = map[cluster.KernelFallback]string{
 	cluster.FallbackLeaseTimer:     "nftables has no meta time, so the kernel ends the lease with timers, which stop while the host is suspended",
 	cluster.FallbackResetPackets:   "the kernel lacks CONFIG_INET_DIAG_DESTROY, so connections are reset with packets on lo, which the host's firewall must accept",
 	cluster.FallbackProcessPolling: "pidfds are not available, so the agent polls /proc for the server's exit",
 }
 
-// reportKernelFallbacks shows the mode of a host whose kernel lacks features.
+// reportKernelFallbacks adds a warning for each fallback mode that Baton uses because the kernel
+// lacks a feature.
 func (c *checker) reportKernelFallbacks(k cluster.Kernel) {
 	for _, f := range k.Fallbacks {
 		c.addFinding(Warning, "kernel", fmt.Sprintf("Linux %s runs in fallback mode %s: %s", k.Release, f, kernelFallbackEffects[f]), "",
@@ -40,8 +42,9 @@ func (c *checker) reportKernelFallbacks(k cluster.Kernel) {
 // liveMigrationPause is how long QEMU may stop a guest at the end of a live migration, by default.
 const liveMigrationPause = 300 * time.Millisecond
 
-// checkLeaseOnVirtualMachine warns if a live migration can use up the lease. A pause begins at any
-// time between two renewals, so the lease must be well above it.
+// checkLeaseOnVirtualMachine warns if the lease can expire while a live migration pauses the
+// virtual machine. The pause can begin at any time between two renewals, so the lease must be much
+// longer than the pause.
 func (c *checker) checkLeaseOnVirtualMachine(seen HostInfo) {
 	if lease := c.cfg.Timing.Lease; seen.IsVirtualMachine && !c.cfg.IsWitness() && lease < 2*liveMigrationPause {
 		c.reportKeyProblem(Warning, "profile", fmt.Sprintf("this host is a virtual machine: a live migration can pause it for %s, "+

@@ -9,21 +9,22 @@ import (
 )
 
 const (
-	// largeTableRows is the row count from which a table without a key is reported. The time that a
-	// replica needs to change all rows of such a table grows with the square of the row count.
+	// largeTableRows is the minimum row count for a warning about a table without a primary or
+	// unique key. The time that a replica needs to change all rows of such a table grows with the
+	// square of the row count.
 	largeTableRows = 1000
 	// maxKeylessTablesListed is the maximum number of tables that the warning lists.
 	maxKeylessTablesListed = 10
 )
 
-// TableSize is a table with the server's estimate of its rows.
+// TableSize is a table's name and the server's estimate of its row count.
 type TableSize struct {
 	Schema, Name string
 	Rows         uint64
 }
 
-// checkKeylessTables warns about large tables that have no key with which a replica can look up
-// rows.
+// checkKeylessTables warns about large tables without a primary or unique key, because a replica
+// must scan such a table to find a row.
 func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
 	if seen.KeylessTablesError != "" {
 		c.addFinding(Warning, about, "its tables were not checked for primary keys: "+seen.KeylessTablesError, "",

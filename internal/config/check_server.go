@@ -82,8 +82,9 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	}
 }
 
-// severityOfExistingProblem returns the severity for a problem that an existing cluster may have had for
-// a long time: Error for Check, but Warning for CheckStart, so that an upgraded agent still starts.
+// severityOfExistingProblem returns the severity of a problem that an existing cluster may have had
+// for a long time. Check reports it as an Error. CheckStart reports it as a Warning, so that an
+// upgraded agent still starts.
 func (c *checker) severityOfExistingProblem() Severity {
 	if c.isAgentStartup {
 		return Warning
@@ -91,8 +92,8 @@ func (c *checker) severityOfExistingProblem() Severity {
 	return Error
 }
 
-// neverPromoteHint returns the alternative remedy for a server that is not suitable as primary:
-// marking its node with never: true.
+// neverPromoteHint returns a second remedy for a server that is not suitable as primary: setting
+// never: true for its node. It returns "" if the node already has that setting.
 func neverPromoteHint(n Node) string {
 	if n.Never {
 		return ""
@@ -175,14 +176,14 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 		name, _, _ := strings.Cut(s, "=")
 		durable := "1"
 		if name == "innodb_flush_log_at_trx_commit" && seen.Flavor == flavor.MariaDB {
-			durable = "3" // 1 is not durable enough on MariaDB: see the next check
+			durable = "3" // on MariaDB, the value 1 is not durable enough; see the next check
 		}
 		option(true, "a power loss can lose transactions that it has acknowledged ("+s+
 			"); if the primary then fails, they are lost permanently", name, durable)
 	}
 
 	// Crash recovery removes a transaction from the binary log if its commit record is missing,
-	// because no replica may have acknowledged that transaction.
+	// because it is possible that no replica has acknowledged that transaction.
 	option(seen.CommitNotSynced && seen.Startup.InitRole == "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless,
 		"if all hosts lose power at once, it rolls back the latest writes that were confirmed to clients",
 		"innodb_flush_log_at_trx_commit", "3")
@@ -210,7 +211,7 @@ func (c *checker) checkMySQLSettings(about string, want Server, seen ServerInfo)
 		if r := c.cfg.Rejoin; r.Acknowledged == cluster.RejoinReclone || r.Unacknowledged == cluster.RejoinReclone {
 			c.addFinding(Warning, about, "the rejoin settings choose a reclone, but Baton will hold a diverged server", "SELECT VERSION()", flavor.NoCloneOnMySQL57)
 		}
-		return // it cannot use the remaining options
+		return // MySQL 5.7 cannot use the options that are checked below
 	}
 	option(seen.ClonePluginMissing && len(want.Stop) > 0, Warning,
 		"its clone plugin is not loaded, so `baton rejoin --reclone` can neither copy data from it nor to it",

@@ -22,8 +22,9 @@ type ListenerInfo struct {
 	At          netip.AddrPort
 	IsListening bool
 	IsWildcard  bool // the listener is bound to all addresses of the host
-	// DisabledNonlocalBind names the disabled sysctl that would let a program bind an IP address
-	// that is currently on another host. It is empty if that sysctl is enabled.
+	// DisabledNonlocalBind is the name of the ip_nonlocal_bind sysctl if that sysctl is disabled,
+	// and empty otherwise. The sysctl lets a program bind an IP address that is currently on
+	// another host.
 	DisabledNonlocalBind string
 }
 
@@ -31,10 +32,11 @@ type ListenerInfo struct {
 type ServiceCheckInfo struct {
 	State   cluster.CheckState
 	Detail  string
-	Targets []netip.Addr // the addresses of the host that an HTTP or TCP check connects to
+	Targets []netip.Addr // the IP addresses to which the host name of an HTTP or TCP check resolves
 }
 
-// ServiceCheckFailed is the finding that a health check failed when it was run once.
+// ServiceCheckFailed is the kind of finding for a service health check that failed in its single
+// trial run.
 const ServiceCheckFailed FindingKind = "service-check-failed"
 
 // ServiceAddresses returns the addresses at which clients reach the service on this node: its VIPs,
@@ -110,8 +112,9 @@ func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckI
 	}
 }
 
-// requireFirewallGateForService requires the firewall gate for a service with a VIP. A service has no read-only
-// mode, so only the gate stops a former active node from answering when its lease expires.
+// requireFirewallGateForService reports a problem if a service has a VIP but the host does not
+// support Baton's firewall gate. A service has no read-only mode, so only the firewall stops a
+// former active node from answering when its lease expires.
 func (c *checker) requireFirewallGateForService(seen HostInfo) {
 	switch {
 	case len(c.cfg.AddressesOf(c.cfg.Node)) == 0, c.refuseOldKernel(seen):

@@ -18,9 +18,9 @@ import (
 type resourceClaim struct {
 	key      string     // the configuration key
 	resource string     // description of the resource, such as "TCP port 3306"
-	address  netip.Addr // local IP address of a port; invalid or unspecified means all addresses
-	// isRemote marks a VIP of a cluster for which this host is only a witness. Two such VIPs never
-	// conflict, because they may be in different networks.
+	address  netip.Addr // for a port, its local IP address; invalid or unspecified means all addresses
+	// isRemote marks a VIP that this host never binds, because the host is a witness or is outside
+	// the VIP's site. Two remote VIPs never conflict, because they may be in different networks.
 	isRemote bool
 }
 
@@ -40,7 +40,8 @@ func (c resourceClaim) conflictsWith(other resourceClaim) bool {
 		(c.isOnAllAddresses() || other.isOnAllAddresses() || c.address == other.address)
 }
 
-// resourceClaimList collects claims. It ignores ports and names that are not set.
+// resourceClaimList collects the host resources that a cluster needs exclusively. It ignores ports
+// and names that are not set.
 type resourceClaimList []resourceClaim
 
 func (l *resourceClaimList) addPort(key, protocol string, address netip.Addr, port int) {
@@ -106,14 +107,14 @@ func (l *resourceClaimList) addEndpoints(c *Config) {
 		}
 		l.addPort(key+".bgp.listen", "TCP", netip.Addr{}, e.BGP.Listen)
 		if slices.ContainsFunc(e.BGP.Neighbors, func(r BGPRouter) bool { return r.BFD > 0 }) {
-			const bfdPort = 3784 // RFC 5881
+			const bfdPort = 3784 // the UDP port of BFD (RFC 5881)
 			l.addPort(key+".bgp.neighbors", "UDP", netip.Addr{}, bfdPort)
 		}
 	}
 }
 
-// addServicePorts reserves the ports of a service on the addresses where its firewall gate controls
-// them: on its VIPs, or on all addresses if it has no VIP.
+// addServicePorts reserves the ports of a service on the addresses that Baton's firewall rules
+// cover: the service's VIPs, or all addresses if it has no VIP.
 func (l *resourceClaimList) addServicePorts(c *Config) {
 	vips := c.AddressesOf(c.Node)
 	for i, port := range c.Service.Ports {
@@ -138,7 +139,8 @@ func (l *resourceClaimList) addServer(s Server) {
 	}
 }
 
-// resolveDirectory resolves the symbolic links in the directory of a path, such as /var/run.
+// resolveDirectory resolves the symbolic links, such as /var/run, in the parent directory of path.
+// It keeps the last element of path unchanged.
 func resolveDirectory(path string) string {
 	if path == "" {
 		return ""
@@ -169,9 +171,9 @@ func (c *Config) resourceClaimNames() []string {
 
 func (c *Config) resourceClaimsFile() string { return filepath.Join(c.StateDir(), "claims.json") }
 
-// SaveResourceClaims saves the list of host resources (ports, addresses, files and units) that the
-// agent uses when it starts. If another cluster later wants the same resource, this cluster has
-// priority, even after a crash or a reboot.
+// SaveResourceClaims saves the list of host resources (ports, addresses, files and systemd units)
+// that the agent reserves at its start. If another cluster later wants the same resource, this
+// cluster has priority, even after a crash or a reboot.
 func (c *Config) SaveResourceClaims() error {
 	content, _ := json.Marshal(c.resourceClaimNames()) // encoding strings cannot fail
 	if before, err := os.ReadFile(c.resourceClaimsFile()); err == nil && slices.Equal(before, content) {
@@ -200,7 +202,7 @@ func (c *Config) SavedResourceClaims() (held []string) {
 func (c *checker) checkOtherClusters(seen HostInfo) {
 	for _, other := range seen.OtherClusters {
 		if !hasAddress(seen, other.Self().Address) {
-			continue // the file is for another host or network namespace
+			continue // the other cluster's file is for another host or network namespace
 		}
 		theirs := other.resourceClaims()
 		for _, own := range c.cfg.resourceClaims() {

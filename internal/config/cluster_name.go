@@ -9,13 +9,14 @@ import (
 // IsClusterName reports whether name is valid as the name of a cluster.
 func IsClusterName(name string) bool { return namePattern.MatchString(name) }
 
-// clusterKeyPattern finds the key cluster in a file that is not valid YAML.
+// clusterKeyPattern finds the key "cluster" and its value in a file that is not valid YAML.
 var clusterKeyPattern = regexp.MustCompile(`(?m)^cluster: *["']?([a-z0-9-]+)`)
 
 // ReadClusterName returns the name of the cluster in a configuration file, or "" if it is unknown.
-// The rest of the file may be invalid, so that a mistake in it does not hide the cluster.
+// It finds the name even if the rest of the file is invalid, so that a mistake in the file does not
+// hide the cluster.
 func ReadClusterName(file string) string {
-	content, _, _ := readFile(file) // a file that cannot be read has no content
+	content, _, _ := readFile(file) // ignore the error: an unreadable file is treated as empty
 	var top struct{ Cluster string }
 	if content = DecodeToUTF8(content); yaml.Unmarshal(content, &top) != nil {
 		if m := clusterKeyPattern.FindSubmatch(content); m != nil {

@@ -1,7 +1,8 @@
 // Package config loads and validates baton.yaml.
 //
-// It only reads files: it changes neither the host nor a server. Secrets are read only by Passwords
-// and never become part of a Config.
+// It changes no database server. The only file that it writes is the list of reserved host
+// resources in the state directory (see SaveResourceClaims). Secrets are read only by Passwords and
+// never become part of a Config.
 //
 // Invariant: all problems are reported at once, each with its line and a remedy, and a Config
 // returned by Parse contains no errors. Every key is defined in one table (table*.go), which the
@@ -24,7 +25,7 @@ import (
 // absolute. Treat it as read-only.
 type Config struct {
 	File     string  // the path that was passed to Load
-	Shared   Shared  // the cluster settings merged into the file
+	Shared   Shared  // the cluster-wide settings that were merged into the file
 	Previous *Config // the same file merged with the previous cluster settings, or nil
 	// LostNodes are the nodes that `baton recover` has declared lost. Nodes does not list them.
 	LostNodes []Node
@@ -72,9 +73,9 @@ type Profile string
 
 // The supported profiles.
 const (
-	ShortProfile    Profile = "short"    // for a quiet LAN and spare CPU; the outage is under 0.5 s
-	FastProfile     Profile = "fast"     // for a quiet LAN; the outage is about 1 s
-	BalancedProfile Profile = "balanced" // for any LAN, and for sites that are close
+	ShortProfile    Profile = "short"    // for a quiet LAN and hosts with spare CPU; a failover outage is under 0.5 s
+	FastProfile     Profile = "fast"     // for a quiet LAN; a failover outage is about 1 s
+	BalancedProfile Profile = "balanced" // for any LAN, and for sites that are close to each other
 	WANProfile      Profile = "wan"      // for distant sites; see NetworkTiming.Advise
 )
 
@@ -93,7 +94,8 @@ type Node struct {
 }
 
 // Store configures where the cluster record is stored: in etcd members embedded in the agents, or
-// in an existing external etcd cluster. For an external store, the first three fields are zero.
+// in an existing external etcd cluster. For an external store, PeerPort, Heartbeat and Election are
+// zero.
 type Store struct {
 	PeerPort  int           `key:"peer_port"`
 	Heartbeat time.Duration `key:"heartbeat"`
@@ -192,8 +194,8 @@ type AcrossSitesMode string
 // The values of durability.across_sites.
 const (
 	AcrossSitesOff    AcrossSitesMode = "false"  // any replica may acknowledge
-	AcrossSitesOn     AcrossSitesMode = "true"   // another site acknowledges while one is available
-	AcrossSitesStrict AcrossSitesMode = "strict" // commits wait until another site acknowledges
+	AcrossSitesOn     AcrossSitesMode = "true"   // a replica in another site must acknowledge, if one is available
+	AcrossSitesStrict AcrossSitesMode = "strict" // commits wait until a replica in another site acknowledges them
 )
 
 // Timing holds the durations and limits of the failover protocol.
@@ -235,14 +237,14 @@ type ProbeTimeouts struct {
 	Business time.Duration `key:"business"`
 }
 
-// TrackedInterface is a network interface for clients that Baton monitors. If the primary loses
+// TrackedInterface is a client-facing network interface that Baton monitors. If the primary loses
 // that network, it hands the primary role over to another node.
 type TrackedInterface struct {
 	Interface string     `key:"interface"`
 	Gateway   netip.Addr `key:"gateway"`
 }
 
-// Automation limits the frequency and the destinations of automatic failovers.
+// Automation limits how often automatic failovers happen, and to which sites.
 type Automation struct {
 	CoolDown    time.Duration `key:"cool_down"`
 	MaxPerHour  int           `key:"max_per_hour"`
@@ -318,11 +320,12 @@ func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, 
 // StateDir returns the directory for the state that the agent keeps across restarts.
 func (c *Config) StateDir() string { return filepath.Join(c.DataDir, c.Cluster, "state") }
 
-// RemovalFile returns the file that exists after `baton node remove` has removed this node.
+// RemovalFile returns the path of the marker file that exists after `baton node remove` has removed
+// this node.
 func (c *Config) RemovalFile() string { return filepath.Join(c.StateDir(), "removed.json") }
 
-// LostTransactionsDir returns the directory for reports of transactions that only this node's
-// server has.
+// LostTransactionsDir returns the directory for reports of lost transactions: transactions that
+// exist on this node's server but not on the primary.
 func (c *Config) LostTransactionsDir() string { return filepath.Join(c.DataDir, "lost", c.Cluster) }
 
 // ServerAddresses returns the server addresses of all data nodes, including this one.
@@ -385,8 +388,9 @@ func (c *Config) DetectionLimits() detect.Limits {
 		RecoverAfter: d.Recover, HangTimeout: c.Timing.Hang}
 }
 
-// lineNumberOfKey returns the line of path, or of the nearest enclosing block that the file contains. It
-// returns 0 if there is no such line.
+// lineNumberOfKey returns the line number of the key at path. If the file does not contain that
+// key, it uses the nearest enclosing block. It returns 0 if the file contains no enclosing block
+// either.
 func (c *Config) lineNumberOfKey(path string) int {
 	for path != "" {
 		if line, ok := c.lines[path]; ok {
@@ -397,8 +401,8 @@ func (c *Config) lineNumberOfKey(path string) int {
 	return 0
 }
 
-// sourceAndLineNumber converts a value of Config.lines into a source name (the file or the cluster
-// settings) and a positive line number.
+// sourceAndLineNumber converts a line number from Config.lines, which may be negative, into the
+// name of its source (the file or the cluster settings) and a positive line number.
 func (c *Config) sourceAndLineNumber(line int) (file string, at int) {
 	if line < 0 {
 		return c.Shared.String(), -line

@@ -2,7 +2,8 @@ package config
 
 import "time"
 
-// Connections configures the tracking of client connections and how it is used after a failover.
+// Connections configures the tracking of client connections, and the reset of idle connections
+// after a failover.
 type Connections struct {
 	Limit  int           `key:"limit"`
 	Every  time.Duration `key:"every"`

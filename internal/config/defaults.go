@@ -13,8 +13,8 @@ func (l *loader) applyDefaults() {
 	set := func(path string, v reflect.Value, text string) {
 		k, _ := l.table.lookup(path)
 		if problem, _ := k.parseInto(v, text); problem != "" {
-			// Only a derived default can be out of range, because of an unusual value of another
-			// key.
+			// A default can be out of range only if it is derived from another key that has an
+			// unusual value.
 			if k.DefaultRule == "" {
 				panic(fmt.Sprintf("default %q of %s: %s", text, path, problem))
 			}

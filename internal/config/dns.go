@@ -23,7 +23,8 @@ type DNS struct {
 	Secondaries []string      `key:"secondaries"`
 }
 
-// The values of no_replica, which selects where readers are routed while no replica is healthy.
+// These are the values of no_replica, the key that selects where readers are routed while no
+// replica is healthy.
 const (
 	FallbackPrimary = "primary"
 	FallbackNone    = "nobody"

@@ -30,9 +30,9 @@ func (c *Config) PreviewSharedSettings(s Shared) (next *Config, changes []Change
 	return next, append(changes, refused...), found
 }
 
-// SharedSettingsText returns the cluster-wide part of the configuration for an operator to edit. This is
-// the active cluster settings or, if the cluster has no settings yet, the corresponding part of
-// this node's file.
+// SharedSettingsText returns the cluster-wide part of the configuration for an operator to edit. It
+// returns the active cluster settings. If the cluster has none yet, it returns the cluster-wide
+// keys of this node's file.
 func (c *Config) SharedSettingsText() (string, error) {
 	if strings.TrimSpace(c.Shared.Text) != "" {
 		return c.Shared.Text, nil

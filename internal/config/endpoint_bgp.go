@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// BGP configures the BGP speaker in the agent of every data node. It announces the VIPs on the
-// loopback interface to the host's routers.
+// BGP configures the BGP speaker that runs in the agent of every data node. The speaker tells the
+// host's routers about the VIPs that are bound on the loopback interface.
 type BGP struct {
 	AS          int         `key:"as"`
 	RouterID    netip.Addr  `key:"router_id"`

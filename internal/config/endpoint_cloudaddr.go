@@ -43,8 +43,8 @@ type CloudRoute struct {
 type cloudAddressKind struct {
 	kind         string
 	specificKeys func(block string) []Key // returns the keys that only this kind has
-	// exampleTarget is an example of a node's resource ID. targetPrefixes lists the valid prefixes
-	// of such IDs.
+	// exampleTarget is an example of a node's cloud resource ID. targetPrefixes lists the valid
+	// prefixes of these IDs.
 	exampleTarget, region, url string
 	targetPrefixes             []string
 	targetDoc                  string   // extra documentation for the key "to"
@@ -53,8 +53,8 @@ type cloudAddressKind struct {
 	role                       string
 }
 
-// resourceIDKey returns a function that defines the id key, for kinds that are identified by a
-// resource ID.
+// resourceIDKey returns a function that defines the configuration key "id". It is for the endpoint
+// kinds whose cloud address is identified by a resource ID.
 func resourceIDKey(doc, prefix, example string) func(string) []Key {
 	return func(block string) []Key {
 		return []Key{newKey(block+".id", Text).sameOnAllNodes().withExample(example).asRequiredWithExample().

@@ -26,7 +26,7 @@ type cloudDNSProvider struct {
 	zone, zoneDoc          string
 	zonePattern            *regexp.Regexp
 	keysDoc                string
-	supportsInstanceRole   bool   // without a keys file, the instance role is used
+	supportsInstanceRole   bool   // if true, the cloud instance's role is used when there is no keys file
 	url                    string // the provider's default API URL
 	ttl, switchTTL, minTTL string
 }

@@ -70,8 +70,8 @@ func validateWholeSeconds(text string) (problem, remedy string) {
 // underscores.
 var dnsNamePattern = regexp.MustCompile(`^([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?\.)+$`)
 
-// maxDNSNameLength is less than the 255 octets of RFC 1035, to leave room for the labels that Baton
-// prepends.
+// maxDNSNameLength is the length limit for a configured DNS name. It is less than the 255 octets of
+// RFC 1035, to leave room for the labels that Baton prepends.
 const maxDNSNameLength = 240
 
 // normalizeDNSName returns the name in lower case with a trailing dot, and reports whether it is

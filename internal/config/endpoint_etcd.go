@@ -1,6 +1,7 @@
 package config
 
-// EtcdKey configures a key in the user's own etcd cluster that publishes the primary.
+// EtcdKey configures an etcd key in which Baton publishes the current primary. The key is in the
+// user's own etcd cluster.
 type EtcdKey struct {
 	Endpoints    []string `key:"endpoints"`
 	Key          string   `key:"key"`

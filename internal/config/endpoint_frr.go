@@ -32,7 +32,8 @@ func frrKeys() []Key {
 	}
 }
 
-// loopbackVIPs returns the matching VIPs on the loopback interface, which clients reach through routing.
+// loopbackVIPs returns the VIPs on the loopback interface for which matches returns true. Clients
+// reach these VIPs through routing.
 func (c *Config) loopbackVIPs(matches func(Address) bool) []netip.Addr {
 	return IPsOf(slices.DeleteFunc(slices.Clone(c.Addresses), func(a Address) bool { return a.Interface != loopbackInterface || !matches(a) }))
 }
@@ -42,7 +43,8 @@ func (c *Config) AnnouncedVIPs() []netip.Addr {
 	return c.loopbackVIPs(func(a Address) bool { return a.IsUsableIn(c.Self().Site) })
 }
 
-// announceableVIPs returns the VIPs that the bgp or frr endpoint e announces in any site.
+// announceableVIPs returns the VIPs that the bgp or frr endpoint e can announce, whichever node is
+// the primary.
 func (c *Config) announceableVIPs(e Endpoint) []netip.Addr {
 	return c.loopbackVIPs(func(a Address) bool { return e.Site == "" || a.IsUsableIn(e.Site) })
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// MySQLRouter configures a routing section of the MySQL Router on each host.
+// MySQLRouter configures a routing section of the MySQL Router that runs on each host.
 type MySQLRouter struct {
 	File         string   `key:"file"`
 	Routing      string   `key:"routing"`

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Nginx configures an upstream of the nginx on each host.
+// Nginx configures an upstream block of the nginx instance that runs on each host.
 type Nginx struct {
 	File     string   `key:"file"`
 	Upstream string   `key:"upstream"`
@@ -27,7 +27,7 @@ type Nginx struct {
 	FailTimeout time.Duration `key:"fail_timeout"`
 }
 
-// The values that nginx uses for a server without max_fails and fail_timeout.
+// These are the defaults that nginx uses if a server line has no max_fails and fail_timeout.
 const (
 	nginxDefaultMaxFails    = 1
 	nginxDefaultFailTimeout = 10 * time.Second
@@ -126,8 +126,8 @@ func (n Nginx) NodeWeights() map[cluster.NodeName]int {
 	return weights
 }
 
-// HasFailureLimit reports whether the upstream's servers need max_fails and fail_timeout. An
-// upstream with one server and the default values is written without them.
+// HasFailureLimit reports whether max_fails and fail_timeout must be written for the upstream's
+// servers. They are omitted if the upstream has one server and both have their default values.
 func (n Nginx) HasFailureLimit() bool {
 	return n.Backup || n.MaxFails != nginxDefaultMaxFails || n.FailTimeout != nginxDefaultFailTimeout
 }

@@ -75,7 +75,8 @@ func (l *loader) validateProxySQL(block string, endpoint Endpoint) {
 
 func isHostname(text string) bool { return isAddress(text) || hostnamePattern.MatchString(text) }
 
-// HostNames returns the hostname in mysql_servers of each node for which one is configured.
+// HostNames maps each node to its configured hostname in ProxySQL's table mysql_servers. Nodes
+// without a configured hostname are omitted.
 func (p ProxySQL) HostNames() map[cluster.NodeName]string {
 	return parseNodeNameMappings(p.Servers)
 }

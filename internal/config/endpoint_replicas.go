@@ -16,8 +16,8 @@ func endpointReplicasKey() Key {
 			joinWithOr(kindsWithReplicas) + " endpoints.")
 }
 
-// validateEndpointReplicas validates the key replicas of the i-th endpoint, and the webhook templates
-// that depend on it.
+// validateEndpointReplicas validates the key "replicas" of the i-th endpoint, and the webhook
+// templates that depend on that key.
 func (l *loader) validateEndpointReplicas(i int, e Endpoint) {
 	kind := l.cfg.EndpointKindOf(i)
 	if e.Replicas && kind != "" && !slices.Contains(kindsWithReplicas, kind) {
@@ -57,8 +57,8 @@ func usesHealthyReplicas(text string) bool {
 	return err == nil && t.UsesHealthyReplicas()
 }
 
-// checkReplicasInTemplate reports a template that would fail at run time because of its use of the
-// healthy replicas. It ignores other errors in the template.
+// checkReplicasInTemplate returns a problem if a template uses the list of healthy replicas in a
+// way that would fail at run time. It ignores other errors in the template.
 func (e Endpoint) checkReplicasInTemplate(text string) (problem, remedy string) {
 	t, err := tmpl.Parse(text, "")
 	if err != nil || !t.UsesHealthyReplicas() {

@@ -38,8 +38,9 @@ func routeKeys() []Key {
 	}
 }
 
-// RoutedVIPs returns the VIPs whose routes the route endpoint e sets: those on lo with the endpoint's
-// site, so that each route belongs to one endpoint and leads only to nodes that bind the VIP.
+// RoutedVIPs returns the VIPs for which the route endpoint e sets routes: the VIPs on the loopback
+// interface that have the endpoint's site. Each route therefore belongs to one endpoint and leads
+// only to nodes that bind the VIP.
 func (c *Config) RoutedVIPs(e Endpoint) []netip.Addr {
 	return c.loopbackVIPs(func(a Address) bool { return a.Site == e.Site })
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Endpoint configures a way for clients to find the primary, in addition to the VIPs. The current
-// primary keeps the endpoint pointing to itself. Exactly one of the blocks must be set, and it
-// determines the kind of the endpoint.
+// Endpoint configures a way for clients to find the primary, in addition to the VIPs. Baton keeps
+// the endpoint pointing to the current primary. Exactly one kind-specific block, such as dns or
+// haproxy, must be set. That block determines the kind of the endpoint.
 type Endpoint struct {
 	Name     string        `key:"name"`
 	Timeout  time.Duration `key:"timeout"`
@@ -57,7 +57,7 @@ type endpointKindSpec struct {
 	managedBy endpointManager
 	keys      func() []Key
 	validate  func(l *loader, path string, e Endpoint) // validates combinations of keys; may be nil
-	secretKey string                                   // the key of the password file; may be empty
+	secretKey string                                   // the key that names the password file; empty if the kind has none
 }
 
 // endpointManager selects which agents update an endpoint of a given kind.
@@ -67,12 +67,13 @@ const (
 	// managedByPrimary is for a shared resource that every node can reach, such as a key in etcd.
 	// The primary's agent points the resource to the primary.
 	managedByPrimary endpointManager = iota
-	// managedByEachNode is for a resource that is local to each host, such as a proxy's file. The
-	// agents listed in nodes:, or all agents if the list is empty, point it to the primary that the
-	// cluster record names.
+	// managedByEachNode is for a resource that is local to each host, such as a proxy's file. Each
+	// responsible agent points its host's resource to the primary that the cluster record names.
+	// The endpoint's key "nodes" lists the responsible agents; if it is empty, all agents are
+	// responsible.
 	managedByEachNode
-	// managedByEachNodeIfListed means managedByEachNode if nodes: is not empty, and
-	// managedByPrimary otherwise.
+	// managedByEachNodeIfListed means managedByEachNode if the endpoint's key "nodes" lists any
+	// node, and managedByPrimary otherwise.
 	managedByEachNodeIfListed
 )
 
@@ -136,8 +137,8 @@ func (e Endpoint) Hostname() string {
 	return cmp.Or(e.DNS.Name, e.Route53.Name, e.Cloudflare.Name, e.AliDNS.Name, e.DNSPod.Name)
 }
 
-// LongestNameTTL returns the longest TTL of the DNS names that follow the primary to every site, or
-// nil if there is no such name.
+// LongestNameTTL returns the longest TTL among the DNS names that point to the primary regardless
+// of its site. It returns nil if there is no such name.
 func (c *Config) LongestNameTTL() *time.Duration {
 	var all []time.Duration
 	for i, e := range c.Endpoints {
@@ -180,8 +181,8 @@ func (c *Config) EndpointKindOf(i int) string {
 	return b.kind
 }
 
-// IsPerNodeEndpoint reports whether the i-th endpoint is local to each host, so that each host's
-// agent updates it and not only the primary's.
+// IsPerNodeEndpoint reports whether the i-th endpoint is local to each host. Each host's agent then
+// updates its own copy, rather than only the primary's agent updating a shared one.
 func (c *Config) IsPerNodeEndpoint(i int) bool {
 	b, _ := c.endpointKindSpecOf(i)
 	return b.managedBy == managedByEachNode || b.managedBy == managedByEachNodeIfListed && len(c.Endpoints[i].Nodes) > 0
@@ -191,7 +192,7 @@ func (c *Config) IsPerNodeEndpoint(i int) bool {
 // while the node is primary.
 func (c *Config) ManagesEndpoint(i int) bool {
 	if kind := c.EndpointKindOf(i); (kind == "bgp" || kind == "frr") && len(c.AnnouncedVIPs()) == 0 {
-		return false // only other sites have VIPs on lo
+		return false // only other sites have VIPs on the loopback interface
 	}
 	if !c.IsPerNodeEndpoint(i) {
 		return !c.IsWitness() && c.Endpoints[i].IsActiveIn(c.Self().Site)
@@ -207,9 +208,10 @@ func (c *Config) usesCloudAPI(i int) bool {
 		slices.ContainsFunc(cloudAddressKinds(), func(v cloudAddressKind) bool { return v.kind == kind })
 }
 
-// defaultEndpointCheck returns the default check interval of the i-th endpoint. All clusters of an
-// account share the quota of a cloud API. A check costs up to two requests, so an idle cluster stays
-// below 0.01 requests per second.
+// defaultEndpointCheck returns the default check interval of the i-th endpoint. The interval is
+// much longer for a cloud API, because all clusters of a cloud account share the API's quota. A
+// check costs up to two requests, and the interval keeps an idle cluster below 0.01 requests per
+// second.
 func defaultEndpointCheck(c *Config, i int) string {
 	if !c.usesCloudAPI(i) {
 		return "10s"

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// The file has the same structure as Config: the "key" tag of each field is its YAML key.
+// fieldByKey returns the field of the struct v that has the given YAML key. The configuration file
+// has the same structure as Config: the "key" tag of each field is its YAML key.
 
 func fieldByKey(v reflect.Value, name string) (reflect.Value, bool) {
 	t := v.Type()

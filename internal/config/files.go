@@ -28,8 +28,9 @@ func (c *Config) CheckFiles(now time.Time) Findings {
 		sorted()
 }
 
-// checkSocketUser warns if the agent's account has no password and differs from the current system
-// user. Without a password, the server accepts only the system user with the account's name.
+// checkSocketUser warns if the agent's database account has no password and its name differs from
+// the current system user. Without a password, the server accepts only the system user with the
+// account's name.
 func (c *Config) checkSocketUser() Findings {
 	block, s := c.localServerConfig()
 	if c.IsWitness() || c.IsService() || s.PasswordFile != "" {
@@ -92,7 +93,7 @@ func (c *Config) checkCommand(path string, words []string) Findings {
 	return nil
 }
 
-// certExpiryWarning is how long before a certificate expires that Baton starts to warn.
+// certExpiryWarning is the remaining validity at which Baton starts to warn about a certificate.
 const certExpiryWarning = 60 * 24 * time.Hour
 
 func (c *Config) checkCertificates(now time.Time) Findings {
@@ -196,8 +197,8 @@ func (c *Config) CertificateExpiryWarning(now time.Time) string {
 	return strings.Join(all, "; ")
 }
 
-// howToRenew returns the end of a remedy that names the command for renewing a node's certificate.
-// It returns "" if node is nil, because Baton does not issue the other certificates.
+// howToRenew returns the command for renewing a node's certificate, formatted for appending to a
+// remedy. It returns "" if node is nil, because Baton issues only node certificates.
 func howToRenew(node *Node, flags string) string {
 	if node == nil {
 		return ""

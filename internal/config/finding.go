@@ -27,7 +27,8 @@ type Finding struct {
 	Remedy   string   `json:"mend,omitempty"`  // how to fix the problem
 	Severity Severity `json:"severity"`
 	// FailsCheck marks a warning that `config check` reports as an error. It is used for mistakes
-	// that earlier releases accepted, which must not stop an upgraded agent.
+	// that earlier releases accepted. These mistakes must not prevent an upgraded agent from
+	// starting.
 	FailsCheck bool `json:"-"`
 	// Kind identifies a finding that a caller handles specially. It is empty for all others.
 	Kind FindingKind `json:"-"`

@@ -10,16 +10,18 @@ import (
 
 // Hash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
 // protocol settings, the order of sites, the VIPs and the node addresses. The order of nodes and
-// VIPs does not affect it, and neither does whether a value is explicit or a default,
+// VIPs does not affect the hash. It also does not matter whether a value is explicit or a default,
 // unless that default has changed since the first release.
 //
-// Nodes are upgraded one at a time, and they suspend automatic decisions while their hashes differ.
-// All versions must therefore compute the same hash for a file that they can all read. See
-// Key.AddedInLaterRelease and Key.hashedDefault.
+// Nodes are upgraded one at a time, and they compare their hashes to detect different settings. A
+// difference suspends automatic decisions if ElectionRulesHash is incompatible too, or if a node
+// does not report one. All versions must therefore compute the same hash for a file that they can
+// all read. See Key.AddedInLaterRelease and Key.hashedDefault.
 func (c *Config) Hash() string { return c.hashOf(c.values()) }
 
 // ElectionRulesHash returns a hash of the settings that elections and the primary's lease depend
-// on. Only a difference in these settings prevents nodes from making decisions together.
+// on. They are a subset of the settings in Hash. Only a difference in this subset prevents nodes
+// from making decisions together.
 func (c *Config) ElectionRulesHash() string {
 	return c.hashOf(slices.DeleteFunc(c.values(), func(x configValue) bool {
 		block, _, _ := strings.Cut(strings.ReplaceAll(x.key.Path, "[]", ""), ".")
@@ -39,7 +41,7 @@ func (c *Config) hashOf(values []configValue) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// hashedText returns a value as the settings hash includes it.
+// hashedText returns the text that represents a value in the settings hash.
 func (c *Config) hashedText(x configValue) string {
 	if _, isSet := c.lines[x.path]; !isSet && x.key.hashedDefault != "" {
 		return x.key.hashedDefault

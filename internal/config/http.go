@@ -13,7 +13,7 @@ import (
 // HTTP configures the listener on which a node serves load balancers and Prometheus.
 type HTTP struct {
 	Listen []string `key:"listen"`
-	TLS    TLS      `key:"tls"` // TLS.CA verifies client certificates
+	TLS    TLS      `key:"tls"` // TLS.CA is used to verify client certificates
 	// Proxies lists the trusted reverse proxies. Certificates assigns roles to client certificate
 	// names.
 	Proxies      []string `key:"proxies"`

@@ -48,8 +48,9 @@ type Key struct {
 	// MissingRemedy is the remedy to report if a required key is missing. It is empty for optional
 	// keys.
 	MissingRemedy string
-	// SameOnAllNodes means that the key must have the same value on all nodes. While the values
-	// differ, the nodes suspend automatic decisions.
+	// SameOnAllNodes means that the key must have the same value on all nodes, so it is part of
+	// Config.Hash. Different values suspend automatic decisions only if the key is also part of
+	// Config.ElectionRulesHash.
 	SameOnAllNodes bool
 	// AddedInLaterRelease marks a key that did not exist in the first release that compared
 	// settings between nodes. Such a key is excluded from the settings hash while it has its
@@ -60,8 +61,9 @@ type Key struct {
 	Doc        string
 	Example    string
 
-	// hashedDefault is the default of the first release, for a key whose default has changed since.
-	// The settings hash uses it if the key is not set.
+	// hashedDefault is the key's default in the first release, if the default has changed since.
+	// The settings hash uses hashedDefault if the key is not set, so that all releases compute the
+	// same hash.
 	hashedDefault string
 	// deriveDefault computes the default that DefaultRule describes, for the value at path.
 	deriveDefault   func(c *Config, path string) string

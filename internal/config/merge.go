@@ -18,9 +18,9 @@ func (k Key) topLevelBlock() string {
 	return strings.TrimSuffix(first, "[]")
 }
 
-// isHostOnly reports whether the key may be set only in a host's own file. This includes all paths
-// and commands. Otherwise a remote administrator of the cluster could run arbitrary programs on
-// every host.
+// isHostOnly reports whether the key may be set only in a host's own file. All paths and commands
+// are host-only, so that a remote cluster administrator cannot run arbitrary programs on every
+// host.
 func (k Key) isHostOnly() bool {
 	switch {
 	case slices.Contains(hostOnlyBlocks, k.topLevelBlock()), k.Kind == File, k.Kind == Override, k.isCommand:
@@ -31,8 +31,9 @@ func (k Key) isHostOnly() bool {
 	return slices.Contains([]ValueKind{Text, IP, StringList, BlockList}, k.Kind)
 }
 
-// isClusterSettingOnly reports whether the file's value is ignored as soon as the cluster has shared
-// settings. For other keys, the file's value applies unless the cluster settings also set the key.
+// isClusterSettingOnly reports whether the key's value in a node's file is ignored once the cluster
+// has shared settings. For other keys, the value in the file applies unless the shared settings
+// also set the key.
 func (k Key) isClusterSettingOnly() bool { return k.SameOnAllNodes && !k.isHostOnly() }
 
 // mergeClusterSettings merges the cluster settings into the file's mapping at path. The cluster settings

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// FileContentForNewNode returns the configuration file for a new node: this node's file merged with the
-// cluster settings, with the given node's name and addresses, and with the given node list. The
-// notes are those of AdaptToNode.
+// FileContentForNewNode returns the configuration file for a new node. It merges this node's file
+// with the cluster settings, and inserts the new node's name and addresses and the given node list.
+// notes names the values that the operator must check on the new node.
 func (c *Config) FileContentForNewNode(node Node, nodes []Node) (text string, notes []string, err error) {
 	l, root, err := c.parseLocalFile()
 	if err != nil {

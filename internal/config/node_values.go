@@ -93,8 +93,9 @@ func (c *Config) AdaptToNode(text string, to Node) (adapted string, notes []stri
 	return adapted, notes, err
 }
 
-// listenAddress converts an address with a port. The other node cannot listen on any address of
-// this host, so the address of a second interface also becomes the other node's address.
+// listenAddress converts a listen address (IP and port) for the target node. The target node cannot
+// listen on an address of this host, so even the address of a second interface is replaced with the
+// target node's address.
 func (a nodeAdapter) listenAddress(text string) (string, bool) {
 	at, err := netip.ParseAddrPort(text)
 	ip := at.Addr().Unmap()
@@ -118,7 +119,8 @@ func (a nodeAdapter) routerID(text string) (string, bool) {
 	return a.to.Address.String(), true
 }
 
-// webURL converts a URL that names this node. The identity provider must also know the new URL.
+// webURL converts a URL that contains this node's name or address. It marks a changed URL as
+// uncertain, because the identity provider must also know the new URL.
 func (a nodeAdapter) webURL(text string) (string, bool) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -150,6 +152,6 @@ func (a nodeAdapter) fileName(path string) (string, bool) {
 	return path, true
 }
 
-// ownCertificate keeps the path of a certificate that the operator supplies. It may not contain the
-// name of the other node.
+// ownCertificate returns the path of an operator-supplied certificate unchanged. It marks the
+// result as uncertain, because the certificate might not contain the target node's name.
 func (nodeAdapter) ownCertificate(path string) (string, bool) { return path, false }

@@ -11,7 +11,8 @@ import (
 )
 
 // Recovery is the part of the cluster settings that `baton recover` creates. The text of the
-// settings still lists the lost nodes, so that they can return, but no agent counts them.
+// settings still lists the lost nodes, so that they can return, but agents do not count them as
+// members.
 type Recovery struct {
 	Generation cluster.Generation `json:"generation"`
 	// Lost lists the nodes that were declared lost and have not been readmitted or removed since.
@@ -78,9 +79,9 @@ func (l *loader) separateLostNodes() {
 	}
 }
 
-// SettingsWithout returns the cluster settings for a new generation without the given nodes. The
-// caller sets the version and the author. Durability settings with which the surviving nodes would
-// confirm no commit are relaxed.
+// SettingsWithout returns the cluster settings for generation g, in which the given nodes are
+// declared lost. It relaxes the durability settings that would block all commits on the surviving
+// nodes. The caller sets the version and the author.
 func (c *Config) SettingsWithout(lost []cluster.NodeName, g cluster.Generation) (Shared, error) {
 	text, err := c.SharedSettingsText()
 	if err != nil {
@@ -96,7 +97,7 @@ func (c *Config) SettingsWithout(lost []cluster.NodeName, g cluster.Generation) 
 		}
 		next.Changes = append(next.Changes, fmt.Sprintf("%s: %s -> %s", s.Key, s.Original, s.Value))
 		if i := slices.IndexFunc(next.Recovery.Relaxed, func(o RelaxedSetting) bool { return o.Key == s.Key }); i >= 0 {
-			next.Recovery.Relaxed[i].Value = s.Value // an earlier recovery knows the original value
+			next.Recovery.Relaxed[i].Value = s.Value // keep the original value that an earlier recovery recorded
 		} else {
 			next.Recovery.Relaxed = append(next.Recovery.Relaxed, s)
 		}
@@ -104,8 +105,8 @@ func (c *Config) SettingsWithout(lost []cluster.NodeName, g cluster.Generation) 
 	return next, nil
 }
 
-// settingsToRelax returns the durability settings that would block commits without the lost nodes,
-// or while the first returning node is on hold.
+// settingsToRelax returns the durability settings that would block commits once the given nodes are
+// lost, or while the first returning node is held (kept from replicating).
 func (c *Config) settingsToRelax(lost []cluster.NodeName) (all []RelaxedSetting) {
 	d := c.Durability
 	if c.IsService() || d.Mode != cluster.Lossless {
@@ -141,8 +142,8 @@ func (c *Config) valueOfKey(key string) string {
 	return ""
 }
 
-// StillRelaxed returns the relaxed settings that still have their relaxed value. A setting that has
-// changed since was restored, or the operator has chosen another value for it.
+// StillRelaxed returns the durability settings that a recovery relaxed and that still have the
+// relaxed value. It omits settings that were since restored or changed by the operator.
 func (c *Config) StillRelaxed() []RelaxedSetting {
 	return slices.DeleteFunc(slices.Clone(c.Shared.Recovery.Relaxed), func(s RelaxedSetting) bool { return c.valueOfKey(s.Key) != s.Value })
 }

@@ -149,7 +149,8 @@ func (c *Config) remapLineNumbers(new *Config, wanted map[string]configValue) ma
 	}
 
 	for _, x := range c.values() {
-		// For a key with a hashedDefault, a line would change the settings hash although the value stays.
+		// Do not record a line for a key with a hashedDefault if that would change the settings
+		// hash although the value stays the same.
 		if line, ok := new.lines[wanted[x.namedPath].path]; ok && !c.changesHashIfWritten(x) {
 			lines[x.path] = line
 		}

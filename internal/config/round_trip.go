@@ -10,10 +10,11 @@ const (
 	// recommended only for such links: a long-distance link loses more packets, and one TCP
 	// retransmission takes at least 200 ms, which is longer than that profile waits for a peer.
 	lanRoundTrip = 2 * time.Millisecond
-	// siteLease is the shortest lease that is recommended for a long-distance link. It is the shortest
-	// that outlasts an election of the store's leader in the profile balanced. An agent waits a fifth
-	// of the lease for a peer, which then covers one retransmission. The time that it saves makes up
-	// for the round trips of a failover, most of which a remote replica needs to reconnect.
+	// siteLease is the shortest lease that is recommended for a long-distance link. It is the
+	// shortest lease that outlasts a leader election of the store in the profile "balanced". An
+	// agent waits a fifth of the lease for a peer, which is then enough for one TCP retransmission.
+	// The time that this shorter lease saves makes up for the round trips of a failover. Most of
+	// those round trips are needed to reconnect a remote replica.
 	siteLease = 1600 * time.Millisecond
 )
 
@@ -96,12 +97,13 @@ func fastestTiming(roundTrip time.Duration, externalStore bool) (*Config, string
 	return c, settings
 }
 
-// TimingAdvice is the verdict on a cluster's timing for a measured round trip.
+// TimingAdvice says whether a cluster's timing settings suit a measured round-trip time, and
+// recommends settings.
 type TimingAdvice struct {
 	// Settings describes the fastest timing that tolerates the round trip.
 	Settings string
-	// TooFast is true if the current settings do not tolerate the round trip. Otherwise Saves is how
-	// much sooner a lost host would be replaced with Settings.
+	// TooFast is true if the current timeouts are too short for the round-trip time. Otherwise,
+	// Saves is how much sooner a failed host would be replaced with the recommended Settings.
 	TooFast bool
 	Saves   time.Duration
 	// Problem and Remedy are empty if the current settings should stay.
@@ -133,7 +135,8 @@ func (t NetworkTiming) Advise(roundTrip time.Duration) TimingAdvice {
 func formatRoundTrip(d time.Duration) string { return d.Round(100 * time.Microsecond).String() }
 
 // CheckRoundTrip returns a warning if the timing does not suit the longest round trip between this
-// host and another site. A lease up to that of the default profile is never reported as too long.
+// host and another site. A lease is reported as too long only if it exceeds the lease of the
+// default profile.
 func (c *Config) CheckRoundTrip(roundTrip time.Duration) Findings {
 	a := c.NetworkTiming().Advise(roundTrip)
 	if a.Problem == "" || !a.TooFast && c.Timing.Lease <= profileDefaults(BalancedProfile, 0, false).Timing.Lease {

@@ -40,7 +40,8 @@ type ServiceCheck struct {
 	Rise    int           `key:"rise"`
 }
 
-// ServicePrometheus is the query of a service check. Its keys are those of health.prometheus.
+// ServicePrometheus is the Prometheus query of a service health check. It has the same keys as
+// health.prometheus.
 type ServicePrometheus struct {
 	URL          string `key:"url"`
 	Query        string `key:"query"`

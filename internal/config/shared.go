@@ -18,9 +18,9 @@ import (
 // configuration file.
 type Shared struct {
 	Schema  int `json:"schema"`
-	Version int `json:"version"` // 0 if there are no settings or they are only proposed
-	// Text is the YAML of the cluster-wide keys. If it is empty, each node's file provides them, as
-	// before the first version.
+	Version int `json:"version"` // 0 if the cluster has no stored settings, or if this version is only a proposal
+	// Text is the YAML of the cluster-wide keys. If Text is empty, each node reads these keys from
+	// its own file, as it does before the first version is stored.
 	Text   string `json:"text,omitempty"`
 	Author string `json:"by,omitempty"`
 	Reason string `json:"why,omitempty"`
@@ -29,23 +29,25 @@ type Shared struct {
 	Changes []string `json:"changes,omitempty"`
 	// Restores is the earlier version whose text this version restores, or nil.
 	Restores *int `json:"restores,omitempty"`
-	// HandOver allows a switchover if the primary's agent cannot be restarted in place.
+	// HandOver allows a switchover to apply the settings, if the primary's agent cannot be
+	// restarted while its node remains the primary.
 	HandOver bool `json:"hand_over,omitempty"`
 	// SkippedNodes lists the nodes that were unavailable and were therefore not asked to accept
 	// this settings version.
 	SkippedNodes []cluster.NodeName `json:"without,omitempty"`
-	// Recovery is zero unless the cluster was recovered from the loss of a majority.
+	// Recovery is set only if the cluster was recovered after it lost a majority of its nodes.
 	Recovery Recovery `json:"recovery,omitzero"`
 }
 
-// The schema versions of the cluster settings. Settings with lost nodes have their own, because an
-// older agent would count these nodes as members.
+// The schema versions of the cluster settings. Settings with lost nodes use a separate schema
+// version, because an older agent would count the lost nodes as members.
 const (
 	sharedSettingsSchema = 1
-	schemaWithLostNodes  = 2 // the newest version that this build can read
+	schemaWithLostNodes  = 2 // the newest schema version that this build of Baton can read
 )
 
-// String returns a readable name of this version. Findings use it in place of a file name.
+// String returns a readable name of this settings version. Configuration errors and warnings show
+// this name instead of a file name.
 func (s Shared) String() string {
 	if s.Version == 0 {
 		return "new settings"
@@ -74,11 +76,12 @@ func DecodeSharedSettings(b []byte) (s Shared, err error) {
 	return s, nil
 }
 
-// StoredSettings is a node's local copy of the cluster settings, which lets it start without the
-// store.
+// StoredSettings is a node's local copy of the cluster settings. With this copy, the agent can
+// start while the store is unavailable.
 type StoredSettings struct {
 	Shared
-	// Previous is the version that this node used before. Other nodes may still use it.
+	// Previous is the settings version that this node used before the current one. Other nodes may
+	// still use that version.
 	Previous *Shared `json:"before,omitempty"`
 }
 
@@ -102,9 +105,9 @@ func (c *Config) readStoredSettings() (StoredSettings, error) {
 	return k, nil
 }
 
-// CompatibleElectionRulesHashes returns the ElectionRulesHash of each given configuration whose
-// nodes may safely make decisions together with this node. Callers pass the previous and the next
-// version of the settings.
+// CompatibleElectionRulesHashes returns the ElectionRulesHash of each given configuration that is
+// compatible with c. Nodes with compatible configurations can safely make decisions together.
+// Callers pass the previous and the next version of the settings.
 func (c *Config) CompatibleElectionRulesHashes(others ...*Config) []string {
 	var all []string
 	for _, o := range others {
@@ -115,8 +118,8 @@ func (c *Config) CompatibleElectionRulesHashes(others ...*Config) []string {
 	return all
 }
 
-// onlyTimingDiffers reports whether two configurations agree on the cluster members and on the
-// durability settings. Nodes with different timing are safe together, because each lease renewal
+// onlyTimingDiffers reports whether two configurations have the same cluster name, nodes and
+// durability settings. Timing settings may safely differ between nodes, because each lease renewal
 // states its own duration (docs/dev/safety.md, rule 5).
 func (c *Config) onlyTimingDiffers(o *Config) bool {
 	rules := func(c *Config) string {

@@ -54,8 +54,8 @@ type configValue struct {
 	v         reflect.Value
 }
 
-// redactedText returns the value for output and logs, with inline credentials removed. It
-// returns "" for an optional number that is not set.
+// redactedText formats the value for output and logs, without any credentials that the value
+// contains. It returns "" for an optional number that is not set.
 func (x configValue) redactedText() string {
 	if x.v.IsZero() && !x.key.allowsZero() {
 		return ""
@@ -75,9 +75,9 @@ func (c *Config) values() []configValue {
 	return all
 }
 
-// keyApplies reports whether a key is relevant in this configuration. The keys of a service and of
-// a database exclude each other. For an endpoint or a service check, only the keys of its own kind
-// are relevant.
+// keyApplies reports whether a key is relevant in this configuration. Database keys are irrelevant
+// in a service cluster, and service keys in a database cluster. An endpoint or a service health
+// check uses only the keys of its own kind.
 func (c *Config) keyApplies(path string) bool {
 	switch {
 	case c.IsService() && isDatabaseOnly(path), !c.IsService() && isKeyWithinBlock(path, "service"):
@@ -150,8 +150,9 @@ func (c *Config) MarshalJSON() ([]byte, error) {
 	return json.Marshal(plain)
 }
 
-// changesHashIfWritten reports whether a file that states this default would have another settings
-// hash than one that omits it. See Key.hashedDefault.
+// changesHashIfWritten reports whether writing the default value x explicitly in the file would
+// change the settings hash. This happens if the key's default has changed since the first release;
+// see Key.hashedDefault.
 func (c *Config) changesHashIfWritten(x configValue) bool {
 	return c.hashedText(x) != formatValue(x.v)
 }

@@ -15,7 +15,8 @@ func siteKey(list, doc string) Key {
 // IsUsableIn reports whether the nodes of a site may bind the VIP.
 func (a Address) IsUsableIn(site string) bool { return a.Site == "" || a.Site == site }
 
-// IsActiveIn reports whether the endpoint follows a primary in the given site.
+// IsActiveIn reports whether Baton points the endpoint to the primary while the primary is in the
+// given site.
 func (e Endpoint) IsActiveIn(site string) bool { return e.Site == "" || e.Site == site }
 
 // SiteOf returns the site of a node, or "" if it has none.
@@ -24,14 +25,14 @@ func (c *Config) SiteOf(node cluster.NodeName) string {
 	return n.Site
 }
 
-// AddressesOf returns the VIPs that a node binds while it is the primary: those of its site, and
-// those without a site.
+// AddressesOf returns the VIPs that a node binds while it is the primary: the VIPs of the node's
+// site, and the VIPs that are not limited to a site.
 func (c *Config) AddressesOf(node cluster.NodeName) []Address {
 	return addressesUsableIn(c.Addresses, c.SiteOf(node))
 }
 
-// ReaderAddressesOf returns the reader VIPs that may be assigned to a node: those of its site, and
-// those without a site.
+// ReaderAddressesOf returns the reader VIPs that may be assigned to a node: the reader VIPs of the
+// node's site, and those that are not limited to a site.
 func (c *Config) ReaderAddressesOf(node cluster.NodeName) []Address {
 	return addressesUsableIn(c.Readers.Addresses, c.SiteOf(node))
 }
@@ -53,9 +54,9 @@ func IPsOf(addresses []Address) (ips []netip.Addr) {
 	return ips
 }
 
-// SiteVIPs maps each data node to the VIP that DNS names publish while the node is the primary: the
-// first VIP with the node's site. A node whose site has no such VIP is omitted, and DNS names
-// publish its own address.
+// SiteVIPs maps each data node to the first VIP that is limited to the node's site. DNS names
+// publish this VIP while the node is the primary. A node whose site has no VIP of its own is
+// omitted, and DNS names publish the node's address.
 func (c *Config) SiteVIPs() map[cluster.NodeName]netip.Addr {
 	all := map[cluster.NodeName]netip.Addr{}
 	for _, n := range c.Nodes {
@@ -73,8 +74,9 @@ func (c *Config) HasSiteAddresses() bool {
 		slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Site != "" })
 }
 
-// isReloadable reports whether a key can change without a restart. The site of a node cannot if it
-// selects VIPs or endpoints, which the agent sets up when it starts.
+// isReloadable reports whether a key can change without a restart. A node's site needs a restart if
+// any VIP or endpoint is limited to a site, because the agent sets up VIPs and endpoints when it
+// starts.
 func (c *Config) isReloadable(k Key) bool {
 	return k.Reloadable && (k.Path != "nodes[].site" || !c.HasSiteAddresses())
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// suggestKey returns the remedy for an unknown key in the block at path. It suggests a similar key
-// in that block, or a key with the same or a similar name elsewhere.
+// suggestKey returns advice for correcting an unknown key in the YAML block at path. It suggests a
+// similar key in that block, or a key with the same or a similar name in another block.
 func (l *loader) suggestKey(path, name string, block reflect.Type) string {
 	here := yamlKeysOfStruct(block)
 	if near, ok := closestMatch(name, here); ok {
@@ -41,9 +41,9 @@ func allKeyNames() []string {
 	return all
 }
 
-// closestMatch returns the word that is most similar to s, if any is similar enough: the edit
-// distance may be at most a third of the length of s, and at most three. No typo is tolerated in a
-// word of one or two letters, because it could mean anything.
+// closestMatch returns the word that is most similar to s, and whether that word is similar enough.
+// The edit distance must be at most a third of the length of s, and at most three. So a text of one
+// or two letters must match without a typo, because it would be similar to almost any short word.
 func closestMatch(s string, words []string) (string, bool) {
 	best, least := "", min(3, len(s)/3)+1
 	for _, w := range words {

@@ -51,7 +51,8 @@ type PrometheusQuery struct {
 	PasswordFile string `key:"password_file"`
 }
 
-// URLWithLogin returns the URL with the user and password of the check, if it has a user.
+// URLWithLogin returns the Prometheus URL with the configured user and the given password. If no
+// user is configured, it returns the URL unchanged.
 func (q PrometheusQuery) URLWithLogin(password Secret) string {
 	u, err := url.Parse(q.URL)
 	if err != nil || q.User == "" {
@@ -119,7 +120,8 @@ func healthKeys() []Key {
 	)
 }
 
-// prometheusQueryKeys returns the keys that define a query and its limit. block ends with a dot.
+// prometheusQueryKeys returns the configuration keys of a Prometheus query and its limit. block is
+// the prefix of the key paths, and must end with a dot.
 func prometheusQueryKeys(block string) []Key {
 	return []Key{
 		newKey(block+"url", Text).asRequiredWithHint("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
@@ -194,8 +196,8 @@ func (l *loader) validatePrometheusQuery(block string, q PrometheusQuery) {
 	}
 }
 
-// hasCheck reports whether name is the name of a Prometheus check, or of a built-in resource check
-// that is not limited to databases.
+// hasCheck reports whether a Prometheus check or a built-in resource check has the given name. It
+// ignores the built-in checks that apply only to databases.
 func (h Health) hasCheck(name string) bool {
 	return slices.ContainsFunc(builtinChecks(), func(r builtinCheck) bool { return r.name == name && !isDatabaseOnly("health."+name) }) ||
 		slices.ContainsFunc(h.Prometheus, func(q PrometheusQuery) bool { return q.Name == name })

@@ -17,8 +17,8 @@ func preheatKeys() []Key {
 	}
 }
 
-// minPreheatInterval must be more than one second, because a server identifies a buffer pool load
-// only by the second in which it finished.
+// minPreheatInterval is the minimum of preheat.every. It must be more than one second, because a
+// server identifies a buffer pool load only by the second in which the load finished.
 const minPreheatInterval = 10 * time.Second
 
 func (l *loader) validatePreheat() {

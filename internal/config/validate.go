@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// validate checks the values and their combinations. It reports combinations that cannot work, or
-// that work differently than an operator may expect.
+// validate checks the configuration values and their combinations. It reports combinations that
+// cannot work, or whose behavior may surprise an operator.
 func (l *loader) validate() {
 	l.validateValues()
 	l.validateNameAndDirs()
@@ -242,7 +242,7 @@ func (l *loader) validateElectionTimeout(s Store) {
 		return
 	}
 	// An etcd leader election takes up to twice the election timeout. The primary's lease should
-	// stay valid for that long without a renewal.
+	// stay valid during the whole election without a renewal.
 	if need := 2*s.Election + l.cfg.Timing.Renew + l.cfg.Timing.Call; need > l.cfg.Timing.storeLeaseDuration() {
 		l.warn("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(l.cfg.Timing.Lease)),
 			fmt.Sprintf("use at most %s, or a lease of at least %s",

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// validateEncryption reports connections that cross the network in plain text, and TLS keys that
+// validateEncryption reports connections that cross the network unencrypted, and TLS settings that
 // have no effect.
 func (l *loader) validateEncryption() {
 	c := l.cfg
@@ -96,15 +96,15 @@ func (l *loader) warnPlaintextLogin(block string, plain bool, servers []string) 
 // checkNotifyURLs checks the encryption of the notification URLs that are stored in files.
 func (c *Config) checkNotifyURLs() Findings {
 	l := &loader{cfg: c}
-	secrets, _ := c.NotifySecrets() // Config.Passwords reports unreadable files
+	secrets, _ := c.NotifySecrets() // the error is ignored here, because Config.Passwords reports unreadable files
 	for i, t := range c.Notify.Targets {
 		l.validateURLEncryption(entryPath("notify.targets", i, ""), ".url_file", t.TLS, secrets[i].URL.Reveal())
 	}
 	return l.findings
 }
 
-// warnInlineCredentials warns about credentials that are written directly in a value instead of in
-// a file.
+// warnInlineCredentials warns about credentials that are written in the configuration itself
+// instead of in a separate secret file.
 func (l *loader) warnInlineCredentials() {
 	for _, x := range l.cfg.values() {
 		if !redact.HasCredentials(formatValue(x.v)) {
@@ -125,8 +125,8 @@ func (l *loader) warnInlineCredentials() {
 	}
 }
 
-// hasURLCredentials reports whether a value is a URL that contains user:password@, which
-// urlValidator already rejects.
+// hasURLCredentials reports whether text is a URL that contains user:password@. Such a URL needs no
+// warning, because urlValidator already rejects it.
 func hasURLCredentials(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && u.User != nil

@@ -43,7 +43,8 @@ func (l *loader) rejectPerNodeAccounts(block string, s Server) {
 }
 
 func (l *loader) validateServer(block string, s Server) {
-	// Keys that a node does not override were already validated with the common block.
+	// Skip the keys that the node does not override. They were already validated in the top-level
+	// server block.
 	setInBlock := func(keys ...string) bool {
 		if block == "server" {
 			return true
@@ -138,8 +139,8 @@ func (l *loader) validateVIPs(list string, all []Address, seen, macs map[string]
 	}
 }
 
-// hasRoutingEndpoint reports whether an endpoint makes the VIPs on the loopback interface reachable
-// through routing.
+// hasRoutingEndpoint reports whether a bgp, frr or route endpoint is configured. These endpoints
+// let other hosts reach the VIPs on the loopback interface.
 func (c *Config) hasRoutingEndpoint() bool {
 	for i := range c.Endpoints {
 		if kind := c.EndpointKindOf(i); kind == "frr" || kind == "bgp" || kind == "route" {
@@ -149,8 +150,9 @@ func (c *Config) hasRoutingEndpoint() bool {
 	return false
 }
 
-// validateMAC validates the MAC address of a VIP. Because it moves between hosts, it must be a
-// locally administered unicast address, as indicated by the bits of its first byte (IEEE 802).
+// validateMAC validates the MAC address of a VIP. The MAC address moves between hosts, so it must
+// be a locally administered unicast address. The two lowest bits of its first byte show this (IEEE
+// 802).
 func (l *loader) validateMAC(seen map[string]int, path string, a Address) {
 	if a.MAC == "" {
 		return

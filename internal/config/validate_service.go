@@ -14,8 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejectDatabaseKeys reports each database setting in the file of a service. It reports a block
-// once, and suppresses all findings about the keys inside it.
+// rejectDatabaseKeys reports each database setting in the configuration of a service cluster. For a
+// YAML block of database settings, it reports one error and removes all errors and warnings about
+// the keys inside the block.
 func (l *loader) rejectDatabaseKeys() {
 	for _, path := range slices.Sorted(maps.Keys(l.cfg.lines)) {
 		for _, k := range databaseOnlyKeys() {
@@ -30,8 +31,9 @@ func (l *loader) rejectDatabaseKeys() {
 	}
 }
 
-// validateTwoNodeService validates a service with fewer than three nodes. Two nodes cannot distinguish
-// a failed peer from a broken link, so they need an external etcd to decide between them.
+// validateTwoNodeService validates a service cluster with fewer than three nodes. Two nodes cannot
+// distinguish a failed peer from a broken link, so they need an external etcd to decide which node
+// is active.
 func (l *loader) validateTwoNodeService(dataNodes int) {
 	switch {
 	case dataNodes < 2:
@@ -149,7 +151,8 @@ func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
 
 var shellOperatorPattern = regexp.MustCompile(`^(\|\|?|&&|[12&]?>>?(/.*|&[12])?)$`)
 
-// validateCheckCommand reports a command that works in the operator's shell but not in the agent.
+// validateCheckCommand reports a health check command that has a relative path or a shell operator.
+// Such a command works in the operator's shell, but not when the agent runs it.
 func (l *loader) validateCheckCommand(path string, words []string) {
 	if len(words) > 0 && strings.Contains(words[0], "/") && !filepath.IsAbs(words[0]) && !strings.Contains(words[0], " ") {
 		l.reportError(path, fmt.Sprintf("%s depends on the agent's working directory", words[0]), "specify the full path of the program")
@@ -160,7 +163,8 @@ func (l *loader) validateCheckCommand(path string, words []string) {
 	}
 }
 
-// validateCheckTarget reports a check that would test another node instead of the node that runs it.
+// validateCheckTarget reports a health check whose target is a VIP or a data node's address. Such a
+// check would test another node instead of the node that runs the check.
 func (l *loader) validateCheckTarget(path, host string) {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
@@ -216,7 +220,8 @@ func validateCheckAddress(text string) (problem, remedy string) {
 }
 
 var (
-	// The last label of a host name is not a number, so 127.0.0.300 is neither an address nor a name.
+	// hostNamePattern matches a host name. The last label must not be a number, so an invalid IP
+	// address such as 127.0.0.300 is not accepted as a host name.
 	hostNamePattern      = regexp.MustCompile(`^([A-Za-z0-9_-]+\.)*[0-9]*[A-Za-z_-][A-Za-z0-9_-]*\.?$`)
 	invalidPointerEscape = regexp.MustCompile(`~([^01]|$)`)
 )

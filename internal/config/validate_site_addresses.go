@@ -41,8 +41,9 @@ func (c *Config) sitesOf(matches func(Node) bool) (sites []string) {
 	return sites
 }
 
-// validateSiteReference rejects an unknown site. A site of sites: without data nodes is only a
-// warning, so that the operator can remove or lose the nodes of a site and add them again.
+// validateSiteReference rejects an unknown site. A site that is listed in the key "sites" but has
+// no data nodes causes only a warning, so that the operator can remove or lose the nodes of a site
+// and add them again.
 func (l *loader) validateSiteReference(path, site, subject string) {
 	c := l.cfg
 	known := c.sitesOf(func(n Node) bool { return n.Site != "" && !slices.Contains(c.Sites, n.Site) })
@@ -58,8 +59,8 @@ func (l *loader) validateSiteReference(path, site, subject string) {
 	}
 }
 
-// warnUnreachableSites warns about each site in which a primary would have neither a VIP nor an
-// endpoint.
+// warnUnreachableSites warns about each site that has neither a VIP nor an endpoint. Clients could
+// not find a primary in such a site.
 func (l *loader) warnUnreachableSites(sites []string) {
 	c := l.cfg
 	if c.DNS.Zone != "" || len(c.Addresses)+len(c.Endpoints) == 0 {
@@ -75,8 +76,8 @@ func (l *loader) warnUnreachableSites(sites []string) {
 	}
 }
 
-// warnNameServersInOneSite warns about each DNS name that could not follow a failover after the
-// loss of one site, because all of its name servers are there.
+// warnNameServersInOneSite warns about each DNS name whose name servers are all in one site. If
+// that site is lost, the name cannot point clients to the new primary.
 func (l *loader) warnNameServersInOneSite() {
 	c := l.cfg
 	warn := func(path string, sites []string) {
@@ -105,9 +106,11 @@ func (l *loader) warnNameServersInOneSite() {
 	warn("dns.name_servers", sites)
 }
 
-// siteNearestTo returns the site that a host appears to be in, or "" if its address does not show
-// it. The configuration lists no networks, so it uses the smallest network that contains the address
-// and a node or site VIP: from /24 to /16, or from /64 to /48. That network must belong to one site.
+// siteNearestTo guesses the site of a host from its IP address. It returns "" if it cannot.
+//
+// The configuration lists no networks. So the function tries the networks around the address, from
+// /24 to /16 (IPv6: from /64 to /48). It uses the smallest network in which all nodes and site VIPs
+// belong to exactly one site.
 func (c *Config) siteNearestTo(host netip.Addr) string {
 	longest, shortest := 24, 16
 	if host.Is6() {

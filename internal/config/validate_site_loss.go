@@ -34,8 +34,8 @@ func (l *loader) validateSiteLossTolerance() {
 		}
 		effect := "all writes stop"
 		if l.cfg.Store.IsExternal() {
-			// A surviving primary moves its lease to the external store, but a lost primary's lease
-			// can be ended only by a majority of the nodes.
+			// If the primary survives, it renews its lease through the external store. But if the
+			// primary is lost, only a majority of the nodes can end its lease.
 			if !slices.Contains(promotable, s) {
 				continue
 			}
@@ -49,8 +49,8 @@ func (l *loader) validateSiteLossTolerance() {
 	}
 }
 
-// describeMissingWitnesses says where to add witnesses so that the other sites have more nodes than
-// the site largest. nodes has the number of nodes in each site.
+// describeMissingWitnesses says where to add witnesses so that the other sites together have more
+// nodes than the largest site. nodes has the number of nodes in each site.
 func describeMissingWitnesses(nodes map[string]int, largest string) string {
 	missing, other := nodes[largest]+1, ""
 	for site, count := range nodes {

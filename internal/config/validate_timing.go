@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// requireAtLeast reports a duration that is shorter than its minimum.
+// requireAtLeast reports an error if the duration d is shorter than least.
 func (l *loader) requireAtLeast(path string, d, least time.Duration, why string) {
 	if d < least {
 		l.reportError(path, fmt.Sprintf("%s is %s", FormatDuration(d), why), "use at least "+FormatDuration(least))
 	}
 }
 
-// requireAtMost reports a duration that is longer than its maximum.
+// requireAtMost reports an error if the duration d is longer than most.
 func (l *loader) requireAtMost(path string, d, most time.Duration, why string) {
 	if d > most {
 		l.reportError(path, fmt.Sprintf("%s is %s", FormatDuration(d), why),
@@ -49,7 +49,7 @@ func (l *loader) validateLease() {
 	}
 }
 
-// validateTimeouts verifies the relations between timeouts that depend on each other.
+// validateTimeouts checks each timeout that must be shorter or longer than another timing setting.
 func (l *loader) validateTimeouts() {
 	t := l.cfg.Timing
 	if t.Handoff <= t.Drain {

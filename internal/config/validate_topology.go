@@ -29,7 +29,8 @@ func (l *loader) validateManualSites() {
 	}
 }
 
-// validateCascadingReplicas checks nodes[].follows.
+// validateCascadingReplicas validates nodes[].follows, which makes a node replicate from another
+// replica.
 func (l *loader) validateCascadingReplicas() {
 	c := l.cfg
 	for i, n := range c.Nodes {

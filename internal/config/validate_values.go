@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// valueValidator validates one text. It returns the problem and a remedy, or empty strings if the
-// text is valid.
+// valueValidator validates one configuration value in text form. It returns the problem and a
+// remedy, or empty strings if the value is valid.
 type valueValidator func(text string) (problem, remedy string)
 
 // withFormat requires the value, or each element of a list, to satisfy isValid. See
@@ -36,7 +36,8 @@ func formatValidator(isValid func(string) bool, message, remedy string) valueVal
 	}
 }
 
-// isRelativeFilePattern reports whether text is a shell pattern that stays below a directory.
+// isRelativeFilePattern reports whether text is a relative shell pattern that cannot match files
+// outside its base directory.
 func isRelativeFilePattern(text string) bool {
 	_, err := path.Match(text, "")
 	return err == nil && fs.ValidPath(text)
@@ -44,8 +45,8 @@ func isRelativeFilePattern(text string) bool {
 
 func (k Key) withValidator(w valueValidator) Key { k.validator = w; return k }
 
-// withUniqueValues forbids duplicate values, both within a string list and across the entries of a
-// block list.
+// withUniqueValues forbids duplicate values of the key. This applies to the elements of a string
+// list, and to the same key in different entries of a list such as nodes.
 func (k Key) withUniqueValues(remedy string) Key { k.duplicateRemedy = remedy; return k }
 
 // asCommand marks a list as a command with its arguments.
@@ -60,7 +61,8 @@ var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 const nameRemedy = "use at most 32 lower-case letters, digits and dashes"
 
-// asListEntryName marks the key as the name of a list entry, which must be valid and unique.
+// asListEntryName marks the key as the name of a list entry, such as a node. The name must match
+// namePattern and be unique in the list.
 func (k Key) asListEntryName(article, noun string) Key {
 	return k.withFormat(namePattern.MatchString, "is not a valid name for "+article+" "+noun, nameRemedy).withUniqueValues("give each " + noun +
 		" a unique name")
@@ -107,7 +109,8 @@ func (l *loader) applyValidator(path, text string, w valueValidator) {
 	}
 }
 
-// requireUnique reports a value that is already in seen, and otherwise adds it.
+// requireUnique reports an error if value is already in seen. Otherwise it adds value to seen, with
+// its line number.
 func (l *loader) requireUnique(seen map[string]int, path, value, remedy string) {
 	if value == "" {
 		return
@@ -190,7 +193,8 @@ func urlValidator(service, example string) valueValidator {
 	}
 }
 
-// redactURL removes everything before the last "@" from a text that may be a URL with a password.
+// redactURL hides a possible password in a URL, by replacing everything before the last "@" with an
+// ellipsis.
 func redactURL(s string) string {
 	if i := strings.LastIndexByte(s, '@'); i >= 0 {
 		return "…" + s[i:]
@@ -206,7 +210,8 @@ func validateTemplate(text string) (problem, remedy string) {
 	return "", ""
 }
 
-// validateTemplateURL validates a URL template. Template actions are allowed only after the host.
+// validateTemplateURL validates a URL template. Template expressions ({{...}}) are allowed only
+// after the host name.
 func validateTemplateURL(text string) (problem, remedy string) {
 	if problem, remedy = validateTemplate(text); problem != "" {
 		return problem, remedy
