@@ -10,7 +10,7 @@ type ExternalEtcd struct {
 
 // etcdFile is a file that every node needs to connect to an external etcd.
 type etcdFile struct {
-	key string // the configuration key that names the file
+	key string // the configuration key whose value is the path of this file
 	plannedFile
 }
 
@@ -27,7 +27,7 @@ func (e ExternalEtcd) files() (all []etcdFile) {
 	return all
 }
 
-// addKeys adds the keys that select the external etcd, if there is one.
+// addKeys adds the configuration keys of the external etcd to keys, if an external etcd is used.
 func (e ExternalEtcd) addKeys(keys map[string]string) {
 	for _, f := range e.files() {
 		keys[f.key] = f.path

@@ -42,11 +42,12 @@ type Options struct {
 	Sites      []string       // site names in order of preference
 	Addresses  []config.Address
 
-	// WebUI enables the HTTP listener on all addresses of each host, unless Existing has a listener.
+	// WebUI enables the HTTP listener on all addresses of each host. It has no effect if the
+	// configuration in Existing already sets http.listen.
 	WebUI bool
 
 	// Instance is a number from 1 to MaxInstance that gives the cluster its own ports and server
-	// socket, so that it can share hosts with other clusters. With 0, it uses the defaults.
+	// socket, so that several clusters can share hosts. 0 selects the default ports and socket.
 	Instance int
 
 	// Service is set if the nodes run a service instead of a database server. In its health checks,
@@ -54,18 +55,20 @@ type Options struct {
 	Service *config.Service
 	Etcd    ExternalEtcd // the zero value selects the embedded store
 
-	// Existing is an optional complete configuration. It must agree with the fields above.
+	// Existing is an optional complete configuration that is used instead of a generated one. It
+	// must be consistent with the other options.
 	Existing ExistingConfig
 
-	// IssueCertificates creates the cluster's CA and a certificate for every node, which also
-	// contains the VIPs.
+	// IssueCertificates creates the cluster's CA and a certificate for every node. Each node
+	// certificate also contains the VIPs.
 	IssueCertificates func(cluster string, nodes []config.Node, vips []netip.Addr) (Certificates, error)
 	// SQL returns the statements that create the accounts with minimal privileges. It may be nil if
 	// no node has a server.
 	SQL func(Accounts) (string, error)
 }
 
-// ExistingConfig is a configuration for any one node, written by an operator or by `baton import`.
+// ExistingConfig is the configuration file of one of the cluster's nodes, written by an operator or
+// by `baton import`. The files of all nodes are derived from it.
 type ExistingConfig struct {
 	Text []byte
 	// These are the accounts that the configuration uses. A password is generated for each account
@@ -79,8 +82,8 @@ type ExistingConfig struct {
 	Secrets map[string][]byte
 }
 
-// forNode returns the configuration with the name and the addresses of the given node, and warnings
-// about the values that the operator must check on that node.
+// forNode returns the configuration text, changed to use the name and the addresses of the given
+// node. It also returns warnings about values that the operator must check on that node.
 func (r ExistingConfig) forNode(node config.Node) (text []byte, found config.Findings) {
 	text = r.Text
 	if c, _ := config.Parse("baton.yaml", text); c != nil {
@@ -140,8 +143,8 @@ type GeneratedFiles struct {
 	NextSteps []string
 }
 
-// Init generates the directory with the files of all nodes. If the findings contain an error,
-// nothing was written.
+// Init generates a directory with the files of all nodes of a new cluster. It also returns the
+// errors and warnings that it found. If there is an error, Init writes nothing.
 func Init(opts Options) (GeneratedFiles, config.Findings) {
 	opts.Nodes = slices.Clone(opts.Nodes)
 	for i := range opts.Nodes {
@@ -237,8 +240,9 @@ func (p *outputPlan) addFile(mode fs.FileMode, content []byte, path ...string) {
 	p.files = append(p.files, plannedFile{path: filepath.Join(path...), content: content, mode: mode})
 }
 
-// addConfigs adds the configuration files to the plan and validates them with the real loader. The
-// findings are the same for every node, so they are reported once.
+// addConfigs adds the configuration file of each node to the planned output, and validates the
+// files with config.Parse. The validation results are the same for every node, so they are reported
+// once.
 func (p *outputPlan) addConfigs(found *config.Findings) {
 	if len(p.opts.Nodes) == 0 {
 		*found = append(*found, config.Finding{Key: "nodes", Problem: "is missing",
@@ -265,7 +269,7 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 	}
 }
 
-// addSecrets adds the certificates and all files with passwords to the plan.
+// addSecrets adds the certificates and all files that contain passwords to the planned output.
 func (p *outputPlan) addSecrets(found *config.Findings) {
 	fail := func(err error, remedy string) {
 		*found = append(*found, config.Finding{Key: "init", Problem: err.Error(), Remedy: remedy, Severity: config.Error})
@@ -301,7 +305,8 @@ func (p *outputPlan) addSecrets(found *config.Findings) {
 	}
 }
 
-// addDatabaseFiles adds the password files, the option files and the account SQL to the plan.
+// addDatabaseFiles adds the password files, the servers' option files and the SQL that creates the
+// accounts to the planned output.
 func (p *outputPlan) addDatabaseFiles() error {
 	for _, n := range p.opts.Nodes {
 		name := string(n.Name)

@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// InstanceFileName is the name of a marker file in a node's directory. The file exists if the
-// cluster was generated with --instance. `baton setup` never installs such a cluster as the default
-// cluster, so that it has the same directory and systemd unit on every host.
+// InstanceFileName is the name of a file in a node's directory that shows that the cluster was
+// generated with --instance. `baton setup` never installs such a cluster as the host's default
+// cluster. The cluster therefore has the same directory and systemd unit on every host.
 const InstanceFileName = "instance"
 
 // MaxInstance is the highest value of --instance, the number that distinguishes clusters on the
@@ -64,7 +64,7 @@ func (o Options) addInstanceKeys(keys map[string]string) {
 		return
 	}
 	maps.Copy(keys, instanceAgentPorts(o.Instance, len(o.Etcd.Endpoints) > 0))
-	if !IsDefaultServerUnit(o.ServerUnit) { // a server under the default unit keeps the default port and socket
+	if !IsDefaultServerUnit(o.ServerUnit) { // the distribution's default server keeps the default port and socket
 		keys["server.port"], keys["server.socket"] = strconv.Itoa(o.instanceServerPort()), Quote(o.instanceSocket())
 	}
 }

@@ -19,7 +19,7 @@ const OptionFileName = "server.cnf"
 // Option is a setting that Baton needs in a database server's option file.
 type Option struct {
 	Name, Value string
-	// Reason is the comment for the operator who reads the file.
+	// Reason explains why Baton needs the option. It is written as a comment in the option file.
 	Reason string
 	// TakesEffect specifies when a changed value takes effect.
 	TakesEffect OptionApplyTime
@@ -82,10 +82,10 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 	}
 
 	return append(all, []Option{
-		// With innodb_flush_log_at_trx_commit = 1, the final commit record is not synced, because
-		// the binary log already contains the transaction. But with init_rpl_role = SLAVE, crash
-		// recovery removes such transactions from the binary log, and after a power loss on all
-		// hosts no replica has them either.
+		// With innodb_flush_log_at_trx_commit = 1, InnoDB does not sync the final commit record,
+		// because the binary log already contains the transaction. But with init_rpl_role = SLAVE,
+		// crash recovery removes such transactions from the binary log. After a power loss on all
+		// hosts, no replica has these transactions either. So Baton uses the value 3.
 		{Name: "innodb_flush_log_at_trx_commit", Value: "3", Reason: "no acknowledged transaction is lost if all hosts fail at once"},
 		{Name: "log_slave_updates", Value: "ON", TakesEffect: AfterRestart, Reason: "any server can become the primary"},
 		{Name: "gtid_strict_mode", Value: "ON", Reason: "a server's GTID position identifies its data"},
@@ -93,15 +93,16 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 			Reason: "a replica keeps up with many clients and can take over immediately"},
 		{Name: "read_only", Value: "ON", TakesEffect: StartupOnly, Reason: "the server starts read-only; Baton makes the primary writable"},
 		{Name: "skip_slave_start", Value: "ON", TakesEffect: StartupOnly, Reason: "Baton chooses the replication source"},
-		// Older versions, such as those before 10.6.19, neither support nor need this option.
+		// Older MariaDB versions, such as those before 10.6.19, neither support nor need
+		// init_rpl_role.
 		{Name: "loose_init_rpl_role", Value: "SLAVE", TakesEffect: StartupOnly,
 			Reason: "a crashed primary drops unreplicated transactions and rejoins as a replica"},
 	}...)
 }
 
-// ServerOptionsFor returns the options that Baton needs on a running server. A MySQL server keeps
-// the semi-sync plugins that it has. variables must contain its version and, if it has them, the
-// variables that enable semi-sync.
+// ServerOptionsFor returns the options that Baton needs on a running server. For MySQL, the options
+// name the semi-sync plugins that the server already has. variables must contain the server's
+// version, and the variables that enable semi-sync if the server has them.
 func ServerOptionsFor(variables map[string]string, address netip.Addr) []Option {
 	flavorName := flavor.FlavorOf(variables)
 	all := ServerOptions(flavorName, address)
@@ -121,7 +122,8 @@ func ServerOptionsFor(variables map[string]string, address netip.Addr) []Option 
 	return all
 }
 
-// ServerID derives a server_id from an IP address, which is unique within a network.
+// ServerID derives a server_id from an IP address, because IP addresses are unique within a
+// network.
 func ServerID(a netip.Addr) uint32 {
 	a = a.Unmap()
 	id := crc32.ChecksumIEEE(a.AsSlice())

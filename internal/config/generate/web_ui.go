@@ -7,7 +7,8 @@ import (
 )
 
 // webUIListenValue returns the value of http.listen for --ui. The agent listens on all addresses,
-// because a VIP is on the host only while the node is the primary.
+// because it cannot listen on a VIP directly: the host has the VIP only while the node is the
+// primary.
 func (o Options) webUIListenValue() string { return fmt.Sprintf(`["0.0.0.0:%d"]`, 7482+10*o.Instance) }
 
 // enableWebUIInExistingConfig adds http.listen to an existing configuration that has no listener.

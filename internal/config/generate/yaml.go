@@ -16,9 +16,10 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// ConfigFileContent returns the text of a node's baton.yaml. It contains the chosen values, and every
-// other key commented out with its default and description. The file of a service has only the
-// chosen values, because most descriptions are about databases. The findings come from the loader.
+// ConfigFileContent returns the text of a node's baton.yaml, and the errors and warnings that
+// config.Parse reports for it. The file sets the values from opts. Every other key is commented
+// out, with its default and description. The file of a service cluster omits these other keys,
+// because most descriptions are about databases.
 func ConfigFileContent(opts Options, node cluster.NodeName) ([]byte, config.Findings) {
 	chosen := minimalConfigText(opts, node)
 	cfg, found := config.Parse("baton.yaml", []byte(chosen))
@@ -61,7 +62,7 @@ const configHeader = `# Node %s of cluster %s. The files of all nodes are identi
 # baton config check.
 `
 
-// minimalConfigText returns the shortest file that contains the chosen values.
+// minimalConfigText returns a configuration file that sets only the values selected by opts.
 func minimalConfigText(opts Options, node cluster.NodeName) string {
 	w := newConfigWriter(explicitValues(opts, node))
 	w.b.WriteString(formatNodes(opts) + formatService(opts) + formatVIPs(opts))
@@ -160,8 +161,8 @@ func formatIP(a netip.Addr) string {
 	return Quote(a.String())
 }
 
-// Quote quotes a string if necessary, so that YAML parses it as that string, also inside a flow
-// collection.
+// Quote quotes s if YAML would otherwise not parse it as the same string. The result is also valid
+// inside [...] and {...}.
 func Quote(s string) string {
 	b, err := yaml.Marshal(s)
 	text := strings.TrimSuffix(string(b), "\n")
@@ -171,8 +172,8 @@ func Quote(s string) string {
 	return text
 }
 
-// configWriter writes configuration keys as YAML, in the order of Config.Rows. It writes the header
-// of each block before the block's first key.
+// configWriter writes configuration keys as YAML, in the order of Config.KeyValueRows. It writes
+// the name of each YAML block before the block's first key.
 type configWriter struct {
 	b            strings.Builder
 	terms        cluster.Terminology // selects database or service wording for the YAML comments
