@@ -78,7 +78,8 @@ func clusterOfAgent(args, environment []string, workDir string) Cluster {
 	return c
 }
 
-// lastFlagValue returns the last value of a flag or variable, written as NAME=VALUE or as two words.
+// lastFlagValue returns the last value of the named flag or environment variable in words. It
+// accepts the forms NAME=VALUE and NAME VALUE.
 func lastFlagValue(words []string, name string) (value string) {
 	for i, word := range words {
 		if rest, ok := strings.CutPrefix(word, name+"="); ok {

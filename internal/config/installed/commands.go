@@ -2,15 +2,16 @@ package installed
 
 import "regexp"
 
-// These patterns match the commands that messages recommend.
+// These patterns match the baton and systemd commands that Baton's messages suggest to the
+// operator.
 var (
 	commandHintPattern = regexp.MustCompile("(^|[\\s`(])baton (actions|advise|certificate|check|clean|config|conns|doctor|explain|export|failover|history|lost|" +
 		"maintenance|node|notify|pause|planned|recover|rejoin|restart|resume|status|store|switchover|token|ui)\\b")
 	unitHintPattern = regexp.MustCompile("((?:systemctl [a-z]+(?: --now)?|journalctl -u) baton)($|[\\s`),;])")
 )
 
-// AddToCommands makes the baton and systemd commands in a message select the cluster. The zero Cluster
-// changes nothing.
+// AddToCommands rewrites the baton and systemd commands in a message so that they apply to this
+// cluster. The zero Cluster leaves the message unchanged.
 func (c Cluster) AddToCommands(text string) string {
 	if c.Name == "" {
 		return text

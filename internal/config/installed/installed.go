@@ -1,9 +1,9 @@
-// Package installed finds the clusters of this host, and names their configuration files and
-// systemd units.
+// Package installed finds the clusters that have a node on this host, and returns their
+// configuration files and systemd units.
 //
-// The default cluster has /etc/baton/baton.yaml and baton.service. Every other cluster has
-// /etc/baton/NAME/baton.yaml and baton@NAME.service. A cluster whose file is in another place is
-// found only while its agent is running.
+// The default cluster uses /etc/baton/baton.yaml and baton.service. Every other cluster uses
+// /etc/baton/NAME/baton.yaml and baton@NAME.service. A cluster whose configuration file is in
+// another place is found only while its agent is running.
 package installed
 
 import (
@@ -47,10 +47,11 @@ func SystemdUnitOf(name string) string { return "baton@" + name + ".service" }
 type Cluster struct {
 	Name string // cluster name; empty if neither the file nor its path gives the name
 	File string
-	PID  int // the agent's process; 0 if no agent is running or this user cannot see it
+	PID  int // the agent's process ID; 0 if no agent is running or the current user cannot see it
 }
 
-// Unit returns the systemd unit that the package provides for the cluster's file.
+// Unit returns the systemd unit that runs the cluster's agent. The unit depends on the path of the
+// configuration file.
 func (c Cluster) Unit() string {
 	if c.File == ConfigFileOf(c.Name) {
 		return SystemdUnitOf(c.Name)
@@ -115,7 +116,7 @@ func listFiles() (all Clusters) {
 		all = append(all, Cluster{Name: config.ReadClusterName(DefaultConfigFile()), File: DefaultConfigFile()})
 	}
 	root := filepath.Dir(DefaultConfigFile())
-	entries, _ := os.ReadDir(root) // without the directory, no cluster is installed
+	entries, _ := os.ReadDir(root) // the error is ignored: if the directory is missing, no cluster is installed
 	for _, entry := range entries {
 		if _, listed := all.Find(entry.Name()); !listed && IsClusterDir(filepath.Join(root, entry.Name())) {
 			all = append(all, Cluster{Name: entry.Name(), File: ConfigFileOf(entry.Name())})
@@ -139,7 +140,8 @@ func IsClusterDir(dir string) bool {
 // uses subdirectories with these names.
 var ReservedNames = []string{"tls", "hooks"}
 
-// mergeRunningAgents adds the running agents to the clusters that have files.
+// mergeRunningAgents merges the clusters of the running agents into all, the clusters that were
+// found by their configuration files.
 func mergeRunningAgents(all, agents Clusters) Clusters {
 	for _, agent := range agents {
 		i := slices.IndexFunc(all, func(c Cluster) bool { return c.File == agent.File })
