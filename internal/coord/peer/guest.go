@@ -23,7 +23,8 @@ const joinPathPrefix = "/guest/"
 
 // serverTLSConfig returns the TLS configuration for incoming connections. While a new host is
 // invited to join the cluster, joining hosts get a separate configuration that requires no client
-// certificate. authenticateCaller keeps such hosts out of the handlers for nodes.
+// certificate. authenticateCaller prevents joining hosts from calling the handlers that are meant
+// for cluster nodes.
 func (l *Link) serverTLSConfig() *tls.Config {
 	conf := l.opts.Server.Clone()
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -75,12 +76,13 @@ func (l *Link) HandleJoiningHost(path string, h func(ctx context.Context, from s
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(b) // the client detects a failed write
+		_, _ = w.Write(b) // a write error can be ignored, because the client detects it
 	})
 }
 
-// CallAsJoiningHost sends a request to a node without a client certificate. conf must use
-// JoinServerName as the server name. An error from the node's handler is returned as a RemoteError.
+// CallAsJoiningHost sends a request to a node from a host that has no client certificate yet. conf
+// must use JoinServerName as the server name. An error from the node's handler is returned as a
+// RemoteError.
 func CallAsJoiningHost(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {

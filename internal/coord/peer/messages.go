@@ -36,8 +36,8 @@ func (l *Link) HandleMessages(answer func(from cluster.NodeName, message []byte)
 }
 
 // protocolHandlers returns the handlers for the protocols that the peer port supports besides
-// HTTP/1.1. HTTP/1.1 closes the connection when a call is canceled, so a frozen peer cannot block
-// later calls.
+// HTTP/1.1. Ordinary calls use HTTP/1.1 because it closes the connection when a call is canceled. A
+// call to a frozen peer therefore cannot block later calls.
 func (l *Link) protocolHandlers(ctx context.Context) map[string]func(*http.Server, *tls.Conn, http.Handler) {
 	all := map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	if l.messageHandler != nil {
@@ -112,7 +112,7 @@ type MessageClient struct {
 	ctx                   context.Context
 	conn                  *messageConn
 	lastSeq               uint32
-	awaitingResponseSince time.Time // send time of the oldest message since the last response; zero if none
+	awaitingResponseSince time.Time // when the oldest message after the last response was sent; zero if none
 	lastDialAt            time.Time
 	activeDials           int
 	lastErr               error // most recent connection error
@@ -192,8 +192,8 @@ func (l *MessageClient) Err() error {
 	return nil
 }
 
-// connect starts a connection attempt in parallel with those in progress. The longer a node has
-// been unreachable, the less often it is dialed.
+// connect starts a new connection attempt, even if earlier attempts are still running. The longer a
+// node has been unreachable, the less often connect dials it.
 func (l *MessageClient) connect(now time.Time) {
 	every := l.RedialInterval
 	if !l.awaitingResponseSince.IsZero() {
@@ -233,8 +233,8 @@ func (l *MessageClient) connect(now time.Time) {
 }
 
 // dial connects to the peer. It gives up after one second, because newer connection attempts have
-// started by then. If the SYN gets no response within connectTimeout, dial fails to make room for
-// the next attempt, because the kernel would retransmit only after a second.
+// started by then. It fails earlier if the TCP SYN gets no response within connectTimeout. The
+// kernel would resend the SYN only after one second, so failing early lets the next attempt start.
 func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
 	defer cancel()
@@ -296,7 +296,7 @@ func (l *MessageClient) readLoop(s *messageConn) {
 		onResponse := s.responseCallbacks[number]
 		for n := range s.responseCallbacks {
 			if n <= number {
-				delete(s.responseCallbacks, n) // responses arrive in order
+				delete(s.responseCallbacks, n) // responses arrive in order, so older messages will get no response
 			}
 		}
 		s.mu.Unlock()

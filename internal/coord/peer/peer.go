@@ -29,7 +29,7 @@ import (
 
 // Built-in timeouts and size limits.
 const (
-	dialTimeout              = 2 * time.Second // applies separately to the TCP and TLS handshakes
+	dialTimeout              = 2 * time.Second // time limit for the TCP handshake, and again for the TLS handshake
 	defaultCallTimeout       = 5 * time.Second // applies to calls whose context has no deadline
 	defaultStreamIdleTimeout = 2 * time.Minute // a stream fails after this long without data
 	maxBodyBytes             = 1 << 20         // size limit of a request or response body
@@ -40,14 +40,15 @@ const (
 type Options struct {
 	Self  cluster.NodeName
 	Nodes map[cluster.NodeName]netip.AddrPort // peer addresses of all nodes, including this one
-	// LostNodes holds the peer addresses of nodes that were declared lost. This node can call them,
-	// but they can call only the handlers registered with HandleIncludingLostNodes.
+	// LostNodes holds the peer addresses of the nodes that the operator declared lost with `baton
+	// recover`. This node can call them, but they can call only the handlers registered with
+	// HandleIncludingLostNodes.
 	LostNodes map[cluster.NodeName]netip.AddrPort
 
 	Server    *tls.Config                        // TLS settings of the listener; must verify client certificates
 	ClientTLS func(cluster.NodeName) *tls.Config // returns the TLS settings for connecting to the given node
-	// SelfSigned means that ServerTLS and ClientTLS verify certificates by key fingerprint, because
-	// no CA has signed them.
+	// SelfSigned means that no CA has signed the certificates, so Server and ClientTLS verify them
+	// by key fingerprint.
 	SelfSigned bool
 
 	// JoinTLS is the TLS configuration for joining hosts, which have no certificate and can call
@@ -94,8 +95,8 @@ func decodeRequest[Q any](request []byte) (q Q, err error) {
 // ErrUnknownRequest means that the remote agent has no handler for the request.
 var ErrUnknownRequest = errors.New("the remote agent does not support this request; it runs another version")
 
-// ErrNotMember means that the remote node does not, or no longer, recognize this node as a member
-// of its cluster.
+// ErrNotMember means that the remote node does not recognize this node as a member of its cluster.
+// This node may have been a member earlier.
 var ErrNotMember = errors.New("this node is not a member of the remote node's cluster")
 
 // RemoteError is an error returned by the handler on a remote node.
@@ -191,7 +192,7 @@ func (l *Link) httpHandler(path string, h Handler, acceptsLostNodes bool) http.H
 		}
 
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(b) // the client detects a failed write
+		_, _ = w.Write(b) // a write error can be ignored, because the client detects it
 	}
 }
 
@@ -215,15 +216,17 @@ func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLost
 	return request, from, true
 }
 
-// logRejectedCaller warns about an unknown caller. A lost node is expected to send its heartbeats
-// until it is readmitted, so it causes no warning.
+// logRejectedCaller logs a warning about an unknown caller. It logs nothing for a node that the
+// operator declared lost, because that node is expected to keep sending heartbeats until it is
+// readmitted.
 func (l *Link) logRejectedCaller(address string, err error) {
 	if !errors.Is(err, errLostNode) {
 		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", address, "err", err)
 	}
 }
 
-// errLostNode means that a caller has the valid certificate of a lost node.
+// errLostNode means that a caller has a valid certificate, but the operator has declared that node
+// lost with `baton recover`.
 var errLostNode = errors.New("the node was declared lost")
 
 // authenticateCaller returns the name of the peer node that the client certificate identifies. For a
@@ -340,7 +343,7 @@ func (l *Link) sendRequest(ctx context.Context, to cluster.NodeName, path string
 		return response, nil
 	}
 	defer response.Body.Close()
-	if ctx.Err() != nil { // the cancellation also ends the handler, whose error may arrive first
+	if ctx.Err() != nil { // report the cancellation, not the error that it caused in the remote handler
 		return nil, fmt.Errorf("call %s (%s): %w", to, path, ctx.Err())
 	}
 	return nil, errorFromResponse(to, path, response)

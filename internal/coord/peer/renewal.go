@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// renewalServerName is the TLS server name of a connection that accepts expired certificates. Such
-// a connection has no verified chain, so authenticateCaller keeps it out of all other handlers.
+// renewalServerName is the TLS server name that a client uses to renew its certificate. A
+// connection with this name accepts expired certificates. The connection has no verified
+// certificate chain, so authenticateCaller rejects it for all handlers except the renewal handlers.
 const renewalServerName = "renewal.baton"
 
 // HandleRenewal is like Handle, but the handler also serves nodes whose certificates have expired.

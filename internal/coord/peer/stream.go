@@ -80,7 +80,8 @@ func (p *streamWriter) flushHeaders() error {
 	return p.responseController.Flush()
 }
 
-// Flush sends the buffered data immediately. A stream that stays open indefinitely must call it.
+// Flush sends the buffered data immediately. The handler of a stream that stays open indefinitely
+// must call Flush.
 func (p *streamWriter) Flush() error { return p.responseController.Flush() }
 
 func (p *streamWriter) Write(b []byte) (int, error) {
