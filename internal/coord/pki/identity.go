@@ -35,8 +35,8 @@ func (f Files) ClientTLS() (*tls.Config, error) {
 	return c, nil
 }
 
-// An Identity is a node's validated certificate and key. Its TLS configurations use a renewed
-// certificate for every new connection.
+// An Identity is a node's validated certificate and key. After the certificate is renewed, the
+// Identity's TLS configurations use the new certificate for every new connection.
 type Identity struct {
 	files  Files
 	node   string
@@ -47,7 +47,7 @@ type Identity struct {
 	current atomic.Pointer[credentials]
 }
 
-// credentials is the content of a node's files.
+// credentials holds a node's certificate, key and CA certificate, as loaded from its files.
 type credentials struct {
 	keyPair tls.Certificate
 	ca      *x509.Certificate
@@ -80,7 +80,8 @@ func loadCredentials(f Files, node string, addrs []netip.Addr, now time.Time) (*
 	return &credentials{tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}, ca}, nil
 }
 
-// checkCredentials validates those of the CA, the certificate and the key that are not nil.
+// checkCredentials validates the CA certificate, the node certificate and the key. It skips any of
+// them that is nil.
 func checkCredentials(f Files, ca, cert *x509.Certificate, key *ecdsa.PrivateKey, node string, addrs []netip.Addr, now time.Time) error {
 	var findings []error
 	if key != nil {
@@ -149,7 +150,7 @@ func fingerprint(c *x509.Certificate) [sha256.Size]byte {
 func JoinClientTLS(name string, authority [sha256.Size]byte, now func() time.Time) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: name,
-		InsecureSkipVerify: true, // VerifyConnection checks the certificate, as the CA is not known yet
+		InsecureSkipVerify: true, // the CA is not known yet, so VerifyConnection checks the certificate instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			roots := x509.NewCertPool()
 			for _, c := range s.PeerCertificates[1:] {

@@ -34,8 +34,9 @@ func (i *Identity) reload(now time.Time) error {
 	return nil
 }
 
-// Install writes renewed certificates to the node's files and uses them. It changes nothing unless
-// both are valid, the CA is the same, and the node's certificate is for the node's existing key.
+// Install writes the renewed node and CA certificates to the node's files and starts using them. It
+// changes nothing unless both certificates are valid, the CA is unchanged, and the node certificate
+// matches the node's existing key.
 func (i *Identity) Install(cert, ca *x509.Certificate, now time.Time) error {
 	i.fileMu.Lock()
 	defer i.fileMu.Unlock()
@@ -50,8 +51,8 @@ func (i *Identity) Install(cert, ca *x509.Certificate, now time.Time) error {
 	if err := checkCredentials(names, ca, cert, key, i.node, i.addrs, now); err != nil {
 		return err
 	}
-	// The old certificate is also valid with the new CA certificate, so a crash between the two
-	// writes leaves a usable pair.
+	// The CA file is written first. The old node certificate is also valid with the new CA
+	// certificate, so the files remain usable after a crash between the two writes.
 	if err := UpdateCAFile(i.files.CA, ca); err != nil {
 		return err
 	}
@@ -61,8 +62,9 @@ func (i *Identity) Install(cert, ca *x509.Certificate, now time.Time) error {
 	return i.reload(now)
 }
 
-// RenewalServerTLS is like ServerTLS, but also accepts expired certificates. It is only for the
-// requests that replace such certificates, which contain no secret and are signed by the CA.
+// RenewalServerTLS is like ServerTLS, but also accepts expired certificates. Use it only for
+// certificate renewal requests. These requests contain no secret, and the certificates in them are
+// signed by the CA.
 func (i *Identity) RenewalServerTLS() *tls.Config {
 	c := i.ServerTLS()
 	c.ClientAuth, c.SessionTicketsDisabled = tls.RequireAnyClientCert, true

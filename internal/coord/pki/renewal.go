@@ -19,9 +19,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// A renewal signs the same name and public key again, for the CA as well as for the nodes. Old and
-// new certificates therefore verify each other, so the nodes can be renewed in any order, and no
-// private key is created or copied.
+// A certificate renewal signs the same name and public key again, for both the CA and the nodes.
+// The old and the new CA certificate therefore both verify old and new node certificates. The nodes
+// can be renewed in any order, and no private key is created or copied.
 
 // ParseCertificate returns the first certificate in a PEM text.
 func ParseCertificate(text []byte) (*x509.Certificate, error) {
@@ -39,8 +39,8 @@ func EncodeCertificate(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: c.Raw})
 }
 
-// ClusterOfCA returns the cluster for which `baton init` created a CA, or "" for any other
-// certificate.
+// ClusterOfCA returns the name of the cluster if c is a CA certificate that `baton init` created.
+// It returns "" for any other certificate.
 func ClusterOfCA(c *x509.Certificate) string {
 	cluster, isBatons := strings.CutPrefix(c.Subject.CommonName, authorityNamePrefix)
 	if !isBatons || !c.IsCA || c.CheckSignatureFrom(c) != nil {
@@ -91,7 +91,8 @@ func RenewAuthority(old *x509.Certificate, keyFile string, now time.Time) (*Auth
 // Certificate returns the CA's certificate.
 func (a *Authority) Certificate() *x509.Certificate { return a.cert }
 
-// caTemplate returns the template of a CA certificate that differs from ca in its validity period.
+// caTemplate returns a template for a CA certificate that is like ca, but has the given validity
+// period.
 func caTemplate(ca *x509.Certificate, from, until time.Time) *x509.Certificate {
 	return &x509.Certificate{RawSubject: ca.RawSubject, SubjectKeyId: ca.SubjectKeyId, KeyUsage: ca.KeyUsage,
 		BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true, NotBefore: from, NotAfter: until}
@@ -171,13 +172,13 @@ func UpdateCAFile(file string, renewed *x509.Certificate) error {
 	return ReplaceCertificate(file, renewed)
 }
 
-// trustAnchor returns a certificate with the name and the key of Baton's own CA that does not
-// expire, or nil for any other CA.
+// trustAnchor returns a non-expiring certificate with the same name and public key as ca. It
+// returns nil if Baton did not create that CA.
 //
-// TLS listeners, and etcd in particular, read their trusted CAs only once. With the anchor they
-// keep working after the CA certificate that they have read expires. Each node certificate still
-// expires. A verifier does not check the signature of a trusted certificate (RFC 5280, section
-// 6.1.1), so a temporary key signs the anchor.
+// TLS listeners, and etcd in particular, read their trusted CAs only once. With the non-expiring
+// certificate, they keep working after the original CA certificate expires. Each node certificate
+// still expires. A temporary key signs the returned certificate, because a verifier does not check
+// the signature of a trusted certificate (RFC 5280, section 6.1.1).
 func trustAnchor(ca *x509.Certificate) (*x509.Certificate, error) {
 	if ClusterOfCA(ca) == "" {
 		return nil, nil
@@ -190,8 +191,9 @@ func trustAnchor(ca *x509.Certificate) (*x509.Certificate, error) {
 	return sign(template, template, ca.PublicKey, key)
 }
 
-// ReadTrustedCAs returns the certificates in the cluster's CA file in PEM format, for a listener
-// that reads them only once. They remain usable after a renewal of the CA certificate.
+// ReadTrustedCAs returns the certificates in the cluster's CA file in PEM format. It is meant for a
+// listener that reads its trusted CAs only once: the returned certificates remain usable after the
+// CA certificate is renewed.
 func ReadTrustedCAs(file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -43,8 +43,8 @@ func ParseSelfSigned(text []byte, node string) (SelfSigned, error) {
 // Fingerprint returns the key fingerprint by which other nodes identify this node.
 func (u SelfSigned) Fingerprint() string { return hexFingerprint(u.keyPair.Leaf) }
 
-// ServerTLS returns a TLS configuration for a listener that accepts a client only if it has the
-// known key of the node named in its certificate.
+// ServerTLS returns a TLS configuration for a listener. The listener accepts a client only if the
+// client's key has the known fingerprint of the node named in the client's certificate.
 func (u SelfSigned) ServerTLS(known FingerprintLookup) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{u.keyPair}, ClientAuth: tls.RequireAnyClientCert,
