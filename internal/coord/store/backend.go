@@ -27,8 +27,9 @@ var (
 	ErrCompacted = errors.New("the requested revision was compacted")
 )
 
-// A Backend is the key-value store below Store. It handles keys and bytes and does not interpret
-// them. Every call returns by its context's deadline and makes no attempt after it.
+// A Backend is the key-value store that Store is built on. It stores keys and bytes without
+// interpreting them. Every call returns by the deadline of its context and does not retry after
+// that deadline.
 type Backend interface {
 	// Get reads one key, linearizably. A key that does not exist has Rev 0.
 	Get(ctx context.Context, key string) (KV, error)

@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxPrefixesPerRead stays below the 128 operations that etcd allows in a transaction by default.
+// maxPrefixesPerRead limits the number of key prefixes in one read. By default, etcd allows 128
+// operations in a transaction.
 const maxPrefixesPerRead = 100
 
 // ListClusters returns the name of every cluster in a shared store, with the state that its nodes

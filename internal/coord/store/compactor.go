@@ -13,8 +13,8 @@ import (
 
 // Compactor prevents an external etcd from filling up. By default etcd retains every version of
 // every key and rejects writes once it holds 2 GiB. If only Baton uses the etcd, Compactor compacts
-// old revisions. If it is shared, compaction is left to its administrator, and Compactor reports a
-// problem if none happens. It is not safe for concurrent use.
+// old revisions. If other applications use it too, its administrator must compact it, and Compactor
+// reports a problem if that does not happen. Compactor is not safe for concurrent use.
 type Compactor struct {
 	etcd              *Etcd
 	revisionSamples   []revisionSample // recently observed revisions, oldest first
@@ -29,8 +29,8 @@ type revisionSample struct {
 const (
 	// rootPrefix is the common key prefix of all Baton clusters.
 	rootPrefix = "/baton/"
-	// historyRetention is how much history Baton retains in a dedicated etcd. Baton does not need
-	// any, because a watch that lags reads a new snapshot.
+	// historyRetention is how long old key revisions are kept in an etcd that only Baton uses.
+	// Baton does not need old revisions, because a watch that falls behind reads a new snapshot.
 	historyRetention = 10 * time.Minute
 	// maxUncompactedAge is how long a shared etcd may go without compaction before Baton reports
 	// it. The automatic compaction of etcd and of Kubernetes runs more often.
@@ -74,7 +74,7 @@ func (u *Compactor) RunOnce(ctx context.Context, now time.Time) (problem string,
 }
 
 // detectNonBatonKeys returns the current revision and whether etcd has keys that do not belong to
-// Baton. If Baton may not read all keys, it assumes that there are such keys.
+// Baton. If Baton lacks permission to read all keys, it assumes that other keys exist.
 func (u *Compactor) detectNonBatonKeys(ctx context.Context) (rev int64, others bool, err error) {
 	err = u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
 		own, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -114,8 +114,8 @@ func (u *Compactor) compact(ctx context.Context, before time.Time) error {
 	return nil
 }
 
-// hasRevisionsBefore reports whether etcd still has a revision from before the given time. If no
-// such revision is known, it returns the result of the previous check.
+// hasRevisionsBefore reports whether etcd still has a revision from before the given time. If the
+// Compactor recorded no revision before that time, it returns the result of the previous check.
 func (u *Compactor) hasRevisionsBefore(ctx context.Context, before time.Time) (bool, error) {
 	rev := u.lastRevisionBefore(before)
 	if rev == 0 {
@@ -143,8 +143,8 @@ func (u *Compactor) lastRevisionBefore(before time.Time) int64 {
 	return u.revisionSamples[0].rev
 }
 
-// checkQuota returns a description if etcd is nearly full or rejects writes, and "" otherwise. If
-// etcd has authentication enabled, only administrators may read these values.
+// checkQuota describes the problem if etcd is nearly full or rejects writes, and returns ""
+// otherwise. If etcd has authentication enabled, only administrators may read its size and alarms.
 func (u *Compactor) checkQuota(ctx context.Context) (string, error) {
 	s, err := u.etcd.Status(ctx)
 	if err != nil {
@@ -172,8 +172,8 @@ func (m Member) quotaBytes() int64 {
 	return m.Quota
 }
 
-// longHistoryRevisions is the revision count above which an etcd that was never compacted is
-// reported. Baton writes fewer revisions than this in two hours.
+// longHistoryRevisions is the number of revisions above which Baton warns about an etcd that was
+// never compacted. Baton writes fewer revisions than this in two hours.
 const longHistoryRevisions = 200_000
 
 // CheckEtcdSize checks once whether a shared etcd is at risk of filling up. It returns a problem that

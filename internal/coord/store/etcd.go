@@ -35,11 +35,11 @@ type DialOptions struct {
 }
 
 // Etcd implements Backend with the etcd client. It has a separate client for each endpoint and uses
-// one at a time, because etcd's load balancer spreads calls over all endpoints and keeps sending
-// every third call to a frozen host.
+// one client at a time. A shared client would spread calls over all endpoints, so with three
+// endpoints every third call would still go to a frozen host.
 type Etcd struct {
 	endpoints        []endpointClient
-	currentEndpoint  atomic.Uint32 // index of the endpoint in use, modulo their number
+	currentEndpoint  atomic.Uint32 // index of the endpoint in use, modulo the number of endpoints
 	isEmbedded       bool          // true if the etcd member runs in this process
 	watchIdleTimeout time.Duration
 	probeMember      func(ctx context.Context, m Member) error
@@ -200,7 +200,7 @@ func (e *Etcd) Commit(ctx context.Context, guards []RevisionPrecondition, ops []
 	return rev, err
 }
 
-// conflictError returns an ErrConflict that names the guard that failed.
+// conflictError returns an ErrConflict that names the key whose revision precondition failed.
 func conflictError(guards []RevisionPrecondition, resp *clientv3.TxnResponse) error {
 	for i, g := range guards {
 		var actual cluster.Revision

@@ -11,10 +11,10 @@ import (
 )
 
 // tokenAuth authenticates to one endpoint. etcd issues a token for a user name and password, and
-// requires it with every call. tokenAuth implements credentials.PerRPCCredentials.
+// requires the token with every call. tokenAuth implements credentials.PerRPCCredentials.
 //
-// The etcd client can do this too, but its constructor waits for the token, so the agent could not
-// start while an endpoint is down.
+// The etcd client has its own authentication, but its constructor waits for the token. The agent
+// would then be unable to start while an endpoint is down.
 type tokenAuth struct {
 	user, password string
 

@@ -26,8 +26,8 @@ const (
 )
 
 // retryDelay is the pause before a retry after every endpoint has temporarily rejected a call. For
-// an external etcd, which many clusters may share, it doubles up to maxSharedRetryDelay. A longer
-// pause would use up much of the timeout of a lease renewal.
+// an external etcd, which many clusters may share, the pause doubles with each retry, up to
+// maxSharedRetryDelay. A longer pause would use too much of the time allowed for a lease renewal.
 const (
 	retryDelay          = 5 * time.Millisecond
 	maxSharedRetryDelay = 20 * time.Millisecond
@@ -37,8 +37,8 @@ const (
 const connectTimeout = time.Second
 
 // callWithRetry sends a call to the endpoint that responded last, and moves to the next endpoint if
-// that one does not respond. Until ctx is done, it retries a call only if the call is read-only or
-// was certainly not applied.
+// there is no response. It retries until ctx is done. It retries a write only if the write was
+// certainly not applied.
 func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.Context, *clientv3.Client) error) error {
 	backoff := clock.Backoff{Initial: retryDelay, Max: maxSharedRetryDelay}
 	if e.isEmbedded {
@@ -64,9 +64,9 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 	}
 }
 
-// preconnect connects to the endpoint that is used if the current one fails. The first call after
-// an endpoint change then needs no handshake. On a busy machine the handshake could exceed
-// connectTimeout, and the call would return to the frozen endpoint.
+// preconnect connects in advance to the endpoint that will be used if the current endpoint fails.
+// The first call to that endpoint then needs no handshake. On a busy machine the handshake could
+// exceed connectTimeout, and the call would be sent to the failed endpoint again.
 func (e *Etcd) preconnect(n int) {
 	if e.isEmbedded || len(e.endpoints) == 1 {
 		return
@@ -148,10 +148,10 @@ func classifyError(err error) errorClass {
 // errNotConnected means that a call was not sent because there is no connection.
 var errNotConnected = errors.New("no connection")
 
-// connect waits for a connection to the endpoint before a call is sent, for at most the endpoint's
-// share of the remaining time. The etcd client would wait until the deadline, and it would then be
-// unknown whether the call was sent. After a timeout the connection attempt continues for the next
-// call.
+// connect waits for a connection to the endpoint before a call is sent. It waits for at most the
+// remaining time divided by the number of endpoints. The etcd client alone would wait until the
+// deadline, and the caller could not tell whether the call was sent. After a timeout, the
+// connection attempt continues in the background for the next call.
 func (e *Etcd) connect(ctx context.Context, to endpointClient) error {
 	if e.isEmbedded {
 		return nil
@@ -180,7 +180,8 @@ func (e *Etcd) connect(ctx context.Context, to endpointClient) error {
 	}
 }
 
-// wrapError wraps err in the errors of this package that callers check for.
+// wrapError wraps err in the matching sentinel errors of this package, such as ErrNoQuorum and
+// ErrOutcomeUnknown.
 func (v errorClass) wrapError(ctx context.Context, k callKind, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", cause, err)

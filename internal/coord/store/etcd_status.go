@@ -77,7 +77,7 @@ func (e *Etcd) Status(ctx context.Context) (Status, error) {
 		return s, nil // reading alarms requires a quorum
 	}
 	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.reportsErrors }) {
-		return s, nil // listing alarms costs a log entry and an fsync on every member
+		return s, nil // no member reports an error; listing alarms costs a Raft entry and an fsync on each
 	}
 	s.Alarms, err = e.listAlarms(ctx, s)
 	return s, err

@@ -73,8 +73,8 @@ func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.R
 	}
 }
 
-// parseWatchResponse converts an etcd watch response to an EventBatch. after is the last revision
-// that the watch has reported. The batch has Revision 0 if there is nothing to report.
+// parseWatchResponse converts an etcd watch response to an EventBatch. The parameter after is the
+// last revision that the watch has reported. The batch's At is 0 if there is nothing to report.
 func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Revision) (EventBatch, error) {
 	if !open {
 		return EventBatch{}, ErrClosed
@@ -84,7 +84,7 @@ func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Re
 	}
 	switch {
 	case resp.Created && resp.Header != nil && resp.Header.Revision > 0 && cluster.Revision(resp.Header.Revision) < after:
-		// The watch would wait forever, because this store has not reached that revision.
+		// The store has not reached the requested revision, so the watch would wait forever.
 		return EventBatch{}, fmt.Errorf("the store is at revision %d, but revision %d was seen earlier: the store is lagging or was recreated",
 			resp.Header.Revision, after)
 	case resp.Created:

@@ -24,8 +24,9 @@ func (a Archive) HasDocument(kind, name string) bool {
 	return has
 }
 
-// ReadLocalCopy returns the cluster record and the archive as one member has them. It needs no
-// quorum, so the result may lack the latest changes. The record is zero if none is readable.
+// ReadLocalCopy reads the cluster record, the history and the shared documents from the local data
+// of one etcd member. It needs no quorum, so the result may lack the latest changes. The returned
+// record is the zero value if the stored record is missing or unreadable.
 func (s *Store) ReadLocalCopy(ctx context.Context, e *Etcd) (cluster.Record, Archive, error) {
 	record := s.fullKey(clusterRecordKey)
 	kvs, _, err := e.listPrefixes(ctx, []string{record, s.fullKey(historyPrefix), s.fullKey(notesDir)}, clientv3.WithSerializable())
@@ -38,7 +39,7 @@ func (s *Store) ReadLocalCopy(ctx context.Context, e *Etcd) (cluster.Record, Arc
 		if kv.Key == record {
 			r = decodeEntry(kv, cluster.DecodeRecord).Value
 		} else {
-			archive[strings.TrimPrefix(kv.Key, s.prefix)] = append([]byte{}, kv.Value...) // a nil value would delete the key
+			archive[strings.TrimPrefix(kv.Key, s.prefix)] = append([]byte{}, kv.Value...) // keep an empty value non-nil, because importing nil would delete the key
 		}
 	}
 	return r, archive, nil
@@ -50,11 +51,13 @@ const (
 	maxImportBytes = 512 << 10
 )
 
-// BeginGeneration prepares the store for a new generation of the cluster. It imports the archive,
-// deletes the cluster record, the lease and everything that the nodes have published, and creates
-// the given shared document. Every write requires that this document does not exist yet, so any
-// number of nodes may call BeginGeneration any number of times: after the first complete call, it
-// changes nothing and returns ErrConflict.
+// BeginGeneration prepares the store for a new generation of the cluster, which `baton recover`
+// starts. It imports the archive and deletes the cluster record, the lease and everything that the
+// nodes have published. It then creates the given shared document.
+//
+// Every write requires that this document does not exist yet, so any number of nodes may call
+// BeginGeneration any number of times. After the first complete call, further calls change nothing
+// and return ErrConflict.
 func (s *Store) BeginGeneration(ctx context.Context, archive Archive, kind, name string, value []byte) error {
 	document := s.fullKey(notesDir, kind, "/", name)
 	var batches [][]Op
@@ -77,9 +80,10 @@ func (s *Store) BeginGeneration(ctx context.Context, archive Archive, kind, name
 	return nil
 }
 
-// FormerEndpoints returns the configured endpoints of an external etcd that belong to none of its
-// members and do not respond. After etcd was restored from one member, these are the former
-// members. If they return, they form a second etcd with the old data.
+// FormerEndpoints returns the configured endpoints of an external etcd that do not respond and do
+// not belong to a current member. After etcd was restored from one member, these endpoints belong
+// to the former members. If the former members start again, they form a second etcd cluster with
+// the old data.
 func (e *Etcd) FormerEndpoints(ctx context.Context) ([]string, error) {
 	var list *clientv3.MemberListResponse
 	err := e.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) (err error) {
@@ -99,7 +103,7 @@ func (e *Etcd) FormerEndpoints(ctx context.Context) ([]string, error) {
 		if slices.Contains(known, end.url) {
 			continue
 		}
-		all.Go(func() { // a proxy or an alias of a member responds
+		all.Go(func() { // an unlisted endpoint that responds is a proxy or an alias of a member
 			if _, err := end.client.MemberList(ctx); errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil {
 				former[i] = end.url
 			}

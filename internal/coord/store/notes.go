@@ -10,9 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ListDocuments returns all notes of a kind, keyed by name. A note is a small document that the
-// agents share through the store, such as an API token or a settings version. This package does not
-// interpret notes, no failover decision depends on them, and Watch does not report them.
+// ListDocuments returns all shared documents of a kind, keyed by name. A shared document is a small
+// value that the agents share through the store, such as an API token or a settings version. This
+// package does not interpret shared documents, no failover decision depends on them, and Watch does
+// not report them.
 func (s *Store) ListDocuments(ctx context.Context, kind string) (map[string][]byte, error) {
 	all, _, err := s.ListDocumentsWithRevision(ctx, kind)
 	return all, err
@@ -33,7 +34,7 @@ func (s *Store) ListDocumentsWithRevision(ctx context.Context, kind string) (map
 	return all, at, nil
 }
 
-// WaitForDocumentChange blocks until a shared document (note) of the given kind changes after the given
+// WaitForDocumentChange blocks until a shared document of the given kind changes after the given
 // revision, or until the watch fails. In both cases the caller should read the documents again.
 func (s *Store) WaitForDocumentChange(ctx context.Context, kind string, after cluster.Revision) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -49,9 +50,9 @@ func (s *Store) WaitForDocumentChange(ctx context.Context, kind string, after cl
 	return ctx.Err()
 }
 
-// PutDocument writes a shared document (note) to the store. The same transaction deletes the documents
-// of that kind whose names sort first, so that at most keep documents remain. If keep is 0, none is
-// deleted.
+// PutDocument writes a shared document to the store. The parameter keep limits the number of
+// documents of that kind: the same transaction deletes the excess documents, starting with the name
+// that sorts first. If keep is 0, no document is deleted.
 func (s *Store) PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putSharedDocument(ctx, nil, kind, name, value, keep)
 }
@@ -88,8 +89,8 @@ func (s *Store) putSharedDocument(ctx context.Context, guards []RevisionPrecondi
 	return nil
 }
 
-// DeleteDocumentIfPresent deletes a shared document (note) atomically, so that only one of several concurrent
-// callers succeeds. The others get ErrConflict.
+// DeleteDocumentIfPresent deletes a shared document atomically, and returns ErrConflict if the
+// document does not exist. Only one of several concurrent callers therefore succeeds.
 func (s *Store) DeleteDocumentIfPresent(ctx context.Context, kind, name string) error {
 	key := s.fullKey(notesDir, kind, "/", name)
 	existing, err := s.backend.Get(ctx, key)
@@ -105,7 +106,7 @@ func (s *Store) DeleteDocumentIfPresent(ctx context.Context, kind, name string) 
 	return nil
 }
 
-// DeleteDocument deletes a shared document (note) from the store. It succeeds if the document does not
+// DeleteDocument deletes a shared document from the store. It succeeds if the document does not
 // exist.
 func (s *Store) DeleteDocument(ctx context.Context, kind, name string) error {
 	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.fullKey(notesDir, kind, "/", name)}}); err != nil {

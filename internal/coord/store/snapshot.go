@@ -189,8 +189,9 @@ func decodeInto[T any](c *Change, e Event, to *T, decode func([]byte) (T, error)
 	*to, c.Err = decoded.Value, decoded.Err
 }
 
-// checkNameMatchesKey rejects a value whose name differs from the name in its key. Such a request
-// would be executed repeatedly, because requests are deleted by name.
+// checkNameMatchesKey rejects a value whose name differs from the name in its key. Completed
+// operator requests are deleted by name, so a request with a different name would never be deleted
+// and would run repeatedly.
 func checkNameMatchesKey[T any](c *Change, name string, v *T) {
 	if c.Deleted || c.Err != nil || name == c.Name {
 		return

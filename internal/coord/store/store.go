@@ -18,7 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DefaultHistoryEpochs is the default number of epochs of history that the store retains.
+// DefaultHistoryEpochs is the default number of recent epochs whose history the store retains.
 const DefaultHistoryEpochs = 100
 
 // Options configures a Store. The zero value selects the defaults.
@@ -62,11 +62,11 @@ func historyKey(epoch cluster.Epoch, node cluster.NodeName) string {
 	return historyPrefix + strconv.FormatUint(uint64(epoch), 10) + "/" + string(node)
 }
 
-// SwapRecord replaces the cluster record with next if the stored record is still at revision prev
-// (compare-and-swap). If prev is 0, it creates the first cluster record. The same transaction
-// deletes the completed operator requests listed in done. If lease is not nil, the lease key must
-// still be at that revision, so that a lease renewal that the caller has not seen makes the write
-// fail.
+// SwapRecord replaces the cluster record with next if the stored record is still at revision
+// recordRev (compare-and-swap). If recordRev is 0, it creates the first cluster record. The same
+// transaction deletes the operator requests listed in completedRequestIDs. If leaseRev is not nil,
+// the lease key must still be at that revision. The write then fails if the lease was renewed after
+// the caller read it.
 //
 // It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the write may have
 // been applied. It can also return ErrNoQuorum and ErrNoSpace.
@@ -84,8 +84,9 @@ func (s *Store) SwapRecordForRequest(ctx context.Context, prev cluster.Revision,
 }
 
 // SwapRecordAndLease replaces the cluster record and writes the lease key in one transaction. It is
-// used when the lease voters change, or when another agent process takes over the lease. The lease
-// key must still be at revision lease. Afterwards both keys have the returned revision.
+// used when the set of nodes that grant the lease changes, or when another agent process takes over
+// the lease. The lease key must still be at revision leaseRev. Afterwards both keys have the
+// returned revision.
 func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
 	key cluster.Lease) (cluster.Revision, error) {
 	b, err := cluster.Encode(key)
@@ -178,8 +179,8 @@ func (s *Store) PutRequest(ctx context.Context, q cluster.Request) (cluster.Revi
 	return putEncoded(ctx, s, requestsPrefix+q.ID, q, RevisionPrecondition{s.fullKey(requestsPrefix, q.ID), 0})
 }
 
-// UpdateRequest replaces a stored request with q, which carries the reason why it was rejected. It
-// returns ErrConflict if the request has been withdrawn or executed in the meantime.
+// UpdateRequest replaces a stored operator request with q, to record why the request was rejected.
+// It returns ErrConflict if the request has been withdrawn or executed in the meantime.
 func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
 	existing, err := s.backend.Get(ctx, s.fullKey(requestsPrefix, q.ID))
 	if err == nil && existing.Rev == 0 {

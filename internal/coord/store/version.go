@@ -9,7 +9,7 @@ import (
 // EtcdVersion returns the version of the etcd that is embedded in this program.
 func EtcdVersion() string { return version.Version }
 
-// CheckUpgradePath returns an error if etcd version after cannot use the data of version before.
+// CheckUpgradePath returns an error if etcd newVersion cannot use the data that oldVersion wrote.
 // etcd upgrades by one minor version at a time and cannot be downgraded to an earlier minor
 // version.
 func CheckUpgradePath(before, after string) error {

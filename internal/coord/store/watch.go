@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Timing of a watch's recovery after a failure.
+// Timeouts and retry delays for restarting a failed watch.
 const (
 	listTimeout    = 2 * time.Second       // timeout for reading one snapshot
 	minListBackoff = 20 * time.Millisecond // initial delay after a failed snapshot read
@@ -113,7 +113,7 @@ func (w *watcher) addEvents(events EventBatch) bool {
 }
 
 // relist reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
-// pending batch, whose changes it includes.
+// pending batch, because it already includes the changes in that batch.
 func (w *watcher) relist(ctx context.Context, reason error) {
 	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
 		snap, err := w.readSnapshot(ctx)
