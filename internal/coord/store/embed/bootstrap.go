@@ -52,7 +52,8 @@ func (m *Member) chooseBootstrapConfig(ctx context.Context) (bootstrapConfig, er
 }
 
 // negotiateBootstrap polls the other nodes until their responses show whether this etcd member may
-// start with an empty data directory. In the meantime it reports to them that this node is new.
+// start with an empty data directory. While it waits, it tells the other nodes that this node is
+// new.
 func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity) (bootstrapConfig, error) {
 	stopAnnouncing, err := m.announceNewNode(marked)
 	if err != nil {
@@ -79,8 +80,8 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity)
 }
 
 // decideBootstrap decides from the other nodes' responses how this etcd member may start. If it
-// returns neither a configuration nor an error, the caller must wait for the nodes in the result
-// missing to respond.
+// returns neither a configuration nor an error, the caller must wait until the returned unreachable
+// nodes respond.
 func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.NodeName]peerResponse) (f bootstrapConfig,
 	missing []cluster.NodeName, err error) {
 	started, absent := false, cluster.NodeName("")

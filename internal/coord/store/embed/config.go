@@ -14,8 +14,8 @@ import (
 	etcd "go.etcd.io/etcd/server/v3/embed"
 )
 
-// The embedded etcd member is tuned for a few hundred small keys and a constant load of a few tens
-// of small writes per second.
+// The embedded etcd member is tuned for a few hundred small keys and a steady load of tens of small
+// writes per second.
 const (
 	quotaBytes             = 256 << 20   // database size above which etcd raises the NOSPACE alarm
 	compactionRetention    = "1m"        // etcd compacts old key versions after one to two minutes
@@ -96,7 +96,8 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 		}
 		cfg.ListenClientUrls = []url.URL{{Scheme: "unix", Path: o.Socket()}}
 	}
-	// A member counts as started once it has published client URLs. No client connects to this URL.
+	// An etcd member counts as started once it has published client URLs, so it needs one. No
+	// client connects to this URL.
 	cfg.AdvertiseClientUrls = []url.URL{{Scheme: "unix", Path: filepath.Join("/", o.Socket())}}
 	cfg.EnableGRPCGateway = false
 
@@ -112,9 +113,9 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 	return cfg, nil
 }
 
-// ensurePrivateDir creates a directory that only its owner can access, and returns an error if an
-// existing one is accessible to others. Any user who can reach the socket in it can change all
-// data.
+// ensurePrivateDir creates a directory that only its owner can access. It returns an error if the
+// directory exists and other users can access it. The directory holds the etcd socket, and any user
+// who can reach that socket can change all data.
 func ensurePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the directory of the store's socket: %w", err)

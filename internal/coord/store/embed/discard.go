@@ -11,8 +11,8 @@ import (
 )
 
 // MoveDataAside renames the data directory and the member ID file of a stopped member by appending
-// suffix. The node can then found a new store, or join one as a new member. An interrupted call may
-// be repeated.
+// suffix. The node can then create a new store, or join a store as a new member. An interrupted
+// call may be repeated.
 func MoveDataAside(dataDir, suffix string) error {
 	dataDir = filepath.Clean(dataDir)
 	for _, path := range []string{dataDir, Options{DataDir: dataDir}.withDefaults().MarkerFile} {

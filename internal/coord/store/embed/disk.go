@@ -14,8 +14,9 @@ import (
 // diskProbeInterval is how often the store's disk is probed. The database may use the same disk.
 const diskProbeInterval = 10 * time.Second
 
-// diskMonitor measures how long a write to the store's file system takes. etcd reports only an
-// fdatasync that took a second or more, and a hung disk blocks etcd before it can report anything.
+// diskMonitor measures how long a write to the store's file system takes. etcd's own warning is not
+// enough: etcd reports only an fdatasync that took a second or more, and reports nothing while a
+// hung disk blocks it.
 type diskMonitor struct {
 	path          string
 	slowThreshold time.Duration // a disk write that takes this long counts as slow
@@ -60,7 +61,7 @@ func (d *diskMonitor) probeWrite() error {
 		if err == nil {
 			err = unix.Fdatasync(int(f.Fd()))
 		}
-		_ = f.Close() // the data is already synced
+		_ = f.Close() // a close error does not matter, because the data is already synced
 	}
 	d.setWriteStartTime(time.Time{})
 	if err != nil {

@@ -37,7 +37,8 @@ type Options struct {
 	Self    cluster.NodeName                    // name of this node; must be a key of Peers
 	Peers   map[cluster.NodeName]netip.AddrPort // peer address of every member, including this one
 
-	// Generation distinguishes the store of a recovered cluster from the one that it replaces.
+	// Generation increases with each `baton recover`. It distinguishes the store of the recovered
+	// cluster from the old store.
 	Generation cluster.Generation
 
 	DataDir string // etcd data directory; it is created with mode 0700
@@ -47,8 +48,9 @@ type Options struct {
 
 	CA, Cert, Key string // PEM files: cluster CA, node certificate (common name Self), node key
 
-	// RunDir is the parent of a directory with mode 0700 that holds a Unix socket for tools such as
-	// etcdctl (see Socket). If it is empty, the etcd member listens only for its peers.
+	// RunDir is where the member creates a private subdirectory (mode 0700) with a Unix socket for
+	// tools such as etcdctl (see Socket). If RunDir is empty, the etcd member listens only for its
+	// peers.
 	RunDir string
 
 	HeartbeatInterval time.Duration // Raft heartbeat; 0 means 50 ms
@@ -126,7 +128,7 @@ func (m *Member) start(ctx context.Context) error {
 	m.diskMonitor = newDiskMonitor(m.opts.DataDir, m.opts.ElectionTimeout, m.log)
 	go m.diskMonitor.run(m.done)
 	err = writeMemberIDFile(m.opts, m.etcd.Server.MemberID())
-	if m.opts.RunDir != "" { // restrict the socket's mode, which etcd takes from the umask; its directory is private
+	if m.opts.RunDir != "" { // etcd sets the socket's mode from the umask; the private directory protects it until now
 		err = errors.Join(err, os.Chmod(m.opts.Socket(), 0o600))
 	}
 	if err != nil {

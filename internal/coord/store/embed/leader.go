@@ -35,9 +35,9 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 	return fmt.Errorf("transfer store leadership to %s: no member has this name", name)
 }
 
-// StepDown transfers the leadership to another member if this member is the leader, and returns
-// when it no longer is. The new leader may transfer it back before this member notices, in which
-// case StepDown transfers it again. The only voting member remains the leader.
+// StepDown transfers the etcd leadership to another member, and returns when this member is not the
+// leader. If the new leader transfers the leadership back before this member notices, StepDown
+// transfers it again. If this member is the only voting member, it remains the leader.
 func (m *Member) StepDown(ctx context.Context) error {
 	voters := 0
 	for _, e := range m.etcd.Server.Cluster().Members() {

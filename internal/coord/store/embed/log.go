@@ -18,12 +18,13 @@ import (
 // newZapLogger returns the logger for etcd. etcd is only one component of the agent, so its
 // messages are logged one level lower, and at debug level during shutdown.
 //
-// After a fatal error, such as a full disk, etcd normally exits the process. The agent may still
-// have to fence a primary, so only the failing goroutine ends, and Done signals the failure.
+// After a fatal error, such as a full disk, etcd normally exits the process. This logger ends only
+// the failing goroutine, because the agent may still have to fence a primary. Done then signals the
+// failure.
 func (m *Member) newZapLogger() *zap.Logger {
 	end := goexitHook{m}
-	// etcd logs an unreachable member several times per second, which would hide the agent's own
-	// messages.
+	// Limit repeated messages. etcd logs an unreachable member several times per second, which
+	// would hide the agent's own messages.
 	sampled := zapcore.NewSamplerWithOptions(&slogCore{member: m, logger: m.log.With("part", "etcd")}, time.Minute, maxRepeatsPerMinute, 0)
 	return zap.New(sampled, zap.WithFatalHook(end), zap.WithPanicHook(end))
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// PromoteLearners promotes the learners that have joined and caught up to voting members, and
-// returns their node names. It does nothing unless this member is the leader, because only the
-// leader knows their progress.
+// PromoteLearners turns each etcd learner (non-voting member) that has joined and caught up into a
+// voting member, and returns their node names. It does nothing unless this member is the leader,
+// because only the leader knows the learners' progress.
 func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err error) {
 	if !m.IsLeader() {
 		return nil, nil

@@ -21,8 +21,9 @@ const (
 	peerQueryTimeout = time.Second
 	// membersPath is the path at which etcd serves the member list to its peers.
 	membersPath = "/members"
-	// newNodeHeader is the response header that a node sends instead of an etcd member list while
-	// it waits with an empty data directory. Its value is the cluster name.
+	// newNodeHeader is the HTTP response header by which a node reports that it is waiting with an
+	// empty data directory. The node sends it instead of the etcd member list. Its value is the
+	// cluster name.
 	newNodeHeader = "X-Baton-Fresh"
 	// maxResponseBytes limits the size of a member list response.
 	maxResponseBytes = 1 << 20

@@ -24,14 +24,15 @@ var (
 	ErrNoSuchNode = errors.New("the configuration has no such node")
 	// ErrMemberRunning means that the old etcd member is still running and must not be removed.
 	ErrMemberRunning = errors.New("the node's store member is still running")
-	// ErrNotInvited means that the member is no longer listed, because it has been replaced again
-	// in the meantime.
+	// ErrNotInvited means that the invited member is no longer in the etcd member list, because
+	// another replacement has removed it in the meantime.
 	ErrNotInvited = errors.New("the member is no longer part of the store")
 )
 
-// Invite permanently removes the old etcd member of node n, if it is listed, and adds a new member
-// as a learner. Call it on any other running member. The node joins and copies all data when it
-// starts with an empty data directory. A repeated call returns the same new member.
+// Invite permanently removes the old etcd member of node n, if there is one, and adds a new member
+// as a learner (non-voting member). Call it on the running member of any other node. Node n joins
+// and copies all data when it starts with an empty data directory. A repeated call returns the same
+// new member.
 //
 // etcd rejects membership changes until the members have been connected for 5 s, so the call can
 // take that long.
