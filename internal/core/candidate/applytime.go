@@ -13,14 +13,14 @@ const (
 	// after all replicas with an estimate.
 	unknownApplyTime = time.Duration(1 << 62)
 	// blockedApplierPenalty is added to the estimated apply time of a replica whose applier is
-	// blocked. It is about the longest delay that such a candidate can cause, because Baton then
-	// either kills the blocking session or replaces the stalled candidate.
+	// blocked. The penalty is about the longest delay that a blocked candidate can cause. After
+	// that time, Baton either kills the blocking session or replaces the candidate.
 	blockedApplierPenalty = 10 * time.Second
 )
 
-// compareByApplyTime prefers the node that needs less time before it can serve. It compares whole
-// seconds, because smaller differences are noise. Ties are broken by the number of transactions to
-// apply, and then by the progress in the current transaction.
+// compareByApplyTime prefers the node that needs less time to apply its backlog. It compares whole
+// seconds, because smaller differences are noise. If the times are equal, it prefers the node with
+// fewer transactions to apply, and then the node that has applied more of its current transaction.
 func (f *candidatePool) compareByApplyTime(a, b *evaluatedReplica) (int, string) {
 	ta, tb := f.applyTime(a), f.applyTime(b)
 	x, y := f.transactionsToApply(a), f.transactionsToApply(b)
@@ -50,7 +50,8 @@ func (f *candidatePool) applyTime(r *evaluatedReplica) time.Duration {
 		if other == r || current.State == "" || !other.isUp() || !other.Server.Executed.Contains(r.Server.Executed) {
 			continue
 		}
-		// A rate in bytes or rows predicts the duration of row changes, but not of DDL.
+		// An apply rate in bytes or rows per second predicts how long row changes take, but not how
+		// long DDL takes.
 		t := f.reportedApplyTime(other)
 		hasRate := r.activeTransaction().RowRate > 0 || r.Server.Replica.Backlog.ByteRate > 0 && f.transactionsToApply(r) > f.transactionsToApply(other)
 		if !hasRate || current.TotalRows == 0 || t == unknownApplyTime {
@@ -75,8 +76,8 @@ func (f *candidatePool) reportedApplyTime(r *evaluatedReplica) time.Duration {
 	return (t + blocked).Truncate(time.Second)
 }
 
-// activeTransaction returns the long transaction in which r's applier is making progress, or the
-// zero value if there is no such transaction.
+// activeTransaction returns the long transaction in which the applier of r is making progress. It
+// returns the zero value if there is no such transaction, or if the applier is rolling it back.
 func (r *evaluatedReplica) activeTransaction() cluster.LongTransaction {
 	if t := r.Server.Replica.Backlog.Current; t.IsProgressing() && t.State != cluster.ApplierRollback {
 		return t
@@ -84,8 +85,8 @@ func (r *evaluatedReplica) activeTransaction() cluster.LongTransaction {
 	return cluster.LongTransaction{}
 }
 
-// hasMeasuredBacklog reports whether r's apply time estimate uses more than a count of
-// transactions.
+// hasMeasuredBacklog reports whether r has measured its backlog in bytes or has reported a long
+// transaction. Otherwise, the apply time estimate of r is based only on a count of transactions.
 func (r *evaluatedReplica) hasMeasuredBacklog() bool {
 	b := r.Server.Replica.Backlog
 	return b.Bytes > 0 || b.Current.State != ""

@@ -1,9 +1,9 @@
 // Package candidate chooses the replica that becomes primary, and explains why each other node was
 // rejected.
 //
-// It never queries a server and never waits: a node that has not given its election promise yet is
-// rejected. The choice is deterministic: given the same node facts, in any order, every node
-// chooses the same replica. See docs/dev/design.md, "Election and promotion".
+// The package never queries a server and never waits. A node that has not yet voted in the election
+// (see cluster.Promise) is rejected. The choice is deterministic: given the same node states, in
+// any order, every node chooses the same replica. See docs/dev/design.md, "Election and promotion".
 package candidate
 
 import (
@@ -20,17 +20,19 @@ type Replica struct {
 	// epoch, or nil if the node has not given one.
 	Promise *cluster.Promise
 	Errant  gtid.Set
-	// ObserveOnly is true if the node's agent runs with mode: observe, and so would not promote it.
+	// ObserveOnly is true if the node's agent runs in observe mode (mode: observe). Such an agent
+	// would not promote its server.
 	ObserveOnly bool
-	// NeedsOperator is true if the node may be chosen only as Election.RequestedNode.
+	// NeedsOperator is true if the node may be chosen only when the operator requests it by name
+	// (Election.RequestedNode).
 	NeedsOperator bool
 	// Maintenance describes who put the node in maintenance and why. It is empty if the node is not
 	// in maintenance.
 	Maintenance    string
-	HoldReason     string // why the node is on hold for the operator; empty if it is not
+	HoldReason     string // why the node is on hold until the operator acts; empty if it is not on hold
 	UnfitReason    string // why the server's settings are unsuitable for a primary; may be empty
-	CheckBreach    string // a failing resource check that triggers failover; may be empty
-	NetworkProblem string // the problem with the node's client network; may be empty
+	CheckBreach    string // describes a failing resource check that is set to trigger a failover; may be empty
+	NetworkProblem string // describes a problem with the network between this node and the clients; may be empty
 	Failed         bool   // the node failed as primary or candidate in the current failover
 	// AgentUnresponsive is true if the node's agent has not reported recently. Its published state
 	// may be stale, so the server counts as down.
@@ -38,7 +40,7 @@ type Replica struct {
 }
 
 // NewReplica builds a Replica from a node's configuration and published state, for the election of
-// the given epoch. It ignores an election promise for another epoch.
+// the given epoch. It ignores a vote (Fact.Promise) that the node gave for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
 	r := Replica{Node: node, Server: fact.Server, Service: fact.Service, Errant: fact.Errant, HoldReason: fact.HoldReason,
 		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary()}
@@ -53,26 +55,26 @@ func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Re
 
 // Election holds all inputs for choosing a primary.
 type Election struct {
-	// Replicas are the data nodes that could be chosen or whose data must be considered. A failover
-	// includes the old primary; a switchover does not.
+	// Replicas are the data nodes that could be chosen or whose data must be considered. The list
+	// includes the old primary in a failover, but not in a switchover.
 	Replicas []Replica
-	// Quorums are the ack quorums of the cluster record. If the running servers satisfy these
-	// quorums, they have every acknowledged transaction, and the other servers cannot block the
-	// election. If Quorums is empty, the winner needs the transactions of every node that has
-	// voted.
+	// Quorums, from the cluster record, define whose votes the election needs. If the nodes with
+	// running servers satisfy all quorums, these nodes together have every acknowledged
+	// transaction, and the other servers cannot block the election. If Quorums is empty, the winner
+	// needs the transactions of every node that has voted.
 	Quorums       []cluster.AckQuorum
 	OldPrimary    cluster.NodeName // the primary that is being replaced
 	OldSite       string           // the old primary's site
 	OldVersion    string           // the old primary's server version; empty if unknown
 	Sites         []string         // the configured sites, in order of preference
 	RequestedNode cluster.NodeName
-	// Planned is true for a switchover: the primary is alive, no node has given an election
-	// promise, and the winner will receive all transactions from the primary.
+	// Planned is true for a switchover. The primary is then alive, no node has voted, and the
+	// winner will receive all transactions from the primary.
 	Planned bool
 	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
-	// Service is true if the nodes run a service, and so have no data to compare.
-	// OldPrimaryFailsCheck is true if its active node fails a health check.
+	// Service is true if the nodes run a service, such as a proxy, and so have no data to compare.
+	// OldPrimaryFailsCheck is true if the service's active node fails a health check.
 	Service, OldPrimaryFailsCheck bool
 }
 
@@ -80,19 +82,19 @@ type Election struct {
 type Choice struct {
 	// Winner is the node to promote. It is empty if no node is eligible.
 	Winner cluster.NodeName
-	// Required is the GTID set that the winner must have before it serves. It is empty in a
-	// switchover, which uses the old primary's final position instead.
+	// Required is the GTID set that the winner must have before it serves clients. It is empty in a
+	// switchover, where the winner must reach the old primary's final GTID position instead.
 	Required gtid.Set
-	// Source is a node that has all of Required. It is set only if the winner lacks part of
-	// Required.
+	// Source is the node from which the winner fetches missing transactions. Source has all
+	// transactions in Required. It is empty if the winner lacks none of them.
 	Source cluster.NodeName
 	// WinnerOnly holds transactions that were written directly on the winner while it was a
-	// replica. Another replica would never receive them if its GTID position is already past their
-	// sequence numbers.
+	// replica. Another replica never receives these transactions if its own GTID position already
+	// has higher sequence numbers.
 	WinnerOnly gtid.Set
-	// DecidedBy is the comparison that ranked the winner above the second-best node, or
-	// OnlyCandidate or RequestedByOperator. Without a winner, it is the reason why no node was
-	// chosen.
+	// DecidedBy is the criterion that ranked the winner above the second-best node. If no ranking
+	// was needed, it is OnlyCandidate or RequestedByOperator. If there is no winner, it is the
+	// reason why no node was chosen.
 	DecidedBy cluster.Reason
 	// Rejected lists all nodes except the winner, sorted by name.
 	Rejected []Rejection
@@ -108,14 +110,15 @@ type Rejection struct {
 // Choose elects a primary. If no node is eligible, it returns false, and the Choice gives the
 // overall reason and a reason for each node.
 //
-// Choose first rejects the nodes that must not serve (see disqualify), and those that neither have
-// all required transactions nor can fetch them from another node. It then orders the rest with
-// rank. Some nodes are chosen only as a last resort, whatever their rank: a node that already
-// failed in this failover, that is too new for another node to replicate from, or that is older
-// than the old primary.
+// The function first rejects the nodes that must not become primary (see disqualify). It also
+// rejects the nodes that lack required transactions and cannot fetch them from another node. It
+// then ranks the remaining nodes. Regardless of its rank, a node is only a last resort if it
+// already failed in this failover, if its server version is too new for another node to replicate
+// from it, or if its version is older than the old primary's.
 //
-// Transactions written directly on a replica are required only if no node can serve without that
-// replica. A forced election loses transactions only if no node can serve with them.
+// Transactions written directly on a replica are normally treated as errant. They become required
+// only if the election has no winner without that replica. A forced election gives up transactions
+// only if no node can become primary with them.
 func Choose(e Election) (Choice, bool) {
 	if e.Force {
 		unforced := e
@@ -138,8 +141,7 @@ func Choose(e Election) (Choice, bool) {
 }
 
 // chooseAllowingLocalWrites elects a primary. It treats transactions written directly on a replica
-// as errant, except on the replica given in the parameter counted. It also returns the other
-// replicas that have such transactions.
+// as errant, except on allowedNode. It also returns the other replicas that have such transactions.
 func chooseAllowingLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
 	f := newCandidatePool(e, counted)
 	c, found = f.chooseWinner()

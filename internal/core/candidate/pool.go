@@ -26,7 +26,7 @@ type evaluatedReplica struct {
 	availableGTIDs gtid.Set // transactions that the node is certain to have
 	source         cluster.NodeName
 	missingGTIDs   gtid.Set // the required transactions that the node lacks
-	localWrites    gtid.Set // writes made directly on the replica and not yet reported as errant
+	localWrites    gtid.Set // transactions written directly on this replica and not yet reported as errant
 
 	rejectReason cluster.Reason // why the node was rejected; empty while it is eligible
 	rejectDetail string
@@ -71,8 +71,8 @@ func (f *candidatePool) eligibleNodes() []*evaluatedReplica {
 	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return r.rejectReason != "" })
 }
 
-// disqualify rejects a node that must not be chosen, regardless of the other nodes. It checks the
-// most permanent reasons first, because they are the most useful to the operator.
+// disqualify rejects the node if it must not be chosen, regardless of the other nodes. It checks
+// the long-lasting reasons before the temporary ones, because they are more useful to the operator.
 func (r *evaluatedReplica) disqualify(e Election) {
 	s, planned, force := r.Server, e.Planned, e.Force && !e.Planned
 	switch {
@@ -109,8 +109,9 @@ func (r *evaluatedReplica) disqualify(e Election) {
 	}
 }
 
-// rejectManualSites rejects the nodes that only an operator may promote, unless the operator
-// requested them. It runs after disqualify, so a node with this reason is otherwise eligible.
+// rejectManualSites rejects the nodes at sites in automation.manual_sites that only an operator may
+// promote, except the node that the operator requested. It runs after disqualify, so a node that it
+// rejects would otherwise be eligible.
 func (f *candidatePool) rejectManualSites() {
 	for _, r := range f.eligibleNodes() {
 		if r.NeedsOperator && r.Node.Name != f.election.RequestedNode {
@@ -120,9 +121,9 @@ func (f *candidatePool) rejectManualSites() {
 	}
 }
 
-// rejectDiverged rejects nodes with errant transactions if another node can serve. Only a forced
-// election may choose such a node, because the other nodes would permanently lack those
-// transactions.
+// rejectDiverged rejects the nodes with errant transactions if a node without errant transactions
+// is eligible. Only a forced election may choose a node with errant transactions, because the other
+// nodes would permanently lack those transactions.
 func (f *candidatePool) rejectDiverged() {
 	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *evaluatedReplica) bool { return r.Errant.IsZero() })
 	for _, r := range f.eligibleNodes() {
@@ -145,8 +146,8 @@ func (f *candidatePool) rejectAllButRequestedNode(wanted cluster.NodeName) {
 }
 
 // rejectNodesMissingTransactions rejects the nodes that lack required transactions and cannot fetch
-// them. If that is true of all nodes and the election is forced, it keeps the nodes with the most
-// complete data, and only the winner's transactions are required.
+// them. If that would reject all nodes and the election is forced, it keeps the nodes with the most
+// complete data instead. The election then requires only the transactions that the winner has.
 func (f *candidatePool) rejectNodesMissingTransactions() {
 	able := func(r *evaluatedReplica) bool { return r.missingGTIDs.IsZero() || r.source != "" }
 	for _, r := range f.eligibleNodes() {
@@ -163,8 +164,8 @@ func (f *candidatePool) rejectNodesMissingTransactions() {
 	}
 }
 
-// rejectLessAdvanced rejects each node whose transactions are a strict subset of another eligible
-// node's.
+// rejectLessAdvanced rejects a node if another eligible node has all of that node's transactions
+// and more. Errant transactions do not count.
 func (f *candidatePool) rejectLessAdvanced() {
 	all := f.eligibleNodes()
 	for _, r := range all {
@@ -206,8 +207,8 @@ func (f *candidatePool) rejectLastResortNodes() {
 			return cluster.RejectedFailedBefore, r.describeFailure()
 		},
 		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
-		// A candidate may have failed while it fetched transactions from another replica. Among
-		// candidates that have failed, therefore prefer those that have all required transactions.
+		// A candidate may have failed while it fetched transactions from another replica. So among
+		// the candidates that have failed, prefer those that need to fetch nothing.
 		func(r *evaluatedReplica) (cluster.Reason, string) {
 			return cluster.RejectedIncomplete, r.describeFailureAndMissingGTIDs()
 		},
@@ -259,7 +260,7 @@ func (f *candidatePool) pickWinner() Choice {
 	c := Choice{Winner: first.Node.Name, Required: f.requiredGTIDs, DecidedBy: cluster.OnlyCandidate}
 	if !first.missingGTIDs.IsZero() {
 		if c.Source = first.source; c.Source == "" {
-			c.Required = first.availableGTIDs // forced election: the missing transactions are lost
+			c.Required = first.availableGTIDs // the election is forced, so the transactions that the winner lacks are lost
 		}
 	}
 

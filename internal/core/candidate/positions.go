@@ -10,15 +10,15 @@ import (
 
 func (r Replica) isUp() bool { return r.Server.State == cluster.ServerUp && !r.AgentUnresponsive }
 
-// restartedSincePromise reports whether the server has restarted since the node gave its election
-// promise.
+// restartedSincePromise reports whether the server has restarted since the node voted in the
+// election.
 func (r Replica) restartedSincePromise() bool {
 	return r.Promise != nil && r.Promise.Incarnation != r.Server.Incarnation
 }
 
-// availableTransactions returns the transactions that the node is certain to have. Transactions
-// that were received but not applied are lost once the server has stopped: MariaDB purges the relay
-// log, and MySQL fetches it again (relay_log_recovery) from a source that may be dead.
+// availableTransactions returns the transactions that the node is certain to have. When a server
+// stops, it loses the transactions that it has received but not applied. MariaDB purges the relay
+// log. MySQL fetches the relay log again (relay_log_recovery), but its source may be dead.
 func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	switch {
 	case planned:
@@ -26,8 +26,9 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	case r.Promise == nil:
 		return gtid.Set{}
 	case !r.isUp():
-		// The server is down, so use its applied transactions, which are durable. They include
-		// those applied after the node voted, which may be the reason why its vote is still valid.
+		// The server is down, so use its applied transactions, which are durable. Include the
+		// transactions applied after the node voted, because the vote may still be valid only
+		// thanks to them.
 		return r.appliedTransactions()
 	case r.restartedSincePromise():
 		return r.Server.Executed
@@ -35,9 +36,9 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 		return r.appliedTransactions()
 	}
 
-	// After the node has voted, its applier continues with the transactions already received. Add
-	// the executed GTID set, because it explicitly lists transactions that a MariaDB GTID position
-	// only implies.
+	// After the node has voted, it continues to apply the transactions that it had received. Add
+	// the executed GTID set, because that set explicitly lists transactions that a MariaDB GTID
+	// position only implies.
 	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
@@ -58,21 +59,23 @@ func (r Replica) lastAppliedEpoch() cluster.Epoch {
 	return max(r.Promise.Marker, r.Server.Marker)
 }
 
-// hasTrustedGTIDSet reports whether the next primary can be required to have all of this node's
-// transactions. That is the case if the node's election promise is valid, its server is up, it has
-// no errant transactions and it is not on hold.
+// hasTrustedGTIDSet reports whether the election may require the next primary to have all of this
+// node's transactions. That is the case if the node has voted, its server is up and has not
+// restarted since the vote, it has no errant transactions, and it is not on hold.
 func (r *evaluatedReplica) hasTrustedGTIDSet() bool {
 	return r.Promise != nil && r.isUp() && !r.restartedSincePromise() && r.Errant.IsZero() && r.HoldReason == ""
 }
 
 // findLocalWrites finds transactions that were written directly on a replica so recently that its
-// agent has not reported them as errant. If they were required, the other nodes could not get them,
-// and the election would have no winner.
+// agent has not reported them as errant. It marks them as errant, except on allowedNode. If the
+// election required these transactions, the other nodes could not get them, and there would be no
+// winner.
 //
-// A node that has applied the newest acknowledged epoch marker has every earlier transaction. Since
-// then, only the primaries named in the ack quorums have written. So if that node lacks
-// transactions that originated on another node, they are not part of the common history, unless
-// that other node was one of those primaries.
+// The search compares each replica with a reference node that has applied the newest acknowledged
+// epoch marker (the first transaction of a new primary). The reference node has every transaction
+// before that marker. After the marker, only the primaries named in Election.Quorums have written.
+// So if a replica was not one of those primaries, any transaction that originated on it and that
+// the reference node lacks is not part of the common history.
 func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	quorums := f.election.Quorums
 	if len(quorums) == 0 || quorums[0].Epoch == 0 {
@@ -100,13 +103,14 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	}
 }
 
-// rejectOldEpochs rejects nodes whose data belongs to an earlier epoch than another node's.
-// Transactions that only those nodes have were never acknowledged in the newest epoch: they are the
-// last writes of a primary that was replaced.
+// rejectOldEpochs rejects each node whose data belongs to an earlier epoch than another node's
+// data. Transactions that only the rejected nodes have are the last writes of a replaced primary.
+// They were never acknowledged in the newest epoch.
 //
-// The epoch marker is read from applied data, so a node may have received a newer marker without
-// applying it. That is the case if it has everything that a node with the newest marker has
-// applied. A node that diverged before that marker cannot have all of it.
+// A node's epoch is read from the last epoch marker (the first transaction of a new primary) that
+// it has applied. But a node may have received a newer marker without applying it. A node has
+// received the newest marker if it has all transactions that another node with that marker has
+// applied. A node that diverged before the marker cannot have all of those transactions.
 func (f *candidatePool) rejectOldEpochs() {
 	var newest cluster.Epoch
 	for _, r := range f.contenders {
@@ -132,10 +136,10 @@ func (f *candidatePool) rejectOldEpochs() {
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.availableGTIDs.WithoutUnknownOrigin()) // skip wildcard ranges, which may include the old primary's writes
+			known = known.Union(m.availableGTIDs.WithoutUnknownOrigin()) // skip wildcard ranges such as 0-*-100, which may include the old primary's writes
 		}
 		if !known.Contains(f.ackedButUnappliedGTIDs(r)) {
-			continue // writes made directly on a replica make this node's epoch uncertain
+			continue // keep the node: writes made directly on a replica make the node's epoch uncertain
 		}
 		r.availableGTIDs = r.availableGTIDs.Subtract(r.availableGTIDs.Subtract(known))
 		if r.rejectReason == "" {
@@ -144,10 +148,10 @@ func (f *candidatePool) rejectOldEpochs() {
 	}
 }
 
-// ackedButUnappliedGTIDs returns the transactions that a replica may have acknowledged but has not
-// applied yet. It counts only transactions received from a primary whose ack set included the
-// replica. A relay log comes from a single source, because changing the source discards it. If the
-// source is unknown, it is assumed to be that primary.
+// ackedButUnappliedGTIDs returns the transactions that r may have acknowledged but has not applied
+// yet. They count only if r replicates from a primary whose ack set (its semi-sync replicas)
+// included r. Checking the current source is enough, because changing the source discards the relay
+// log. An unknown source is assumed to be such a primary.
 func (f *candidatePool) ackedButUnappliedGTIDs(r *evaluatedReplica) gtid.Set {
 	source := r.Server.Replica.Source
 	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
@@ -158,10 +162,11 @@ func (f *candidatePool) ackedButUnappliedGTIDs(r *evaluatedReplica) gtid.Set {
 	return r.availableGTIDs.Subtract(r.appliedTransactions())
 }
 
-// latestAckSetNodes returns the newest epoch whose epoch marker is known to be acknowledged, and
-// the reliable nodes that were primary or in the ack set in that epoch or a later one. At least
-// some of them have received the marker. So even if no node has applied it yet, the last writes of
-// an earlier primary are not mistaken for the newest data.
+// latestAckSetNodes returns the newest epoch whose epoch marker (the primary's first transaction)
+// is known to be acknowledged. It also returns the trusted nodes (see hasTrustedGTIDSet) that were
+// primary or in the ack set in that epoch or a later one. At least some of these nodes have
+// received the marker. So even if no node has applied the marker yet, the last writes of an earlier
+// primary are not mistaken for the newest data.
 func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch cluster.Epoch) {
 	if len(f.election.Quorums) == 0 || f.election.Quorums[0].K == 0 {
 		return nil, 0
@@ -179,12 +184,14 @@ func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch 
 // hasReceivedAllOf reports whether r has received every transaction that m has applied. If so, it
 // adds those transactions to r.availableGTIDs.
 //
-// MariaDB GTID positions are ambiguous. Suppose that server A wrote up to sequence number 189 and
-// again from 200 on, and that server B wrote 190 to 199. On a node that has applied everything, A
-// seems to have written 190 to 199 too. On a node that has applied up to 199 and only received the
-// rest, it does not. But if r received more than it applied, its source accepted its applied
-// position, so that position is part of the common history. If m has all of it, r lacks nothing
-// below it.
+// A direct comparison is not enough, because MariaDB GTID positions are ambiguous. Suppose that
+// server A wrote up to sequence number 189 and again from 200 on, and that server B wrote 190 to
+// 199. A node that has applied everything seems to have 190 to 199 from A as well. A node that has
+// applied up to 199 and only received the rest seems to lack these transactions of A.
+//
+// But if r has received more than it has applied, its source has accepted the applied position of
+// r. That position is therefore part of the common history. If m also has everything in that
+// position, r lacks nothing below the position.
 func (r *evaluatedReplica) hasReceivedAllOf(m *evaluatedReplica) bool {
 	if r.availableGTIDs.Contains(m.appliedTransactions()) {
 		return true
@@ -201,16 +208,18 @@ func (r *evaluatedReplica) hasReceivedAllOf(m *evaluatedReplica) bool {
 	return true
 }
 
-// appliedTransactions returns the transactions that the node has applied. For a reliable node (see
-// hasTrustedGTIDSet), they include the epoch marker that the node reported.
+// appliedTransactions returns the transactions that the node has applied. For a trusted node (see
+// hasTrustedGTIDSet), the result includes the epoch marker transaction that the node reported.
 func (r Replica) appliedTransactions() gtid.Set { return r.Promise.Executed.Union(r.Server.Executed) }
 
-// requiredTransactions returns the GTID set that the next primary must have: every transaction that
-// a client may have seen acknowledged, and everything else that the reliable nodes have.
+// requiredTransactions returns the GTID set that the next primary must have. The set contains every
+// transaction whose commit a client may have seen succeed, and all other transactions of the
+// trusted nodes (see hasTrustedGTIDSet).
 //
-// The election promises that satisfy an ack quorum cover everything acknowledged in its epoch. If
-// the reliable nodes satisfy all quorums, a server that died after its promise does not block the
-// election. Otherwise, the transactions that the other nodes certainly had are required too.
+// Nodes whose votes satisfy an ack quorum together have every transaction acknowledged in that
+// quorum's epoch. So if the trusted nodes satisfy all quorums, a server that died after its vote
+// does not block the election. Otherwise, the transactions that the untrusted nodes certainly had
+// are required too.
 func (f *candidatePool) requiredTransactions() gtid.Set {
 	var names []cluster.NodeName
 	var reliable, all gtid.Set
@@ -238,9 +247,10 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 	return reliable.Union(all)
 }
 
-// primaryMayHaveLostBinlogTail reports whether a primary with an empty ack set has restarted, and
-// so may have lost the end of its binary log. The next primary must then get those transactions
-// from any replica that received them, even from a replica on which clients wrote directly.
+// primaryMayHaveLostBinlogTail reports whether a primary has restarted while its ack set was empty,
+// that is, while no replica acknowledged its commits. That primary may have lost the last
+// transactions in its binary log. The next primary must then get those transactions from any
+// replica that received them, even from a replica on which clients wrote directly.
 func (f *candidatePool) primaryMayHaveLostBinlogTail() bool {
 	return slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *evaluatedReplica) bool {
@@ -276,7 +286,8 @@ func (f *candidatePool) findCatchUpSource(r *evaluatedReplica) cluster.NodeName 
 	return best.Node.Name
 }
 
-// compareCatchUpSources prefers the source that has not failed, and then the one that can provide the
+// compareCatchUpSources compares two nodes from which a candidate could fetch missing transactions.
+// It prefers a node that has not failed in this failover, and then the node that can provide the
 // transactions sooner.
 func (f *candidatePool) compareCatchUpSources(a, b *evaluatedReplica) int {
 	if a.Failed != b.Failed {

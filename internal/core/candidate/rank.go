@@ -8,14 +8,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rank compares two nodes that can both obtain all required transactions. The order is negative if
-// a is better. rank also returns the comparison that decided, and a description of why the other
+// rank compares two nodes that can both obtain all required transactions. order is negative if a is
+// better. The other results are the criterion that decided, and a description of why the losing
 // node is worse.
 //
-// Both nodes have every acknowledged transaction or can fetch it (see rejectNodesMissingTransactions). So a
-// farther or less preferred node does not win merely because it received a little more. If site and
-// preference are equal, a node that must fetch ranks lower, because it depends on another server
-// staying up, unless the complete node lags.
+// Both nodes have every acknowledged transaction or can fetch it (see
+// rejectNodesMissingTransactions). So a node with a worse site or a lower preference does not win
+// merely because it received a little more. If site and preference are equal, a node that must
+// fetch transactions ranks lower, because it depends on another server staying up. That rule does
+// not apply if the node with all transactions needs longer to apply its backlog.
 func (f *candidatePool) rank(a, b *evaluatedReplica) (order int, by cluster.Reason, detail string) {
 	for _, c := range []struct {
 		by      cluster.Reason
@@ -35,9 +36,10 @@ func (f *candidatePool) rank(a, b *evaluatedReplica) (order int, by cluster.Reas
 	return 0, cluster.RejectedByNameOrder, ""
 }
 
-// comparePreferringOldPrimary prefers the old primary as candidate. If the old primary is eligible,
-// it did not cause the failover, and promoting another node would disturb clients for no benefit.
-// An old primary that failed is never compared here with a healthy node.
+// comparePreferringOldPrimary prefers the old primary as candidate, unless it has failed in this
+// failover. An old primary that is eligible and has not failed did not cause the failover, so
+// promoting another node would disturb clients for no benefit. A failed old primary never reaches
+// this comparison together with a healthy node.
 func (f *candidatePool) comparePreferringOldPrimary(a, b *evaluatedReplica) (int, string) {
 	rank := func(r *evaluatedReplica) int {
 		if r.Node.Name == f.election.OldPrimary && !r.Failed {
@@ -76,9 +78,9 @@ func (f *candidatePool) compareByPreference(a, b *evaluatedReplica) (int, string
 		fmt.Sprintf("prefer %d is less than %d", min(a.Node.Preference, b.Node.Preference), max(a.Node.Preference, b.Node.Preference))
 }
 
-// compareByMissingTransactions prefers a node that has all required transactions to a node that
-// must fetch some. It prefers neither if the first node needs longer to apply its backlog, because
-// the second node can fetch the transactions from the first node's relay log.
+// compareByMissingTransactions prefers a complete node, which has all required transactions, to a
+// node that must fetch some. It prefers neither if the complete node needs longer to apply its
+// backlog, because the other node can fetch from the complete node's relay log.
 func (f *candidatePool) compareByMissingTransactions(a, b *evaluatedReplica) (int, string) {
 	incomplete := func(r *evaluatedReplica) int {
 		if r.missingGTIDs.IsZero() {

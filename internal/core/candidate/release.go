@@ -9,9 +9,9 @@ import (
 
 // releaseSeries is the major and minor version of a server, such as 10.11 or 8.4. Servers of one
 // series can replicate from each other in both directions. A replica may be of a newer series than
-// its source, but not of an older one, because it could receive events that it does not know (MySQL
-// 8.4 manual, 19.5.2 "Replication Compatibility Between MySQL Versions"; MariaDB documentation,
-// "Replication Compatibility").
+// its source. A replica must not be of an older series, because it could receive binary log events
+// that it does not know (MySQL 8.4 manual, 19.5.2 "Replication Compatibility Between MySQL
+// Versions"; MariaDB documentation, "Replication Compatibility").
 type releaseSeries struct{ major, minor int }
 
 // parseReleaseSeries extracts the series from a version string such as
@@ -35,8 +35,8 @@ func parseReleaseSeries(version string) releaseSeries {
 	return releaseSeries{a, b}
 }
 
-// newerThan reports whether r is a newer series than o. It returns false if either is unknown;
-// replication itself will then show any incompatibility.
+// newerThan reports whether r is a newer release series than o. It returns false if either series
+// is unknown. An incompatibility then shows up later, during replication.
 func (r releaseSeries) newerThan(o releaseSeries) bool {
 	if r == (releaseSeries{}) || o == (releaseSeries{}) {
 		return false
@@ -46,9 +46,10 @@ func (r releaseSeries) newerThan(o releaseSeries) bool {
 
 func (r releaseSeries) String() string { return fmt.Sprintf("%d.%d", r.major, r.minor) }
 
-// describeTooNewVersion names a node whose server version is too old to replicate from candidate r.
-// It returns "" if there is no such node. It also returns "" if r is no newer than the old primary,
-// because the replicas already replicated from that version.
+// describeTooNewVersion returns a message if the server version of candidate r is too new for
+// another node to replicate from r. The message names that node. The result is "" if there is no
+// such node. It is also "" if r is no newer than the old primary, because the replicas already
+// replicated from that version.
 func (f *candidatePool) describeTooNewVersion(r *evaluatedReplica) string {
 	if f.oldSeries != (releaseSeries{}) && !r.series.newerThan(f.oldSeries) {
 		return ""
@@ -62,14 +63,15 @@ func (f *candidatePool) describeTooNewVersion(r *evaluatedReplica) string {
 	return ""
 }
 
-// describeTooOldVersion describes the version difference if r is older than the old primary, and otherwise
-// returns "".
+// describeTooOldVersion returns a message with both versions if the server of r is of an older
+// release series than the old primary. Otherwise it returns "".
 func (f *candidatePool) describeTooOldVersion(r *evaluatedReplica) string {
 	return DescribeOlderVersion(r.Server.Version, f.election.OldVersion)
 }
 
-// DescribeOlderVersion describes the version difference if a server is of an older series than its
-// source, from which it then cannot replicate reliably. Otherwise it returns "".
+// DescribeOlderVersion returns a message with both versions if a replica is of an older release
+// series than its replication source. Such a replica cannot replicate reliably. Otherwise it
+// returns "".
 func DescribeOlderVersion(version, source string) string {
 	own, other := parseReleaseSeries(version), parseReleaseSeries(source)
 	if !other.newerThan(own) {

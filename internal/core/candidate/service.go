@@ -6,9 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// disqualifyServiceNode rejects a node of a service that must not be chosen. In an election, a
-// node with failing checks stays eligible as the last choice. In a switchover from a healthy node it
-// is rejected, because a failover would move the VIP back at once.
+// disqualifyServiceNode rejects a node of a service cluster if the node must not be chosen. In a
+// failover, a node with failing health checks stays eligible as a last resort. In a switchover from
+// a healthy node, a node with failing checks is rejected, because a failover would move the VIP
+// back at once.
 func (r *evaluatedReplica) disqualifyServiceNode(e Election) {
 	switch {
 	case r.AgentUnresponsive:
