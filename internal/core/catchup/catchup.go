@@ -1,5 +1,5 @@
-// Package catchup measures whether the candidate of a switchover is catching up with the primary,
-// and computes the commit delay that it needs to do so.
+// Package catchup measures whether the candidate of a switchover is catching up with the primary.
+// It also computes how much to delay commits on the primary so that the candidate can catch up.
 package catchup
 
 import (
@@ -14,8 +14,8 @@ import (
 // positions.
 const SampleInterval = 500 * time.Millisecond
 
-// initialCommitDelay is the first commit delay. The delay doubles with every sample in which the
-// candidate catches up too slowly.
+// initialCommitDelay is the first delay that is added to each commit on the primary. The delay
+// doubles with every sample in which the candidate catches up too slowly.
 const initialCommitDelay = 4 * time.Millisecond
 
 // Sample holds the GTID positions of the primary and the candidate at one instant.
@@ -33,27 +33,28 @@ type samplePoint struct {
 	backlog, written, applied uint64
 }
 
-// Tracker tracks the progress of one catch-up. Set its exported fields, then call Add about every
-// SampleInterval.
+// Tracker tracks how the candidate of one switchover catches up with the primary. Set the exported
+// fields, then call AddSample about once per SampleInterval.
 type Tracker struct {
 	Candidate   cluster.NodeName
 	Settings    cluster.Settings
 	SlowWriters bool
-	// StartedAt is when the candidate began to catch up. The timeout timing.catch_up counts from
-	// then.
+	// StartedAt is when the candidate began to catch up. The timeout timing.catch_up starts at this
+	// time.
 	StartedAt cluster.Instant
-	// CommitDelay is the delay to add to each commit on the primary. Add increases it if
-	// SlowWriters is set.
+	// CommitDelay is the delay to add to each commit on the primary. AddSample increases the delay
+	// if SlowWriters is set.
 	CommitDelay time.Duration
 
 	lastSample     Sample
-	points         []samplePoint   // the samples of the last rate window, oldest first
+	points         []samplePoint   // the samples within the last rateWindow, oldest first
 	appliedAt      cluster.Instant // when the candidate last committed a transaction
 	progressedAt   cluster.Instant // when the candidate last committed or advanced within a transaction
 	ratesValidFrom cluster.Instant // apply and write rates from before this instant are outdated
 }
 
-// rateWindow returns the period over which the write and apply rates are compared.
+// rateWindow returns the period over which the primary's write rate is compared with the
+// candidate's apply rate.
 func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.HandoffTimeout/2, SampleInterval) }
 
 // maxCommitDelay returns the upper limit of the commit delay. It is well below timing.max_block and
@@ -71,8 +72,8 @@ func (t *Tracker) IsSampleDue(now cluster.Instant) bool {
 // catch-up deadline stay unchanged.
 func (t *Tracker) DiscardSamples() { t.points = nil }
 
-// MaxFinalRoundDuration returns how long the candidate may take to reach the primary's last sampled
-// GTID position. A switchover starts to block clients only after the candidate has reached a
+// MaxFinalRoundDuration returns how long the candidate may take to reach the GTID position that was
+// last sampled on the primary. A switchover blocks clients only after the candidate has reached one
 // sampled position within this time.
 func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.MaxClientBlockTime() / 5 }
 
@@ -107,7 +108,8 @@ func (t *Tracker) Add(s Sample) {
 	}
 }
 
-// rates returns the transactions per second that were applied and written in the last window.
+// rates returns how many transactions per second the candidate applied and the primary wrote during
+// the last rateWindow.
 func (t *Tracker) rates() (applied, written float64) {
 	from, to := t.points[0], t.points[len(t.points)-1]
 	seconds := to.at.Sub(from.at).Seconds()
@@ -119,8 +121,8 @@ func (t *Tracker) rates() (applied, written float64) {
 
 func (t *Tracker) backlog() uint64 { return t.points[len(t.points)-1].backlog }
 
-// timeLeft estimates the time until the backlog is applied. gaining is false if the backlog is not
-// shrinking.
+// timeLeft estimates the time until the candidate has applied its backlog. isShrinking is false if
+// the backlog is not shrinking.
 func (t *Tracker) timeLeft() (left time.Duration, gaining bool) {
 	applied, written := t.rates()
 	if applied <= written {
@@ -153,8 +155,8 @@ func (t *Tracker) DescribeProgress() string {
 	return text
 }
 
-// RefusalReason returns why the switchover should be refused, with the remedy. It returns "" while
-// waiting can still succeed.
+// RefusalReason returns why the switchover should be refused, with the remedy. It returns "" as
+// long as the candidate may still catch up in time.
 func (t *Tracker) RefusalReason() string {
 	const wait = "wait until it has caught up (baton status), or name another node"
 	now, limit := t.lastSample.At, t.Settings.CatchUpTimeout()
