@@ -1,8 +1,8 @@
 // Package channel decides which TLS options a replication channel gets.
 //
-// The channel's existing options are the minimum. The configuration can only strengthen them, and
-// only as far as the servers support it. So Baton never downgrades a channel, and an unusable
-// setting does not stop a working channel.
+// The channel's existing TLS options are the minimum. The configuration can only strengthen these
+// options, and only as far as the servers support the stronger options. So Baton never downgrades a
+// channel, and a TLS setting that cannot be used does not stop a working channel.
 package channel
 
 import (
@@ -26,14 +26,14 @@ func (p TLSPolicy) IsMetBy(t cluster.ChannelTLS) bool {
 type TLSState struct {
 	Baseline  cluster.ChannelTLS `json:"found,omitzero"`
 	Encrypted bool               `json:"encrypted,omitempty"` // the channel has connected to a source that offered TLS
-	// Trial holds TLS options that Baton has set on the replication channel, but that have not led
-	// to a successful connection yet. They are kept apart from the baseline options, so that Baton
-	// can revert them, even after the agent restarts.
+	// Trial holds TLS options that Baton has set on the replication channel, but with which the
+	// channel has not connected yet. Trial is stored separately from Baseline, so that Baton can
+	// revert the options even after an agent restart.
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
 }
 
-// Observe returns the updated state after an observation of the channel. source is the TLS support
-// of the channel's source.
+// Observe returns the TLS state updated from the replica's current status. source is the level of
+// TLS support of the server that the replica replicates from.
 func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TLSPolicy) TLSState {
 	switch {
 	case !r.TLS.Enabled && r.Receiver && r.Source != "" && !p.TLS:
@@ -48,8 +48,8 @@ func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TL
 }
 
 // StrictestPeerTLS returns the connection settings of the peer with the strictest TLS options. A
-// node that never had a replication channel, such as the primary of an adopted cluster, inherits
-// them.
+// node inherits these settings if it never had a replication channel, such as the primary of a
+// cluster that existed before Baton was installed.
 func StrictestPeerTLS(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
 	rank := func(f cluster.ConnectionFact) (n int) {
 		for _, has := range []bool{f.BaselineTLS.Enabled, f.Encrypted, f.BaselineTLS.Verify, f.BaselineTLS.CA != "", f.BaselineTLS.Cert != ""} {
@@ -67,9 +67,9 @@ func StrictestPeerTLS(peers []cluster.ConnectionFact) (model cluster.ConnectionF
 	return model
 }
 
-// WeakestTLSSupport returns the lowest known level of TLS support. A replication channel is
-// upgraded only to a level that every possible primary supports, because an upgrade is never
-// reverted.
+// WeakestTLSSupport returns the lowest known level of TLS support in all. Baton never reverts a TLS
+// upgrade of a replication channel. So it upgrades a channel only to a level that every possible
+// primary supports.
 func WeakestTLSSupport(all []cluster.TLSSupport) cluster.TLSSupport {
 	for _, s := range []cluster.TLSSupport{cluster.TLSNone, cluster.TLSUnverified} {
 		if slices.Contains(all, s) {
