@@ -7,19 +7,19 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Default apply rates. They are used until a rate has been measured, and for agents of earlier
-// versions, which do not measure it.
+// Default apply rates of a replica. They are used until a rate has been measured, and for agents of
+// earlier Baton versions, which do not measure rates.
 const (
 	AssumedTransactionRate = 100     // transactions per second
 	AssumedByteRate        = 1 << 20 // relay log bytes per second
 )
 
-// maxApplySeconds keeps an estimate within the range of time.Duration.
+// maxApplySeconds limits an apply time estimate, so that it does not overflow time.Duration.
 const maxApplySeconds = 1e9
 
-// Backlog describes the transactions that a replica has received but not applied, and its apply
-// rate. It changes constantly, so it is sent in heartbeats and never causes a write to the store.
-// It is zero for an idle replica and for agents of earlier versions.
+// Backlog describes the transactions that a replica has received but not applied, and the replica's
+// apply rate. These values change constantly, so they are sent in heartbeats and never cause a
+// write to the store. Backlog is zero for an idle replica and for agents of earlier versions.
 type Backlog struct {
 	Bytes uint64 `json:"bytes,omitempty"` // unapplied bytes in the relay log, including the current transaction
 	// ByteRate and TransactionRate are the recent apply rates per second; 0 if not measured.
@@ -32,7 +32,8 @@ type Backlog struct {
 	RelayPosition LogPosition `json:"-"`
 }
 
-// ApplierState describes the activity of an applier while its GTID position does not change.
+// ApplierState describes what a replica's applier (SQL thread) is doing while its GTID position
+// does not change.
 type ApplierState string
 
 // The states of an applier within one transaction.
@@ -43,7 +44,8 @@ const (
 	ApplierBlocked   ApplierState = "blocked" // the applier waits for a lock, hangs or is stopped
 )
 
-// LongTransaction describes the transaction that an applier is executing. Unknown values are zero.
+// LongTransaction describes a long-running transaction that a replica is applying. Fields whose
+// value is unknown are zero.
 type LongTransaction struct {
 	State     ApplierState `json:"state"`
 	Seconds   float64      `json:"seconds"` // time since the applier's last commit
@@ -52,7 +54,8 @@ type LongTransaction struct {
 	Rows      uint64       `json:"rows,omitempty"`       // number of rows changed so far
 	TotalRows uint64       `json:"total_rows,omitempty"` // number of rows in the transaction, estimated from the relay log
 	RowRate   float64      `json:"row_rate,omitempty"`   // rows changed per second
-	// SourceSeconds is how long a statement that is logged as text, such as DDL, took on the source.
+	// SourceSeconds is how long the statement ran on the source. It is set for statements that the
+	// binary log contains as SQL text, such as DDL.
 	SourceSeconds float64 `json:"source_seconds,omitempty"`
 }
 
@@ -72,12 +75,14 @@ func (t LongTransaction) SecondsLeft() (seconds float64, known bool) {
 	return 0, false
 }
 
-// EstimateApplyTime estimates how long the server needs until it has applied target, for example its own
-// Replica.Received or the primary's Executed. Transactions written later are not included.
+// EstimateApplyTime estimates how long the server needs to apply all transactions in target.
+// Examples of target are the server's own Replica.Received and the primary's Executed. Transactions
+// written later are not included.
 //
-// known is false if the applier is broken or blocked, or is in a transaction whose end cannot be
-// estimated. The estimate extrapolates the recent rate: a short statement that will run for long,
-// such as DDL, is recognized only about a second after the applier has begun it.
+// known is false if the applier is broken or blocked, or if the end of its current transaction
+// cannot be estimated. The estimate extrapolates the recent apply rate. So a statement that is
+// small in the log but runs for a long time, such as DDL, is recognized only about a second after
+// the applier has begun it.
 func (s ServerFact) EstimateApplyTime(target gtid.Set) (estimate time.Duration, known bool) {
 	left := float64(target.CountMissingFrom(s.Executed))
 	if left == 0 {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Channel is a replication channel (MariaDB: connection) from a server outside the cluster.
-// It belongs to the operator: Baton never stops, resets or rewrites it.
+// Channel is a replication channel (MariaDB calls it a connection) whose source is a server outside
+// the cluster. The operator manages the channel: Baton never stops, resets or reconfigures it.
 type Channel struct {
 	Name    string `json:"name,omitempty"` // channel name; empty for the default channel
 	Source  string `json:"source"`         // host:port of the source server
@@ -21,11 +21,13 @@ func (c Channel) String() string {
 }
 
 // PreventsReplicaRole reports whether this external replication channel prevents the server from
-// becoming a replica in the cluster. A running channel writes despite read_only, and a replica
-// needs the default channel to replicate from the primary.
+// becoming a replica in the cluster. A running channel prevents it, because the channel writes
+// despite read_only. So does the default channel even when stopped, because a replica needs that
+// channel to replicate from the primary.
 func (c Channel) PreventsReplicaRole() bool { return c.Running || c.Name == "" }
 
-// StopStatement returns the statement that stops the channel on a server of that flavor.
+// StopStatement returns the SQL statement that stops the channel. flavor selects the syntax: MySQL
+// for "mysql", and otherwise MariaDB.
 func (c Channel) StopStatement(flavor string) string {
 	if flavor == "mysql" {
 		return "STOP REPLICA FOR CHANNEL " + c.quotedName()

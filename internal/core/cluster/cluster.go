@@ -15,19 +15,20 @@ import (
 // NodeName is the name of a host that runs Baton, unique in its cluster.
 type NodeName string
 
-// Epoch numbers the periods in which one node is primary. It increases by one with every change of
+// Epoch numbers the periods in which one node is primary. The number increases with every change of
 // primary, and serves as the fencing token.
 type Epoch uint64
 
-// Revision is the store's number for one version of one key. Zero means that
-// the key does not exist.
+// Revision is the number that the store (etcd) gives to one version of one key. Zero means that the
+// key does not exist.
 type Revision int64
 
-// Instant is a reading of a node's monotonic clock, in nanoseconds since the host booted, including
-// time suspended. Instants of different nodes or different boots must not be compared.
+// Instant is a reading of a node's monotonic clock, in nanoseconds since the host booted. It
+// includes the time during which the host was suspended. Instants of different nodes or different
+// boots must not be compared.
 type Instant int64
 
-// Add returns the instant d after i.
+// Add returns the instant that is the duration d later than i.
 func (i Instant) Add(d time.Duration) Instant { return i + Instant(d) }
 
 // Sub returns the time that passed from j to i.
@@ -63,8 +64,8 @@ const (
 	Async    Durability = "async"    // a failover may lose the newest transactions
 )
 
-// EmptyAckSetPolicy selects what a primary does when its last acknowledging replica has left
-// (durability.alone).
+// EmptyAckSetPolicy selects what a primary does when no semi-sync replica is left to acknowledge
+// its commits (setting durability.alone).
 type EmptyAckSetPolicy string
 
 // The policies for an empty ack set.
@@ -82,49 +83,52 @@ const (
 	ModeObserve Mode = "observe" // monitor and explain, but change nothing
 )
 
-// Settings holds the membership and the parameters of the protocol. They come from the
-// configuration and must be the same on every node. Every node publishes their hash, so that
-// differences are detected.
+// Settings holds the cluster's nodes and the parameters of the failover protocol. The settings come
+// from the configuration and must be the same on every node. Every node publishes a hash of its
+// settings, so that differences are detected.
 type Settings struct {
 	Cluster string `json:"cluster"`
 	Nodes   []Node `json:"nodes"` // all nodes of the cluster, sorted by name
 	// Service is true if the nodes run a service without data, such as a proxy, instead of a
-	// database. Such a cluster runs the asynchronous protocol with empty GTID sets: its active node
-	// is the primary, and its standby nodes are the replicas.
+	// database. A service cluster uses the same protocol as asynchronous replication, with empty
+	// GTID sets. In the code, its active node is the primary, and its standby nodes are the
+	// replicas.
 	Service bool `json:"service,omitempty"`
 
-	Lease         time.Duration `json:"lease"`  // how long a lease renewal is valid, counted from before it is sent
+	Lease         time.Duration `json:"lease"`  // how long a lease renewal is valid; the time starts before the renewal is sent
 	RenewInterval time.Duration `json:"renew"`  // interval between lease renewals; a quarter of Lease
 	StoreTimeout  time.Duration `json:"call"`   // timeout of one call to the store; an eighth of Lease
-	Drift         float64       `json:"drift"`  // maximum difference in rate between two clocks, as a ratio
+	Drift         float64       `json:"drift"`  // maximum relative difference between the speeds of two nodes' clocks
 	Margin        time.Duration `json:"margin"` // safety margin added to the allowance for clock drift
 	// Grace is how long to wait for an event that normally happens at once, such as a response from
-	// a healthy node. 0 means the length of the lease.
+	// a healthy node. If Grace is 0, the value of Lease is used.
 	Grace time.Duration `json:"pace,omitempty"`
 
 	HeartbeatInterval   time.Duration `json:"beat"`          // each agent publishes its state and probe results at least this often
-	HangTimeout         time.Duration `json:"hang"`          // a server that does not respond for this long is hung
+	HangTimeout         time.Duration `json:"hang"`          // a server that does not respond for this long counts as hung
 	DrainTimeout        time.Duration `json:"drain"`         // time for open transactions to finish before a switchover
-	HandoffTimeout      time.Duration `json:"handoff"`       // time limit for a switchover to reach the promotion; then it is rolled back
-	PromoteStallTimeout time.Duration `json:"promote_stall"` // a candidate without progress for this long is fenced
-	AckLeaveTimeout     time.Duration `json:"ack_leave"`     // a replica that does not acknowledge for this long leaves the ack set
+	HandoffTimeout      time.Duration `json:"handoff"`       // a switchover is rolled back if it does not reach the promotion within this time
+	PromoteStallTimeout time.Duration `json:"promote_stall"` // a candidate whose promotion makes no progress for this long is fenced
+	AckLeaveTimeout     time.Duration `json:"ack_leave"`     // a semi-sync replica that sends no acknowledgement for this long leaves the ack set
 	PromiseWait         time.Duration `json:"promise_wait"`  // in async mode, how long an election waits for more nodes to vote
 
-	// MaxBlock and CatchUp are the time limits of a switchover. Read them with MaxClientBlockTime and
-	// CatchUpTimeout.
+	// MaxBlock limits how long a switchover blocks clients. CatchUp limits how long a switchover
+	// waits for its candidate. Read them with MaxClientBlockTime and CatchUpTimeout, which apply
+	// the defaults.
 	MaxBlock time.Duration `json:"max_block,omitempty"`
 	CatchUp  time.Duration `json:"catch_up,omitempty"`
 
 	Durability    Durability        `json:"durability"`
-	Acks          int               `json:"acks"` // k: number of acknowledgements that a commit waits for
+	Acks          int               `json:"acks"` // number of acknowledgements that a commit waits for (called k elsewhere)
 	OnEmptyAckSet EmptyAckSetPolicy `json:"alone"`
 	// AcrossSites requires an acknowledgement from another site before a commit is confirmed.
 	AcrossSites bool `json:"across_sites,omitempty"`
-	// StrictAcrossSites makes commits wait if no other site acknowledges. Read it with
-	// IsStrictAcrossSites.
+	// StrictAcrossSites makes commits wait without a time limit if no replica at another site
+	// acknowledges them. Use IsStrictAcrossSites instead of reading this field.
 	StrictAcrossSites bool `json:"strict_across_sites,omitempty"`
-	// BackFill limits how long a new primary fetches transactions from the failed primary's binary
-	// log in asynchronous mode. 0 disables the backfill.
+	// BackFill is the time limit for a backfill, in which a new primary fetches missing
+	// transactions from the failed primary's binary log. It applies only in asynchronous mode. 0
+	// disables the backfill.
 	BackFill time.Duration `json:"back_fill,omitempty"`
 
 	// FailOverOn lists the resource checks that trigger a failover, sorted. The other checks only
@@ -142,12 +146,13 @@ type Settings struct {
 // GracePeriod returns how long to wait for an event that normally happens at once.
 func (s Settings) GracePeriod() time.Duration { return cmp.Or(s.Grace, s.Lease) }
 
-// PollInterval returns how often a node polls state that produces no events, such as its own
-// server.
+// PollInterval returns how often a node polls for changes that it is not notified of, such as
+// changes of its own server's state.
 func (s Settings) PollInterval() time.Duration { return s.GracePeriod() / 4 }
 
-// AdjustedForLeaseInStore returns the settings for a lease that is kept in the store. Each renewal then
-// writes to several disks, so the lease is at least as long as the grace period.
+// AdjustedForLeaseInStore returns the settings to use when the primary renews its lease in the
+// store. Each renewal then writes to several disks, so a lease that is shorter than GracePeriod is
+// extended to that length.
 func (s Settings) AdjustedForLeaseInStore() Settings {
 	if s.GracePeriod() > s.Lease {
 		s.Lease, s.RenewInterval = s.GracePeriod(), s.PollInterval()
@@ -194,8 +199,9 @@ func (s Settings) DataNodesExcept(excluded NodeName) []NodeName {
 // Majority returns the smallest number of nodes that is more than half of the cluster.
 func (s Settings) Majority() int { return len(s.Nodes)/2 + 1 }
 
-// IsTwoNodeService reports whether the cluster is a service of two nodes. A pair always keeps its lease in an
-// external store, because one surviving node is not a majority of two voters.
+// IsTwoNodeService reports whether the cluster is a service cluster with two nodes. Such a cluster
+// always keeps its lease in an external store, because one surviving node of two is not a majority
+// and could not grant the lease.
 func (s Settings) IsTwoNodeService() bool { return s.Service && len(s.Nodes) == 2 }
 
 // SortNodes sorts nodes by name, as Settings.Nodes requires.

@@ -80,7 +80,7 @@ func decode[T any](b []byte) (T, error) {
 	return v, err
 }
 
-// Encode returns the JSON under which a Record, Lease, Fact, View or Request is stored.
+// Encode returns the JSON encoding in which a Record, Lease, Fact, View or Request is stored.
 func Encode[T Record | Lease | Fact | View | Request](v T) ([]byte, error) {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -89,8 +89,8 @@ func Encode[T Record | Lease | Fact | View | Request](v T) ([]byte, error) {
 	return b, nil
 }
 
-// The plain types have no methods, so encoding/json handles their known fields without calling the
-// custom marshalers recursively.
+// plainRecord, plainFact and plainView have the fields of the original types but no methods. So
+// encoding/json can handle these fields without calling MarshalJSON or UnmarshalJSON recursively.
 type (
 	plainRecord Record
 	plainFact   Fact
@@ -133,8 +133,9 @@ func (v *View) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// MarshalWithUnknownFields encodes a value together with the unknown fields that UnmarshalWithUnknownFields
-// returned. Other packages use it for their own stored values.
+// MarshalWithUnknownFields encodes value together with the unknown fields that
+// UnmarshalWithUnknownFields returned. Other packages use this function for their own stored
+// values.
 func MarshalWithUnknownFields(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
 	known, err := json.Marshal(plain)
 	if err != nil || len(unknown) == 0 {
@@ -144,7 +145,7 @@ func MarshalWithUnknownFields(plain any, unknown map[string]json.RawMessage) ([]
 	if err != nil {
 		return nil, err
 	}
-	// Both are non-empty JSON objects, so they can be joined: {a} + {b} = {a,b}.
+	// known and rest are non-empty JSON objects, so they can be joined: {a} + {b} = {a,b}.
 	joined := append(known[:len(known)-1:len(known)-1], ',')
 	return append(joined, rest[1:]...), nil
 }

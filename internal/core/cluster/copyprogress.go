@@ -2,7 +2,7 @@ package cluster
 
 import "fmt"
 
-// CopyProgress is the amount of the donor's data that a reclone has copied. It is sent as text in
+// CopyProgress is how much data a reclone has copied from the donor server. It is sent as text in
 // Fact.RejoinProgress, in a format that agents of all versions write and display.
 type CopyProgress struct {
 	Copied, Total int64 // sizes in bytes; Total is an estimate

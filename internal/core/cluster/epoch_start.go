@@ -16,8 +16,8 @@ func (r Record) EpochSince() string {
 	return r.Since
 }
 
-// Stamped returns the record as it is written by a node at the given wall-clock time, in place of
-// the record before.
+// Stamped returns a copy of the record in which the writing node, the wall-clock time of the write
+// and the epoch's start time are set. previous is the record that the copy replaces.
 func (r Record) Stamped(by NodeName, at string, before Record) Record {
 	r.By, r.Since, r.EpochStart = by, at, EpochStart{Epoch: r.Epoch, At: at}
 	if r.Epoch == before.Epoch {

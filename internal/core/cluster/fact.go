@@ -25,7 +25,7 @@ type Fact struct {
 	// for agents of earlier versions.
 	RulesHash string `json:"rules,omitempty"`
 	// SettingsVersion is the version of the cluster-wide settings that the agent uses. 0 means that
-	// it uses only its configuration file.
+	// the agent uses only its configuration file.
 	SettingsVersion int    `json:"settings,omitempty"`
 	Build           string `json:"build,omitempty"`
 	// AgentURL is the address of the agent's API and web UI. It is empty without http.listen, and
@@ -37,13 +37,14 @@ type Fact struct {
 	Epoch     Epoch    `json:"epoch"`
 	RecordRev Revision `json:"record_rev"`
 
-	// NewestSeenEpoch is the highest epoch that any agent on this host has ever seen. The agent
-	// refuses a cluster record with a lower epoch.
+	// NewestSeenEpoch is the highest epoch that the agent on this host has ever seen, including
+	// before its restarts. The agent refuses a cluster record with a lower epoch.
 	NewestSeenEpoch Epoch `json:"seen,omitempty"`
 
 	Server ServerFact `json:"server,omitzero"` // state of the database server; zero on a witness node
-	// Service holds the ports and health checks of a service. In the field Server, a service sets
-	// only State and ReadOnly. ReadOnly is true unless the node accepts clients on the VIPs.
+	// Service holds the ports and health checks of a service, such as a proxy. A service node also
+	// fills two fields of Server: State and ReadOnly. Server.ReadOnly is false only while the node
+	// accepts clients on the VIPs.
 	Service ServiceFact `json:"service,omitzero"`
 
 	// Promise is this node's election vote: the node no longer takes part in any epoch before
@@ -53,15 +54,16 @@ type Fact struct {
 	// FencedEpoch is the highest epoch for which this host has completed fencing. No client can
 	// write here in that epoch or an earlier one.
 	FencedEpoch Epoch `json:"fenced,omitempty"`
-	// ClientsReset is the highest epoch for which this host has reset all its client connections.
-	// It is information for the next primary; no decision depends on it.
+	// ClientsReset is the highest epoch for which this host has reset all TCP connections of its
+	// clients. The value only informs the next primary; no decision depends on it.
 	ClientsReset Epoch `json:"clients_reset,omitempty"`
 	// FinalPosition is the last GTID position of a primary that has stopped writes for a
 	// switchover.
 	FinalPosition *Position `json:"drained,omitempty"`
-	// RunsCatchUp is true if the agent lets a candidate catch up before a switchover; agents of
-	// earlier versions do not. If the primary's agent sets it, only that agent starts a switchover.
-	// A replica discards an acknowledged backlog only if all agents set it.
+	// RunsCatchUp is true if the agent lets a candidate catch up before a switchover. Agents of
+	// earlier versions leave it false. If the primary's agent sets RunsCatchUp, only that agent
+	// starts a switchover. The field also identifies newer agents: a replica discards acknowledged
+	// transactions from its relay log only if all agents set it.
 	RunsCatchUp bool `json:"runs_catch_up,omitempty"`
 	// CatchUp is set while a requested switchover waits for its candidate to catch up with the
 	// primary.
@@ -69,11 +71,11 @@ type Fact struct {
 	// ARPMutedEpoch is the epoch of the switchover for which this host has stopped responding to
 	// ARP requests for the VIPs.
 	ARPMutedEpoch Epoch `json:"muted,omitempty"`
-	// ServingEpoch is the epoch in which this host serves clients: it is promoted, holds the lease,
-	// has its firewall gate open, and is writable.
+	// ServingEpoch is the epoch in which this host serves clients. A host serves if it is promoted,
+	// holds the lease, admits clients through its firewall, and has a writable server.
 	ServingEpoch Epoch `json:"serving,omitempty"`
-	// MarkerAckedEpoch is the epoch whose epoch marker (the new primary's first transaction) was
-	// acknowledged on this host.
+	// MarkerAckedEpoch is the epoch whose epoch marker (the new primary's first transaction) this
+	// host has written and got acknowledged.
 	MarkerAckedEpoch Epoch `json:"marked,omitempty"`
 	// EndpointsEpoch is the epoch for which all endpoints were verified to point to this host.
 	EndpointsEpoch Epoch `json:"endpoints,omitempty"`
@@ -81,41 +83,45 @@ type Fact struct {
 	// such as a DNS name, a load balancer or a key in another store. VIPs are not included. No
 	// failover or switchover waits for these endpoints.
 	EndpointStatuses []EndpointStatus `json:"leads,omitempty"`
-	// Network is the state of the client network on this host, or zero if the host does not monitor
-	// it. The state is Suspect after the first failed check, and Down if the failure persists.
+	// Network is the state of the network between this host and the clients, or zero if the host
+	// does not monitor that network. The state is Suspect after the first failed check, and Down if
+	// the failure persists.
 	Network HealthResult `json:"network,omitzero"`
-	// Readers are the reader VIPs bound on this host. They are only displayed.
+	// Readers are the reader VIPs (addresses for read-only clients) that are bound on this host.
+	// They are used only for display.
 	Readers []string `json:"readers,omitempty"`
-	// Progress changes whenever a promotion makes progress. Other nodes only check whether it has
-	// changed.
+	// Progress is a text that changes whenever a promotion makes progress. Other nodes detect a
+	// stalled promotion only by whether the text changes.
 	Progress string `json:"progress,omitempty"`
-	// Gate describes which clients this host's firewall gate admits (see package reconcile).
+	// Gate describes which clients Baton's firewall rules for the database port admit on this host
+	// (see package reconcile).
 	Gate string `json:"gate,omitempty"`
-	// CutReplicas are the nodes whose replication this primary's firewall gate blocks. CutPosition
-	// is the primary's GTID position, read after the latest block took effect. Those nodes have
-	// acknowledged nothing beyond that position.
+	// CutReplicas are the replicas whose replication connections this primary blocks with firewall
+	// rules. CutPosition is the primary's GTID position, read after the latest of these rules took
+	// effect. The blocked replicas have acknowledged nothing beyond that position.
 	CutReplicas []NodeName `json:"ack_cut,omitempty"`
-	// PendingCuts are the replicas that the primary's firewall gate is about to block, or has
-	// blocked while CutPosition is not read yet. The primary publishes this list before it blocks
-	// them, so that their failing probes of the primary do not count as evidence of a server
-	// failure.
+	// PendingCuts are the replicas that the primary is about to block with firewall rules, or has
+	// blocked without having read CutPosition yet. A blocked replica's probes of the primary fail.
+	// The primary publishes this list before it blocks the replicas, so that those failures do not
+	// count as evidence that its server has failed.
 	PendingCuts []NodeName `json:"cutting,omitempty"`
 	CutPosition gtid.Set   `json:"cut_at,omitzero"`
-	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
+	// ForeignAcks describes the semi-sync acknowledgements that a primary gets from replicas
+	// outside the cluster.
 	ForeignAcks ForeignAcks `json:"foreign_acks,omitzero"`
-	// UnprotectedEpoch is the last epoch in which this node was primary, if commits did not wait
-	// for the ack set at that time. The value is kept after the server stops, because the failover
-	// report needs it.
+	// UnprotectedEpoch is set if this node, when it last served as primary, could confirm commits
+	// that its ack set (its semi-sync replicas) did not have. The value is the epoch of that time.
+	// It is kept after the server stops, because the failover report needs it.
 	UnprotectedEpoch Epoch `json:"unprotected_epoch,omitempty"`
 	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
-	// ErrantReport summarizes the errant transactions once they have been audited.
+	// ErrantReport summarizes the errant transactions once Baton has analyzed them.
 	ErrantReport ErrantSummary `json:"lost,omitzero"`
 	// HoldReason explains why this node is on hold and does not replicate from the primary. It is
 	// empty if the node is not on hold.
 	HoldReason string `json:"held,omitempty"`
-	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
-	// rejoin in progress, for operators.
+	// RejoinResult is the result of the latest rejoin (the work that makes this server a replica
+	// again). RejoinProgress describes a rejoin in progress, for operators.
 	RejoinResult   *RejoinResult `json:"rejoined,omitempty"`
 	RejoinProgress string        `json:"rejoining,omitempty"`
 	// PreheatResult describes, for operators, the last buffer pool warm-up, in which this replica
@@ -124,11 +130,12 @@ type Fact struct {
 	// Links lists, in sorted order, the nodes whose agents this agent can reach over a direct
 	// connection.
 	Links []NodeName `json:"links,omitempty"`
-	// RoundTrips are the measured round trips to the nodes in other sites, in nanoseconds. They are
-	// only displayed.
+	// RoundTrips are the measured round-trip times to the nodes in other sites, in nanoseconds.
+	// They are used only for display.
 	RoundTrips map[NodeName]time.Duration `json:"round_trips,omitempty"`
-	// Unconfirmed is true if this node's site is a majority by itself, and the node has no recent
-	// evidence that the cluster was not recovered at another site.
+	// Unconfirmed is true if this node lacks recent evidence that would rule out a recovery of the
+	// cluster at another site (baton recover). It is set only if this node's site alone has a
+	// majority of the nodes.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// BlockedBy lists, in sorted order, the nodes whose database servers refuse this host with
 	// error 1129 (too many connection errors).
@@ -144,14 +151,14 @@ type Fact struct {
 	// CheckBreaches are the resource checks that exceed their limits on this host. They mark the
 	// node as degraded, and cause a failover only if Settings.FailOverOn names the check.
 	CheckBreaches []CheckBreach `json:"strains,omitempty"`
-	// PlannedSteps and MissingPrerequisites are set by an agent in observe mode. They list the
-	// steps that the host would take in active mode, and the obstacles to them. They are only
-	// displayed.
+	// PlannedSteps and MissingPrerequisites are set by an agent in observe mode. PlannedSteps are
+	// the actions that the agent would take in active mode. MissingPrerequisites are the problems
+	// that would prevent those actions. Both are used only for display.
 	PlannedSteps         []string `json:"would,omitempty"`
 	MissingPrerequisites []string `json:"lacks,omitempty"`
 
-	// MACs are the MAC addresses of this host's VIP interfaces. Other nodes use them to identify
-	// the owner of a duplicate address.
+	// MACs are the MAC addresses of this host's VIP interfaces. If a VIP is bound twice, other
+	// nodes use the MAC addresses to identify the host that has it.
 	MACs []string `json:"macs,omitempty"`
 	// Addresses are the cluster's VIPs that are bound on this host.
 	Addresses []string `json:"addresses,omitempty"`
@@ -160,13 +167,15 @@ type Fact struct {
 	Connections *int `json:"connections,omitempty"`
 	// Realtime is true if the agent runs with real-time priority.
 	Realtime bool `json:"realtime,omitempty"`
-	// Kernel describes the kernel and its mode. It is zero for agents of earlier versions.
+	// Kernel describes the host's kernel and the fallbacks that Baton uses for missing kernel
+	// features. It is zero for agents of earlier versions.
 	Kernel Kernel `json:"kernel,omitzero"`
 
 	unknownFields map[string]json.RawMessage
 }
 
-// NoGate is the value of Fact.Gate on a host without a firewall gate.
+// NoGate is the value of Fact.Gate on a host where Baton has no firewall rules for the database
+// port.
 const NoGate = "missing"
 
 // ErrantSummary describes the effect of a server's errant transactions.
@@ -179,10 +188,11 @@ type ErrantSummary struct {
 	// NoDataChanged is true if the transactions changed no data, so the operator need not review
 	// them.
 	NoDataChanged bool `json:"harmless,omitempty"`
-	// ForeignAcks means that this server was primary while a replica outside the cluster
-	// acknowledged commits, so these transactions may be acknowledged writes of clients.
+	// ForeignAcks is true if this server was primary while a replica outside the cluster
+	// acknowledged commits. Clients may then have seen the errant transactions commit successfully.
 	ForeignAcks bool `json:"foreign_acks,omitempty"`
-	// Undoable is true if the transactions can be rewound. Otherwise UndoObstacle explains why not.
+	// Undoable is true if Baton can undo (rewind) the errant transactions. Otherwise UndoObstacle
+	// explains why not.
 	Undoable     bool   `json:"undoable,omitempty"`
 	UndoObstacle string `json:"in_the_way,omitempty"`
 }
@@ -199,8 +209,9 @@ func (l ErrantSummary) String() string {
 	return l.What + ", which clients may have seen committed; see " + l.ReportPath
 }
 
-// EndpointStatus reports where one endpoint routes clients, as observed by the node that manages
-// it. That node is the primary or, for a host-local endpoint, the host itself.
+// EndpointStatus reports to which node one endpoint, such as a proxy or a DNS name, routes clients.
+// The node that manages the endpoint reports the status. The primary manages cluster-wide
+// endpoints, and each host manages its own host-local endpoints.
 type EndpointStatus struct {
 	// On is the host of a host-local endpoint. It is empty for a cluster-wide endpoint.
 	On       NodeName `json:"on,omitempty"`
@@ -218,7 +229,7 @@ type EndpointStatus struct {
 	// minutes.
 	ObservationStale bool   `json:"blind,omitempty"`
 	Because          string `json:"because,omitempty"`
-	RepairCount      int    `json:"repaired,omitempty"` // number of external changes corrected in this epoch
+	RepairCount      int    `json:"repaired,omitempty"` // how often in this epoch Baton has reverted a change that it did not make itself
 }
 
 func (l EndpointStatus) String() string {
@@ -255,14 +266,15 @@ func formatOptionalNodeName(n NodeName) string {
 	return string(n)
 }
 
-// CheckBreach is a resource check (see detect.ThresholdTracker) that has exceeded its limit for the configured
-// duration.
+// CheckBreach describes a resource check whose measured value has exceeded its limit for the
+// configured duration (see detect.ThresholdTracker).
 type CheckBreach struct {
 	Check  string `json:"check"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// ThresholdBreachOf returns the breach of the named check on this host, or nil if the check passes.
+// ThresholdBreachOf returns the entry in CheckBreaches for the named resource check, or nil if that
+// check is within its limit.
 func (f Fact) ThresholdBreachOf(check string) *CheckBreach {
 	i := slices.IndexFunc(f.CheckBreaches, func(s CheckBreach) bool { return s.Check == check })
 	if i < 0 {
@@ -278,18 +290,18 @@ type Condition struct {
 	Since  string `json:"since,omitempty"` // wall-clock time in RFC 3339 format, for display
 }
 
-// Promise is a replica's guarantee that it receives no more transactions from an earlier epoch,
-// together with its GTID position.
+// Promise is a node's vote in an election. The node guarantees that it receives no more
+// transactions from an earlier epoch, and reports its GTID position.
 type Promise struct {
 	Epoch       Epoch    `json:"epoch"`
-	Incarnation string   `json:"start"` // identifies the server process at the time of the election promise
+	Incarnation string   `json:"start"` // identifies the server process at the time of the vote
 	Received    gtid.Set `json:"received,omitzero"`
 	Executed    gtid.Set `json:"executed,omitzero"`
 	Marker      Epoch    `json:"marker,omitempty"`
 }
 
-// Transactions returns all transactions that the server had applied or received when the node gave
-// this election promise.
+// Transactions returns all transactions that the server had applied or received when the node
+// voted.
 func (p Promise) Transactions() gtid.Set { return p.Executed.Union(p.Received) }
 
 // Position is a GTID set at the end of an epoch.
@@ -309,8 +321,8 @@ func NodesByMAC(facts map[NodeName]Fact) map[string]NodeName {
 	return owners
 }
 
-// BlocksReplicationTo reports whether this node's firewall gate blocks node n from its database
-// server, or is about to.
+// BlocksReplicationTo reports whether this node's firewall rules block node n from this node's
+// database server, or are about to block it.
 func (f Fact) BlocksReplicationTo(n NodeName) bool {
 	return slices.Contains(f.CutReplicas, n) || slices.Contains(f.PendingCuts, n)
 }

@@ -9,16 +9,17 @@ type ForeignAcks struct {
 	Count int `json:"count,omitempty"`
 	// Replicas names the connected replicas that Baton does not manage, for operators.
 	Replicas string `json:"replicas,omitempty"`
-	// Uncompensated means that a client may have seen a commit succeed that only an unmanaged
-	// replica acknowledged, so a failover could lose acknowledged writes. It stays set after the
-	// replica has left, until the ack set holds everything committed before that.
+	// Uncompensated is true if a client may have seen a commit succeed that only a replica outside
+	// the cluster acknowledged. A failover could lose that commit. After that replica disconnects,
+	// the flag stays set until the cluster's own semi-sync replicas have everything committed
+	// before the disconnect.
 	Uncompensated bool `json:"uncompensated,omitempty"`
 }
 
 // ConnectedReplica is a replica that has registered with a server.
 type ConnectedReplica struct {
 	ID   uint32 `json:"id"`             // the replica's server_id
-	Host string `json:"host,omitempty"` // the replica's host as the source lists it; MySQL lists only report_host
+	Host string `json:"host,omitempty"` // the replica's host in the source's list of replicas; MySQL shows only report_host there
 }
 
 func (r ConnectedReplica) String() string {

@@ -5,27 +5,30 @@ import (
 	"slices"
 )
 
-// Generation numbers the recoveries of a cluster from the loss of its majority (baton recover). A
-// new cluster is in generation 0. A higher generation proves that an operator has replaced the lower
-// one.
+// Generation numbers the recoveries (baton recover) of a cluster that has lost its majority. A new
+// cluster is in generation 0. If a higher generation exists, an operator has replaced the cluster
+// of the lower generation.
 type Generation uint64
 
-// epochsPerGeneration is more than the number of epochs that a cluster uses in its lifetime, so the
-// lost nodes cannot reach the epochs of the recovered cluster.
+// epochsPerGeneration is larger than the number of epochs that a cluster uses in its lifetime. So
+// nodes that were declared lost and keep running never reach the epoch numbers of the recovered
+// cluster.
 const epochsPerGeneration = 1_000_000
 
 // Generation returns the generation that e belongs to.
 func (e Epoch) Generation() Generation { return Generation(e / epochsPerGeneration) }
 
-// StartEpoch returns the lowest epoch of g. The first primary of g has the epoch after it.
+// StartEpoch returns the lowest epoch of generation g. The first primary of that generation has
+// epoch StartEpoch + 1.
 func (g Generation) StartEpoch() Epoch { return Epoch(g) * epochsPerGeneration }
 
-// NextGeneration returns the generation of the cluster that the survivors form. s must still list
-// the lost nodes.
+// NextGeneration returns the generation of the cluster that the surviving nodes form in a recovery.
+// s must still list the lost nodes.
 //
-// Two disjoint groups of survivors never get the same generation, so if operators recover both, one
-// supersedes the other. For that, each node has a rank, and the lowest rank of the survivors is
-// added. The data nodes of the smallest site rank first, because they are the usual survivors.
+// Two disjoint groups of survivors never get the same generation. So if operators recover both
+// groups, the group with the higher generation replaces the other. To ensure this, each node has a
+// unique rank, and the result is current + 1 + the lowest rank among the survivors. The data nodes
+// of the smallest site have the lowest ranks, because they are the usual survivors.
 func (s Settings) NextGeneration(current Generation, survivors []NodeName) Generation {
 	ranked := slices.Clone(s.Nodes)
 	slices.SortFunc(ranked, func(a, b Node) int {

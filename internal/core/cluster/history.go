@@ -7,8 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// HistoryChange reports that a server's GTID history was changed outside replication, so that
-// its GTID sets no longer describe its data. The zero value is no change.
+// HistoryChange describes a change of a server's GTID history that replication did not cause, such
+// as RESET MASTER. After such a change, the server's GTID sets no longer describe its data. The
+// zero value means that there was no change.
 type HistoryChange struct {
 	ID   string `json:"id"`
 	What string `json:"what"`
@@ -16,15 +17,15 @@ type HistoryChange struct {
 	Writable bool `json:"writable,omitempty"`
 }
 
-// HistoryReset records that the GTID history of a primary was changed outside replication. GTID
-// sets from before and after the change cannot be compared, because the same GTID may name
-// different transactions.
+// HistoryReset is the cluster record's entry for a change of a primary's GTID history that
+// replication did not cause, such as RESET MASTER. GTID sets from before and after the change
+// cannot be compared, because the same GTID may name different transactions.
 type HistoryReset struct {
 	ID   string   `json:"id"` // ID of the HistoryChange
 	Node NodeName `json:"node"`
 	What string   `json:"what"`
-	// Outdated are the nodes whose GTID positions belong to a different history than the primary's,
-	// sorted.
+	// Outdated lists, in sorted order, the nodes whose GTID positions belong to a different GTID
+	// history than the primary's.
 	Outdated []NodeName `json:"outdated,omitempty"`
 }
 
@@ -46,13 +47,14 @@ func (s ServerFact) PurgedGTIDsNeededFrom(source ServerFact) gtid.Set {
 	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps received transactions in its relay log
 	needs := source.Purged.Subtract(has)
 	if s.Executed.IsZero() || has.HasSkippedAnyOf(needs) {
-		return gtid.Set{} // the replica's position is unknown, or it would not request these GTIDs
+		return gtid.Set{} // the replica's position is unknown, or is already past these sequence numbers
 	}
 	return needs
 }
 
-// GTIDHistoryMismatchReason returns why the GTID sets of n cannot be compared with the cluster's, or "" if
-// they can. Such a node does not replicate, is not elected and is never rewound.
+// GTIDHistoryMismatchReason returns why the GTID sets of node n cannot be compared with those of
+// the other nodes, or "" if they can be compared. A node with such a mismatch does not replicate
+// and is not elected. Baton also never rewinds it (undoes its errant transactions).
 func (r Record) GTIDHistoryMismatchReason(n NodeName, s ServerFact) string {
 	switch {
 	case r.HasOutdatedGTIDHistory(n):
@@ -66,8 +68,8 @@ func (r Record) GTIDHistoryMismatchReason(n NodeName, s ServerFact) string {
 }
 
 // LacksGTIDPosition reports whether n is a replica that was restored from a backup without its GTID
-// position. It is false during bootstrap, when all servers may be in that state and still have
-// equal data.
+// position. It returns false while the cluster is bootstrapped, because all servers may then lack a
+// GTID position and still have the same data.
 func (r Record) LacksGTIDPosition(n NodeName, s ServerFact) bool {
 	founded := len(r.Quorums) > 0 && r.Quorums[0].Primary != ""
 	return founded && n != r.Primary && n != r.CurrentAckQuorum().Primary && r.RejoinOf(n) == nil &&

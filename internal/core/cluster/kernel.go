@@ -1,6 +1,7 @@
 package cluster
 
-// Kernel describes the kernel of a host, and how Baton works on it.
+// Kernel describes the Linux kernel of a host, and the fallbacks that Baton uses for features that
+// the kernel lacks.
 type Kernel struct {
 	Release string     `json:"release,omitempty"` // the output of uname -r
 	Mode    KernelMode `json:"mode"`
@@ -8,10 +9,12 @@ type Kernel struct {
 	Fallbacks []KernelFallback `json:"fallbacks,omitempty"`
 }
 
-// KernelMode states whether a host's kernel has all features that Baton prefers.
+// KernelMode states whether a host's kernel has all features that Baton prefers, or whether Baton
+// must use fallbacks.
 type KernelMode string
 
-// The kernel modes.
+// The levels of kernel support: the kernel has all preferred features, or Baton uses at least one
+// fallback.
 const (
 	KernelModeNormal   KernelMode = "normal"
 	KernelModeFallback KernelMode = "fallback"
@@ -20,10 +23,10 @@ const (
 // KernelFallback is Baton's alternative for a missing kernel feature (docs/kernels.md).
 type KernelFallback string
 
-// The kernel fallbacks.
+// The fallbacks that Baton uses for missing kernel features.
 const (
-	FallbackNoGate         KernelFallback = "no-gate"         // for nftables
-	FallbackLeaseTimer     KernelFallback = "lease-timer"     // for the nftables match "meta time"
-	FallbackResetPackets   KernelFallback = "reset-packets"   // for socket destruction
-	FallbackProcessPolling KernelFallback = "process-polling" // for pidfds
+	FallbackNoGate         KernelFallback = "no-gate"         // used if the kernel lacks nftables
+	FallbackLeaseTimer     KernelFallback = "lease-timer"     // used if the kernel lacks the nftables match "meta time"
+	FallbackResetPackets   KernelFallback = "reset-packets"   // used if the kernel cannot destroy sockets on request
+	FallbackProcessPolling KernelFallback = "process-polling" // used if the kernel lacks pidfds
 )

@@ -6,11 +6,12 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Lag is a replica's replication lag when its position was last read. The zero value is unknown.
+// Lag is a replica's replication lag at the time when its GTID position was last read. The zero
+// value means that the lag is unknown.
 type Lag struct {
 	Known bool
 	// PrimaryPosition is the primary's newest known GTID position when the lag was measured.
-	// Transactions counts the transactions in it that the replica had not applied.
+	// Transactions is the number of transactions in that position that the replica had not applied.
 	PrimaryPosition gtid.Set
 	Transactions    uint64
 	// Time is the age of the oldest unapplied transaction, or 0 if all are applied.

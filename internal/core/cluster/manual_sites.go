@@ -2,9 +2,10 @@ package cluster
 
 import "slices"
 
-// NeedsOperatorToPromote reports whether n may replace oldPrimary only if an operator names it. That
-// is the case if n is at a manual site and oldPrimary is at another site. If all nodes that can be
-// promoted are at manual sites, the first primary needs no operator.
+// NeedsOperatorToPromote reports whether n may replace oldPrimary only when an operator requests n
+// by name. That is the case if n is at a site in ManualSites and oldPrimary is at another site. If
+// there is no old primary, a node at such a site needs an operator too, unless all nodes that can
+// be promoted are at sites in ManualSites.
 func (s Settings) NeedsOperatorToPromote(n, oldPrimary NodeName) bool {
 	if !slices.Contains(s.ManualSites, s.siteOf(n)) {
 		return false

@@ -1,12 +1,13 @@
 package cluster
 
-// ReadinessState is the verdict on an automatic failover after the loss of the primary's host.
+// ReadinessState predicts whether an automatic failover would succeed after the loss of the
+// primary's host.
 type ReadinessState string
 
-// The states of readiness.
+// The possible results of the failover readiness check.
 const (
 	FailoverReady       ReadinessState = "ready"        // a failover would complete and lose no acknowledged write
-	FailoverAtRisk      ReadinessState = "at-risk"      // a replica would be elected, but with a risk of loss, delay or reduced service
+	FailoverAtRisk      ReadinessState = "at-risk"      // a replica would be elected, but with a risk of data loss, delay or reduced service
 	FailoverNotPossible ReadinessState = "not-possible" // no failover would complete without an operator
 )
 
@@ -16,13 +17,13 @@ type Readiness struct {
 	State ReadinessState `json:"state"`
 	// Winner is the node that would be promoted; empty if the state is not-possible.
 	Winner NodeName `json:"winner,omitempty"`
-	// MayLoseWrites is true if acknowledged writes could be lost with the primary's host.
+	// MayLoseWrites is true if acknowledged writes could be lost when the primary's host fails.
 	MayLoseWrites bool `json:"may_lose_writes"`
-	// Reasons explain a state other than ready. Those that prevent a failover come first.
+	// Reasons explain why State is not ready. The reasons that prevent a failover come first.
 	Reasons []ReadinessReason `json:"reasons,omitempty"`
 }
 
-// ReadinessReason is one obstacle to a failover, or one risk in it.
+// ReadinessReason is one problem that would prevent a failover or make it risky.
 type ReadinessReason struct {
 	Reason Reason `json:"reason"`
 	// Node is the node that causes the problem. It is empty if the problem concerns the whole
@@ -31,28 +32,28 @@ type ReadinessReason struct {
 	Detail string   `json:"detail"`
 }
 
-// Reasons that are specific to failover readiness. Readiness also uses the reasons of decisions and
-// conditions.
+// Reasons that only the failover readiness check reports. That check also uses the reasons in
+// reason.go, for decisions and conditions.
 const (
 	NoStoreQuorum           Reason = "no-store-quorum"       // the store would lose its quorum
-	NoLeaseQuorum           Reason = "no-lease-quorum"       // too few voters would remain to grant the lease
+	NoLeaseQuorum           Reason = "no-lease-quorum"       // too few nodes would remain to grant the lease to a new primary
 	NoPrimary               Reason = "no-primary"            // there is no primary to fail over from
 	PrimaryChangeInProgress Reason = "switch-in-progress"    // a failover or switchover is in progress
 	Asynchronous            Reason = "asynchronous"          // commits do not wait for any replica
 	ReplicationFilter       Reason = "replication-filter"    // a server needed for the failover has replication or binlog filters
-	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged
+	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged from the binary log
 	ReplicaLag              Reason = "replica-lag"           // the failover would wait for a replica to catch up
 	SurvivorsPartitioned    Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
-	TooFewAckReplicas       Reason = "too-few-ack-replicas"  // commits on the new primary would block
+	TooFewAckReplicas       Reason = "too-few-ack-replicas"  // too few semi-sync replicas would remain, so commits on the new primary would block
 )
 
-// StoreFact is the store's membership as one node sees it.
+// StoreFact describes the members of the store (the etcd cluster) as one node sees them.
 type StoreFact struct {
 	// Members are the voting etcd members. A member that runs on a node's host has that node's
 	// name.
 	Members []NodeName `json:"members,omitempty"`
 	// Unreachable are the members that do not respond to this node.
 	Unreachable []NodeName `json:"unreachable,omitempty"`
-	// Alarm names the active alarms that make the store refuse writes.
+	// Alarm names the active etcd alarms that make the store refuse writes.
 	Alarm string `json:"alarm,omitempty"`
 }

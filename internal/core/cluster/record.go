@@ -11,49 +11,51 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// SchemaVersion is the version of the values that this build writes, and MaxSchemaVersion is the
-// highest version that it can read. A node that reads a higher version keeps its current state and
-// makes no decisions.
+// SchemaVersion is the format version of the values that this build writes to the store.
+// MaxSchemaVersion is the highest format version that this build can read. A node that reads a
+// higher version keeps its current state and makes no decisions.
 const (
 	SchemaVersion    = 1
 	MaxSchemaVersion = schemaWithVoters
 )
 
 // schemaWithVoters is the schema version of a cluster record in which a majority of the nodes (the
-// voters) grants the lease. An older agent that does not know about voters would wrongly conclude
-// from the lease key in the store that the lease has expired.
+// voters) grants the lease. The higher version stops older agents that do not know about voters.
+// They would read the lease key in the store and wrongly conclude that the lease has expired.
 const schemaWithVoters = 2
 
-// Phase is the cluster's current stage within an epoch.
+// Phase is the cluster's current stage: normal operation, or one step of a failover or switchover.
 type Phase string
 
-// The phases. In PhaseSteady and PhaseHandoff a primary serves. In PhasePromoting a primary is
-// about to serve. The other two phases have no primary.
+// The phases of a cluster. In PhaseSteady and PhaseHandoff, a primary serves clients. In
+// PhasePromoting, a new primary is about to serve. In PhaseFencing and PhaseElecting, there is no
+// primary.
 const (
-	PhaseSteady    Phase = "steady"    // the primary holds the lease
-	PhaseHandoff   Phase = "handoff"   // switchover: the primary drains and stops writes
+	PhaseSteady    Phase = "steady"    // normal operation: the primary holds the lease
+	PhaseHandoff   Phase = "handoff"   // switchover: the primary lets open transactions finish, then stops writes
 	PhaseFencing   Phase = "fencing"   // failover: wait until the old primary certainly cannot serve
-	PhaseElecting  Phase = "electing"  // replicas stop receiving and report their GTID positions
-	PhasePromoting Phase = "promoting" // the winner catches up, takes the lease and opens its firewall gate
+	PhaseElecting  Phase = "electing"  // replicas stop receiving transactions and report their GTID positions
+	PhasePromoting Phase = "promoting" // the new primary catches up, takes the lease and lets clients through its firewall
 )
 
-// Record is the single shared value that names the primary. It changes only by compare-and-swap in
-// the store.
+// Record is the cluster record: the one value in the store that says which node is the primary. It
+// changes only by compare-and-swap.
 type Record struct {
 	SchemaVersion int   `json:"schema"`
 	Epoch         Epoch `json:"epoch"`
 	Phase         Phase `json:"phase"`
 
-	// Primary is the only node that may hold the lease of this epoch. It is
-	// empty in fencing and electing.
+	// Primary is the only node that may hold the lease of this epoch. It is empty in PhaseFencing
+	// and PhaseElecting.
 	Primary NodeName `json:"primary,omitempty"`
-	// Candidate is the future primary during a switchover. During a failover, it is the node that
-	// the operator requested.
+	// Candidate is the future primary during a switchover. During a failover, Candidate is the node
+	// that the operator requested, if any.
 	Candidate NodeName `json:"candidate,omitempty"`
 	// Previous is the former primary, or the primary that is being fenced.
 	Previous NodeName `json:"previous,omitempty"`
-	// Planned is true after a switchover. The previous primary has stopped writes and is alive, so
-	// the new primary can bind the VIPs before the previous one releases them.
+	// Planned is true if the primary got its role by a switchover. The previous primary has then
+	// stopped writes and is alive. So the new primary can bind the VIPs before the previous primary
+	// releases them.
 	Planned bool `json:"planned,omitempty"`
 
 	Reason  Reason   `json:"reason"`            // the reason for the latest change
@@ -61,18 +63,19 @@ type Record struct {
 	By      NodeName `json:"by,omitempty"`      // the node that wrote this version of the cluster record
 	Request string   `json:"request,omitempty"` // ID of the request that caused the change
 
-	// Force is true if the operator has asked to decide the election although some nodes have not
-	// voted.
+	// Force is true if the operator has forced the election (baton failover --force). The election
+	// is then decided even if some nodes have not voted.
 	Force bool `json:"force,omitempty"`
 	// ForcedEpoch is the newest epoch whose election was forced, or may have been. Acknowledged
 	// writes of earlier epochs may be lost.
 	ForcedEpoch Epoch `json:"forced,omitempty"`
 
-	// Required is the GTID set that the primary must have before it serves. The election determines
-	// it.
+	// Required is the GTID set that the new primary must have before it serves clients. The
+	// election determines this set.
 	Required gtid.Set `json:"required,omitzero"`
-	// PrimaryOnly holds the errant transactions with which the primary was elected. MariaDB
-	// replicas do not receive them by replication, so a replica that lacks them needs a reclone.
+	// PrimaryOnly holds the errant transactions that the primary had when it was elected. On
+	// MariaDB, replication does not deliver these transactions. So a replica that lacks them needs
+	// a reclone (a new copy of the data).
 	PrimaryOnly gtid.Set `json:"apart,omitzero"`
 	// Source is the node from which the new primary fetches required transactions. It is set only
 	// if the new primary lacks some.
@@ -81,31 +84,35 @@ type Record struct {
 	// election avoids them.
 	Failed []NodeName `json:"failed,omitempty"`
 
-	// Voters are the nodes that keep the lease: it is valid while a majority of them grants it. If
-	// Voters is empty, the primary renews the lease in the store.
+	// Voters are the nodes that grant the primary's lease. The lease is valid while a majority of
+	// the voters grants it. If Voters is empty, the primary renews the lease in the store instead.
 	Voters []NodeName `json:"voters,omitempty"`
-	// Released identifies leases that are known to have ended before their expiry.
+	// Released identifies the leases that their holder is known to have given up before they
+	// expired.
 	Released *ReleasedLease `json:"over,omitempty"`
 
-	// Quorums define which nodes must give an election promise; all quorums must be satisfied. The
-	// last one belongs to the current epoch. Earlier ones are kept until the current epoch marker
-	// is acknowledged.
+	// Quorums define which nodes must vote in an election. The votes must satisfy every quorum in
+	// the list. The last quorum belongs to the current epoch. Quorums of earlier epochs are kept
+	// until the current primary's first transaction (the epoch marker) is acknowledged.
 	Quorums []AckQuorum `json:"quorums,omitempty"`
-	// Joining is the replica that has started to acknowledge commits while the ack set is empty. It
-	// enters the ack set once it has all earlier transactions.
+	// Joining is the replica that has started to acknowledge commits while the ack set (the
+	// replicas that elections rely on) is empty. The replica enters the ack set once it has all
+	// transactions that were committed earlier.
 	Joining NodeName `json:"joining,omitempty"`
 
 	Paused *Pause `json:"paused,omitempty"`
 	// Maintenance lists the nodes in maintenance, sorted by name. It never includes the primary.
 	Maintenance []Maintenance `json:"maintenance,omitempty"`
 
-	// Rejoin is the rejoin in progress, and Rejoined is the result of the previous one. HeldNodes
-	// are the nodes that must be left unchanged until the operator acts.
+	// Rejoin is the rejoin in progress, which makes a server a replica again. Rejoined is the
+	// result of the previous rejoin. HeldNodes are the nodes that Baton must leave unchanged until
+	// the operator acts.
 	Rejoin    *Rejoin         `json:"rejoin,omitempty"`
 	Rejoined  *FinishedRejoin `json:"rejoined,omitempty"`
 	HeldNodes []NodeName      `json:"held,omitempty"`
 
-	// Reset is set while some node's data predates a change of the primary's GTID history.
+	// Reset describes a change of the primary's GTID history, such as RESET MASTER. It is set while
+	// at least one node has data from before that change.
 	Reset *HistoryReset `json:"reset,omitempty"`
 
 	// EmptyBootstrapEpoch is the first epoch of a cluster that started with only empty servers. In
@@ -115,26 +122,26 @@ type Record struct {
 	// Since is the wall-clock time (RFC 3339) at which the cluster record was written. It is only
 	// displayed; no decision uses it.
 	Since string `json:"since,omitempty"`
-	// EpochStart is when the epoch began. It is only displayed. An agent of an earlier version leaves it
-	// unchanged, so it is valid only if it names the record's epoch.
+	// EpochStart is when the epoch began. It is used only for display. Agents of earlier versions
+	// do not update this field, so it is valid only if EpochStart.Epoch equals the record's Epoch.
 	EpochStart EpochStart `json:"epoch_start,omitzero"`
 	// FailoverTimes are the Unix times of the latest automatic failovers, newest last. They are
-	// used for the hourly limit.
+	// used to limit the number of failovers per hour.
 	FailoverTimes []int64 `json:"switches,omitempty"`
 
 	unknownFields map[string]json.RawMessage
 }
 
-// ReleasedLease states that all leases of Node, up to store revision Token, have ended. The agent
-// that held the newest of these leases has reported that it is fenced, or that it has permanently
-// blocked its clients. Leases of other nodes are not affected.
+// ReleasedLease states that all leases of Node have ended, up to and including the lease with store
+// revision Token. The evidence is a report from the agent that held the newest of these leases: its
+// node is fenced, or has permanently blocked its clients. Leases of other nodes are not affected.
 type ReleasedLease struct {
 	Node  NodeName `json:"node"`
 	Token Revision `json:"token"`
 }
 
-// WithLeaseVoters returns a copy of the cluster record in which a majority of the given nodes grants the
-// lease. Without voters, the lease is renewed in the store.
+// WithLeaseVoters returns a copy of the cluster record in which a majority of the given nodes
+// grants the lease. If voters is empty, the primary renews the lease in the store instead.
 func (r Record) WithLeaseVoters(voters []NodeName) Record {
 	r.Voters, r.SchemaVersion = voters, SchemaVersion
 	if len(voters) > 0 {
@@ -145,16 +152,17 @@ func (r Record) WithLeaseVoters(voters []NodeName) Record {
 	return r
 }
 
-// Pause describes a pause of the cluster. Baton takes no automatic action while it is set.
+// Pause records who paused the cluster, why and when. Baton takes no automatic action while the
+// cluster is paused.
 type Pause struct {
 	By  string `json:"by"`
 	Why string `json:"why,omitempty"`
 	At  string `json:"at"`
 }
 
-// Maintenance marks a node on which the operator is working. Baton does not promote it, start its
-// server, restart its replication, or raise alerts for it. It still prevents clients from writing
-// there.
+// Maintenance marks a node on which the operator is working. Baton does not promote the node, start
+// its server, restart its replication, or raise alerts for it. Baton still prevents clients from
+// writing to the node.
 type Maintenance struct {
 	Node NodeName `json:"node"`
 	By   string   `json:"by"`
@@ -189,31 +197,34 @@ func (r Record) WithoutMaintenance(n NodeName) Record {
 	return r
 }
 
-// AckQuorum defines which nodes must vote in an election, so that the election sees every
-// transaction that was acknowledged to a client in one epoch.
+// AckQuorum defines which nodes must vote in an election, based on which replicas acknowledged
+// commits in one epoch. Together, these nodes have every transaction whose commit a client saw
+// succeed in that epoch.
 type AckQuorum struct {
 	Epoch   Epoch      `json:"epoch"`
 	Primary NodeName   `json:"primary"`
-	Members []NodeName `json:"members"` // the ack set, sorted; if empty, only the primary's data may be elected
-	K       int        `json:"k"`       // acknowledgements per commit; 0 means asynchronous, where one vote is enough
-	// PrimaryIncarnation identifies the primary's server process in that epoch. The primary's own
-	// election promise is sufficient only if the server has not restarted, because a killed server
-	// may lose its newest acknowledged transactions.
+	Members []NodeName `json:"members"` // the ack set (semi-sync replicas), sorted; if empty, an election needs the primary's data
+	K       int        `json:"k"`       // acknowledgements that a commit needs; if 0 (asynchronous), any one vote is enough
+	// PrimaryIncarnation identifies the primary's server process in this quorum's epoch. The
+	// primary's own vote satisfies the quorum only if that process is still running, because a
+	// killed server may lose its newest acknowledged transactions.
 	PrimaryIncarnation string `json:"start,omitempty"`
-	// BootIDs are the boot IDs of the members' hosts while they acknowledge. Servers do not sync
-	// the relay log, so a host that has lost power since may lack transactions that it
-	// acknowledged.
+	// BootIDs holds the boot ID that each member's host had while the member acknowledged commits.
+	// A different boot ID shows that the host has rebooted. Servers do not sync the relay log to
+	// disk, so after a power loss the member may lack transactions that it acknowledged.
 	BootIDs map[NodeName]string `json:"boots,omitempty"`
 
-	// These two fields are set only during an election. RebootedMembers are the ack set members
-	// that may have lost acknowledged transactions. RestartedPrimary is the former primary, which
-	// must then vote as well although its server has restarted.
+	// RebootedMembers and RestartedPrimary are set only during an election. RebootedMembers are the
+	// ack set members that may have lost acknowledged transactions. RestartedPrimary is this
+	// quorum's primary if its server has restarted. The election needs that node's vote as well if
+	// too many members have rebooted.
 	RebootedMembers  []NodeName `json:"-"`
 	RestartedPrimary NodeName   `json:"-"`
 }
 
-// PrimaryRestarted reports whether the given incarnation differs from the primary's incarnation in
-// that epoch. If so, the server may have lost transactions that it confirmed to clients.
+// PrimaryRestarted reports whether incarnation, which identifies a server process, differs from the
+// primary's process in this quorum's epoch. If so, the server has restarted and may have lost
+// transactions that it confirmed to clients.
 func (q AckQuorum) PrimaryRestarted(start string) bool {
 	return q.PrimaryIncarnation != "" && start != q.PrimaryIncarnation
 }
@@ -224,10 +235,13 @@ func BootIDOf(start string) string {
 	return boot
 }
 
-// IsSatisfiedBy reports whether the election promises of the given nodes cover every acknowledged
-// transaction. That needs the primary's own promise, or those of n-k+1 of the n ack set members. If
-// too many of those members have rebooted, the primary must promise as well, even if its server has
-// restarted.
+// IsSatisfiedBy reports whether the nodes that have voted together have every transaction that was
+// acknowledged in this quorum's epoch. The vote of the quorum's primary is enough. Otherwise n-k+1
+// of the n members must vote, where k is the number of acknowledgements per commit (K).
+//
+// A member whose host has rebooted may have lost transactions. If n-k+1 is reached only by counting
+// rebooted members, the primary must vote as well, even if its server has restarted (see
+// RestartedPrimary).
 func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 	if slices.Contains(promised, q.Primary) {
 		return true
@@ -253,10 +267,10 @@ func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 	return certain >= enough || have >= enough && slices.Contains(promised, q.RestartedPrimary)
 }
 
-// PromisesNeeded returns how many ack set members must give an election promise.
+// PromisesNeeded returns how many members of the ack set must vote in an election.
 func (q AckQuorum) PromisesNeeded() int { return max(1, len(q.Members)-q.K+1) }
 
-// MissingPromises returns the ack set members that have not given an election promise.
+// MissingPromises returns the members of the ack set that have not voted in the election.
 func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	var missing []NodeName
 	for _, m := range q.Members {
@@ -267,10 +281,11 @@ func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	return missing
 }
 
-// WithoutMembers returns the ack set without the given nodes, and whether it is safe to remove
-// them. It is safe if enough remaining members have every transaction up to the GTID position at,
-// which the primary read after it blocked replication to the removed nodes. The caller decides
-// whether an empty ack set is acceptable.
+// WithoutMembers returns the ack set without the nodes in removed, and whether it is safe to remove
+// those nodes. blockPosition is the GTID position that the primary read after it blocked
+// replication to them. The removal is safe if K of the remaining members, or all if fewer remain,
+// have every transaction in blockPosition. The caller decides whether an empty ack set is
+// acceptable.
 func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
 	rest = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(gone, m) })
 	hold := 0
@@ -291,9 +306,10 @@ func (r Record) CurrentAckQuorum() AckQuorum {
 	return r.Quorums[len(r.Quorums)-1]
 }
 
-// LastWritablePrimary returns the primary of the last earlier epoch that accepted writes. In
-// asynchronous mode, the newest transactions may exist only there. The result is empty once the
-// current epoch marker is acknowledged, or if there was no such primary.
+// LastWritablePrimary returns the primary of the most recent earlier epoch in which writes were
+// accepted. In asynchronous mode, the newest transactions may exist only on that node. The result
+// is empty if there was no such primary, or once the current primary's first transaction (the epoch
+// marker) is acknowledged.
 func (r Record) LastWritablePrimary() NodeName {
 	if n := len(r.Quorums); n > 1 && r.Quorums[n-1].Epoch == r.Epoch {
 		return r.Quorums[n-2].Primary
@@ -301,14 +317,16 @@ func (r Record) LastWritablePrimary() NodeName {
 	return ""
 }
 
-// NeedsInitialCopy reports whether a server needs a copy of the primary's data before it can
-// replicate. That is the case if it is empty and the binary logs do not contain the full history.
+// NeedsInitialCopy reports whether the server of n needs a copy of the primary's data before it can
+// replicate. That is the case if the server is empty and the primary's binary logs may not contain
+// all data.
 func (r Record) NeedsInitialCopy(n NodeName, s ServerFact) bool {
 	follows := r.Primary != "" && s.Replica.Source == r.Primary
 	return s.Empty && n != r.Primary && !follows && (r.EmptyBootstrapEpoch == 0 || r.EmptyBootstrapEpoch != r.Epoch)
 }
 
-// RecloneReason returns why the server needs a reclone, or "" if replication can catch it up.
+// RecloneReason returns why the server needs a reclone (a new copy of the data), or "" if
+// replication can bring the server up to date.
 func (r Record) RecloneReason(s ServerFact) string {
 	switch {
 	case r.Primary == "" || s.State != ServerUp:
@@ -325,22 +343,23 @@ func (r Record) RecloneReason(s ServerFact) string {
 // HasPrimary reports whether the cluster record names a primary.
 func (r Record) HasPrimary() bool { return r.Primary != "" }
 
-// Lease is the stored value with which the primary's agent renews its permission to serve. Other
-// nodes mainly watch for changes of its revision.
+// Lease is the value that the primary's agent writes to the store to renew its permission to accept
+// writes. Other nodes mainly watch whether the value's revision changes.
 type Lease struct {
 	SchemaVersion int      `json:"schema"`
 	Epoch         Epoch    `json:"epoch"`
 	Holder        NodeName `json:"holder"`
 	Agent         string   `json:"agent"` // identifies the agent process that renews the lease
 	Seq           uint64   `json:"seq"`
-	// Length is how long the holder relies on this renewal. Other nodes wait at least this long,
-	// regardless of their own settings.
+	// Length is how long the holder treats this renewal as valid. Other nodes wait at least this
+	// long before they treat the lease as expired, regardless of their own settings.
 	Length time.Duration `json:"length,omitempty"`
-	// PreviousLength is the length of the longest earlier lease that voters may still be granting.
+	// PreviousLength is the duration of the longest earlier lease that may still be in effect on
+	// the voters (the nodes that grant the lease).
 	PreviousLength time.Duration `json:"earlier,omitempty"`
-	// IsolationLimit is how long the lease holder may keep serving after the last confirmation of
-	// its lease by the store or by all voters. 0 means that it serves as long as a majority of the
-	// voters grants the lease.
+	// IsolationLimit is how long the lease holder may keep serving after either the store or all
+	// voters last confirmed its lease. 0 means no limit: the holder serves as long as a majority of
+	// the voters grants the lease.
 	IsolationLimit time.Duration `json:"isolation,omitempty"`
 }
 
@@ -363,16 +382,17 @@ const (
 // ExpectNoEntry is the value of Request.Expect if the requester saw no pause or maintenance entry.
 const ExpectNoEntry = "none"
 
-// Request is an operation that an operator has requested through any node.
+// Request is an operation that an operator has requested. The request may have been submitted on
+// any node.
 type Request struct {
 	SchemaVersion int         `json:"schema"`
 	ID            string      `json:"id"`
 	Kind          RequestKind `json:"kind"`
-	To            NodeName    `json:"to,omitempty"`    // switchover, failover: the new primary; rejoin: the donor
-	Node          NodeName    `json:"node,omitempty"`  // rejoin, maintenance: the affected node
-	Force         bool        `json:"force,omitempty"` // fail over despite missing votes, or rejoin even if the ack set becomes empty
-	// Method selects how the node rejoins; if empty, the configured policy applies. Drop deletes
-	// the old data after a reclone.
+	To            NodeName    `json:"to,omitempty"`    // the new primary of a switchover or failover, or the node that a rejoin copies data from
+	Node          NodeName    `json:"node,omitempty"`  // the node that a rejoin or maintenance request applies to
+	Force         bool        `json:"force,omitempty"` // fail over despite missing votes, or rejoin even if no semi-sync replica would remain
+	// Method selects how the node rejoins. If Method is empty, the configured policy applies. If
+	// Drop is true, the node's old data is deleted after a reclone.
 	Method RejoinMethod `json:"method,omitempty"`
 	Drop   bool         `json:"drop,omitempty"`
 	By     string       `json:"by"` // the requesting user
@@ -381,8 +401,10 @@ type Request struct {
 	At     string       `json:"at"`
 	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
 	SlowWriters bool `json:"slow_writers,omitempty"`
-	// Expect is the At of the pause or maintenance entry that the requester saw, or ExpectNoEntry.
-	// The request is refused if another entry exists. If Expect is empty, any entry is replaced.
+	// Expect protects against concurrent changes of a pause or maintenance entry. It is the
+	// timestamp (field At) of the entry that the requester saw, or ExpectNoEntry. The request is
+	// refused if the cluster record has a different entry. If Expect is empty, any entry is
+	// replaced.
 	Expect string `json:"expect,omitempty"`
 	// Refused is the reason why the request was refused. A refused request is kept until the
 	// requester has read it.

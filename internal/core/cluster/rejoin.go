@@ -18,12 +18,12 @@ const (
 
 // RejoinPolicy selects how a node with errant transactions rejoins automatically.
 type RejoinPolicy struct {
-	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // used if a client may have seen an errant transaction committed
-	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // used if no client saw any errant transaction committed
+	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // the method if a client may have seen one of the errant transactions commit
+	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // the method if no client saw any of the errant transactions commit
 }
 
-// Rejoin describes a rejoin in progress. Only one runs at a time, because the cluster has one copy
-// of the data less while it runs.
+// Rejoin describes a rejoin in progress, which makes a server a replica again. Only one rejoin runs
+// at a time, because the rejoining node's copy of the data is unavailable meanwhile.
 type Rejoin struct {
 	ID     string       `json:"id"` // ID of the request that started the rejoin
 	Node   NodeName     `json:"node"`
@@ -43,7 +43,7 @@ type FinishedRejoin struct {
 	Detail string       `json:"detail,omitempty"`
 }
 
-// RejoinResult is a node's report that the local part of a rejoin has succeeded or failed.
+// RejoinResult is a node's report that the rejoin work on its own host has succeeded or failed.
 type RejoinResult struct {
 	ID     string `json:"id"`
 	Failed string `json:"failed,omitempty"`
@@ -58,16 +58,16 @@ func (r Record) RejoinOf(n NodeName) *Rejoin {
 	return r.Rejoin
 }
 
-// ElectionNeedsDataOf reports whether an election could need the data of node n. That is the case if n is
-// the primary, the candidate, or in the ack set, now or in an earlier epoch whose ack quorum still
-// applies.
+// ElectionNeedsDataOf reports whether an election could need the data of node n. That is the case
+// if n is the primary or the candidate, or acknowledges commits. It is also the case if n was the
+// primary or in the ack set in an earlier epoch that is still listed in Quorums.
 func (r Record) ElectionNeedsDataOf(n NodeName) bool {
 	return r.Primary == n || r.Candidate == n || r.Joining == n ||
 		slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.Primary == n || slices.Contains(q.Members, n) })
 }
 
-// IsDoneOnHost reports whether the node has published that the local part of the rejoin has
-// finished.
+// IsDoneOnHost reports whether the node's published state f has a result for this rejoin. The
+// rejoin work on that host has then succeeded or failed.
 func (j Rejoin) IsDoneOnHost(f Fact) bool { return f.RejoinResult != nil && f.RejoinResult.ID == j.ID }
 
 func (j Rejoin) String() string {

@@ -17,7 +17,7 @@ const (
 	ServerExiting  ServerState = "exiting"  // the process is shutting down, freeing memory or dumping core
 	ServerStarting ServerState = "starting" // the process does not accept connections yet
 	ServerUp       ServerState = "up"       // the server responds
-	ServerHung     ServerState = "hung"     // the server has not responded or made progress for timing.hang
+	ServerHung     ServerState = "hung"     // the server has neither responded nor made progress for the time in timing.hang
 )
 
 // ServerFact is the state of a database server as observed by its own agent.
@@ -33,33 +33,33 @@ type ServerFact struct {
 	// StartedAt is when the server process started, in Unix milliseconds on its host's clock. It is
 	// only displayed. Agents of earlier versions do not set it.
 	StartedAt int64 `json:"started_ms,omitempty"`
-	// LoginError is set if the server responds but refuses the agent's account. The agent cannot
-	// query it then, so the other fields keep their last values.
+	// LoginError is set if the server responds but refuses the agent's account. The agent then
+	// cannot query the server, so the other fields keep their last values.
 	LoginError string `json:"refuses,omitempty"`
-	// BusyReason describes the activity of a server that makes progress but has not responded to
-	// its agent for timing.hang. The server counts as up, and the other fields keep their last
-	// values.
+	// BusyReason describes what the server is doing if it makes progress but has not responded to
+	// its agent for the time in timing.hang. The server then counts as up, and the other fields
+	// keep their last values.
 	BusyReason string `json:"busy,omitempty"`
 	// UnfitReason explains why the server's settings are unsuitable for a primary: clients would
 	// lose data or could not connect.
 	UnfitReason string `json:"unfit,omitempty"`
-	// Filters are the server's replication and binary log filters, each as "name = value".
-	// UnfitReason also names them.
+	// Filters are the server's replication filters and binary log filters, each as "name = value".
+	// The text in UnfitReason also names these filters.
 	Filters []string `json:"filters,omitempty"`
-	// ReadOnly is true only if it was read back from the running server.
+	// ReadOnly is true only if the agent has read from the running server that it is read-only.
 	ReadOnly bool `json:"read_only,omitempty"`
-	// WriteError is set if the write probe has failed for timing.hang, for a reason other than
-	// waiting for an acknowledgement.
+	// WriteError is set if the write probe (the agent's periodic test write) has failed for the
+	// time in timing.hang. Waiting for a semi-sync acknowledgement does not count as a failure.
 	WriteError string `json:"cannot_write,omitempty"`
 	// WriteErrorReason classifies WriteError as PrimaryDiskFull, PrimaryDiskReadOnly,
 	// PrimaryDiskStuck or PrimaryCannotWrite. Agents of earlier versions do not set it.
 	WriteErrorReason Reason `json:"cannot_write_why,omitempty"`
-	// CommitsBlocked is set, with a description, if commits in a hung server have waited for
-	// timing.hang without any progress in the binary log.
+	// CommitsBlocked describes commits that are stuck in a hung server. It is set if commits have
+	// waited for the time in timing.hang while the binary log has not advanced.
 	CommitsBlocked string `json:"commits_blocked,omitempty"`
-	// ScanningBinlog is true if a replica of this primary receives nothing while a dump thread
-	// advances in the binary log. That happens while the thread searches for the replica's
-	// position.
+	// ScanningBinlog is true if a binlog dump thread of this primary is reading the binary log
+	// while a replica receives nothing. That happens while the thread searches for the replica's
+	// GTID position.
 	ScanningBinlog bool `json:"reads_log,omitempty"`
 	// BinLog and LogUpdates are log_bin and log_slave_updates. A replication source needs both.
 	BinLog     bool `json:"bin_log,omitempty"`
@@ -68,10 +68,10 @@ type ServerFact struct {
 	// server.
 	Empty bool `json:"empty,omitempty"`
 
-	// ReadCount is the number of times that the agent has read the server's position.
+	// ReadCount is the number of times that the agent has read the server's GTID position.
 	ReadCount uint64   `json:"reading,omitempty"`
 	Executed  gtid.Set `json:"executed,omitzero"` // transactions that are applied and in the binary log
-	Marker    Epoch    `json:"marker,omitempty"`  // the newest epoch whose marker transaction the server has applied
+	Marker    Epoch    `json:"marker,omitempty"`  // the newest epoch whose first transaction (the epoch marker) the server has applied
 
 	UUID string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
 	// Purged is the set of transactions purged from the binary log. It is zero if nothing was
@@ -80,7 +80,8 @@ type ServerFact struct {
 	// History describes a change of this server's GTID history that replication did not cause, such
 	// as RESET MASTER.
 	History HistoryChange `json:"history,omitzero"`
-	// StrayPosition is the part of a MariaDB primary's gtid_slave_pos that no replica can receive.
+	// StrayPosition holds the GTIDs that are in a MariaDB primary's gtid_slave_pos but not in its
+	// binary log. No replica can receive these transactions.
 	StrayPosition gtid.Set `json:"stray_position,omitzero"`
 
 	Replica        ReplicaFact  `json:"replica,omitzero"`
@@ -93,8 +94,8 @@ type ServerFact struct {
 	// Connected lists the replicas that are connected to this server. The list is read only while
 	// at least one replica sends semi-sync acknowledgements.
 	Connected []ConnectedReplica `json:"connected,omitempty"`
-	// ConnectedKnown is true if the list of connected replicas could be read. That needs a
-	// privilege that the agent may lack.
+	// ConnectedKnown is true if the agent could read the list in Connected. Reading the list needs
+	// a privilege that the agent may lack.
 	ConnectedKnown bool `json:"connected_known,omitempty"`
 }
 
@@ -104,33 +105,35 @@ type ReplicaFact struct {
 	Source   NodeName `json:"source,omitempty"`    // the node that this server replicates from; empty if none or unknown
 	SourceID uint32   `json:"source_id,omitempty"` // the source's server_id, as reported at connection time
 	Foreign  string   `json:"foreign,omitempty"`
-	// ExternalSource is the host:port of the default channel's source if that is not a known node
-	// address.
+	// ExternalSource is the host:port that the default channel replicates from. It is set only if
+	// that address is not a known address of a node.
 	ExternalSource string   `json:"-"`
-	Receiver       bool     `json:"receiver,omitempty"`  // the receiver is connected and running
+	Receiver       bool     `json:"receiver,omitempty"`  // the receiver (I/O thread) is connected and running
 	Started        bool     `json:"started,omitempty"`   // the receiver was started: it is connected or tries to connect
-	Applier        bool     `json:"applier,omitempty"`   // the applier is running
-	Receiving      bool     `json:"receiving,omitempty"` // data arrived within the last few replication heartbeats
+	Applier        bool     `json:"applier,omitempty"`   // the applier (SQL thread) is running
+	Receiving      bool     `json:"receiving,omitempty"` // the replica has received data within the last few replication heartbeat intervals
 	SemiSync       bool     `json:"semi_sync,omitempty"` // the replica sends semi-sync acknowledgements
 	Delay          int      `json:"delay,omitempty"`     // configured replication delay in seconds
 	Received       gtid.Set `json:"received,omitzero"`   // transactions that are applied or in the relay log
 	Error          string   `json:"error,omitempty"`
-	// Broken is true if the applier has stopped with Error. The relay log stays unapplied until the
-	// operator repairs it.
+	// Broken is true if the applier has stopped with the error in Error. The relay log is not
+	// applied until the operator fixes that error.
 	Broken bool `json:"broken,omitempty"`
 	// Purged is true if the source has purged binary logs that this server needs, so replication
 	// cannot resume.
 	Purged bool `json:"purged,omitempty"`
 
 	Backlog Backlog `json:"backlog,omitzero"`
-	// AppliedTo is the end of the last applied transaction. The agent measures the apply rate by it.
+	// AppliedTo is the log position at the end of the last applied transaction. The agent uses this
+	// position to measure the apply rate.
 	AppliedTo LogPosition `json:"-"`
 
 	// Host, User and TLS are the channel's connection settings.
 	Host string     `json:"host,omitempty"`
 	User string     `json:"user,omitempty"`
 	TLS  ChannelTLS `json:"tls,omitzero"`
-	// Denied, TLSFailed and HostBlocked classify the error of a receiver that is not connected.
+	// Denied, TLSFailed and HostBlocked say why the receiver is not connected: the source denied
+	// the login, TLS failed, or the source has blocked this host.
 	Denied      bool `json:"denied,omitempty"`
 	TLSFailed   bool `json:"tls_failed,omitempty"`
 	HostBlocked bool `json:"host_blocked,omitempty"`
@@ -148,7 +151,7 @@ type SemiSyncFact struct {
 	// acknowledgement although semi-sync is enabled.
 	WeakSetting string `json:"weak,omitempty"`
 	Clients     int    `json:"clients,omitempty"`
-	Waiting     int    `json:"waiting,omitempty"` // sessions waiting for an acknowledgement
+	Waiting     int    `json:"waiting,omitempty"` // number of sessions that wait for an acknowledgement
 	// WaitCount is the number of acknowledgements that a commit waits for; 0 if the server has no
 	// such setting (MariaDB always waits for one).
 	WaitCount int `json:"wait_count,omitempty"`
@@ -157,7 +160,8 @@ type SemiSyncFact struct {
 	Stuck bool `json:"stuck,omitempty"`
 }
 
-// IsEnforced reports whether commits wait for an acknowledgement without any fallback.
+// IsEnforced reports whether every commit waits for a replica's acknowledgement, with no fallback
+// to asynchronous replication.
 func (s SemiSyncFact) IsEnforced() bool { return s.Enabled && s.WeakSetting == "" }
 
 // Transactions returns all transactions that the server has applied or received. For a delayed
@@ -185,11 +189,12 @@ func (s ServerFact) WhyUnfitAsPrimary() string {
 	return ""
 }
 
-// MissingOwnTransactions returns the transactions that originated on this server and that primary
-// has, but that this server has lost. A crashed MariaDB primary truncates the end of its binary
-// log, assuming that no replica received it. A replica silently skips transactions with its own
-// server_id, so it would lack them permanently. It accepts them only if it is a semi-sync replica
-// (MariaDB, MDEV-21117).
+// MissingOwnTransactions returns the transactions in primaryGTIDs that originated on this server
+// but that this server has lost. This happens because a crashed MariaDB primary truncates the end
+// of its binary log, assuming that no replica received that part.
+//
+// An ordinary replica silently skips transactions with its own server_id, so the server would lack
+// them permanently. The server accepts them only as a semi-sync replica (MariaDB, MDEV-21117).
 func (s ServerFact) MissingOwnTransactions(primary gtid.Set) gtid.Set {
 	if s.ID == 0 {
 		return gtid.Set{}
@@ -197,8 +202,8 @@ func (s ServerFact) MissingOwnTransactions(primary gtid.Set) gtid.Set {
 	return primary.Subtract(s.Transactions()).FilterByServerID(s.ID)
 }
 
-// OtherServerUUIDs returns the server_uuid of each node that shares neither its server_id nor its
-// server_uuid with the node self.
+// OtherServerUUIDs returns the server_uuid values of the other nodes. It omits a node that has the
+// same server_id or the same server_uuid as the node self.
 func OtherServerUUIDs(self NodeName, facts map[NodeName]Fact) (uuids []string) {
 	own := facts[self].Server
 	for _, f := range facts {

@@ -11,9 +11,9 @@ import (
 type ServiceFact struct {
 	Ports  []PortState   `json:"ports,omitempty"`
 	Checks []CheckResult `json:"checks,omitempty"`
-	// FlapHold is a failover delay that is set while this node's health checks are flapping. After
-	// a failed check on the active node, the VIP moves to this node only if the failure has lasted
-	// this long.
+	// FlapHold delays a failover to this node while this node's health checks are flapping (failing
+	// and recovering repeatedly). When a check fails on the active node, the VIP moves to this node
+	// only if that failure has lasted for FlapHold.
 	FlapHold time.Duration `json:"flap_hold,omitempty"`
 }
 
@@ -30,22 +30,21 @@ type CheckState string
 const (
 	CheckPending      CheckState = "pending" // the check has no result yet
 	CheckPassing      CheckState = "passing"
-	CheckInconclusive CheckState = "inconclusive" // the last run gave no evidence, for example because Prometheus is down
-	CheckSuspect      CheckState = "suspect"      // the last run failed, but the `fall` threshold is not reached
-	CheckFailing      CheckState = "failing"      // the `fall` threshold was reached, and the `rise` threshold not yet
+	CheckInconclusive CheckState = "inconclusive" // the last run could not tell whether the service works (for example, Prometheus is down)
+	CheckSuspect      CheckState = "suspect"      // the last run failed, but fewer than `fall` runs in a row have failed
+	CheckFailing      CheckState = "failing"      // `fall` runs in a row have failed, and `rise` runs in a row have not passed since
 )
 
 // CheckResult is the state of one health check of a service, with its evidence.
 type CheckResult struct {
 	Name  string     `json:"name"`
 	State CheckState `json:"state"`
-	// Failures is the number of consecutive failed runs. It is 0 for a failing check whose last run
-	// passed.
+	// Failures is the number of consecutive failed runs. It is 0 if the last run passed, even while
+	// State is still CheckFailing.
 	Failures int    `json:"failures,omitempty"`
 	Detail   string `json:"detail,omitempty"`
-	// Intermittent is set while the health check fails often, but never reaches the `fall`
-	// threshold of consecutive failures. This is reported as flapping, but does not delay a
-	// failover.
+	// Intermittent is true while the health check fails often, but never `fall` times in a row.
+	// Baton reports such a check as flapping, but does not delay a failover because of it.
 	Intermittent bool `json:"intermittent,omitempty"`
 	// Period is the longest time between two results of the check.
 	Period time.Duration `json:"period,omitempty"`

@@ -2,14 +2,16 @@ package cluster
 
 import "slices"
 
-// IsAtPrimarySite reports whether n is at the primary's site. It is always false unless
-// RequiresRemoteAck is true. Nodes without a configured site together form one site.
+// IsAtPrimarySite reports whether n is at the primary's site. It always returns false if commits
+// need no acknowledgement from another site (see RequiresRemoteAck). All nodes without a configured
+// site count as one site.
 func (s Settings) IsAtPrimarySite(primary, n NodeName) bool {
 	return s.RequiresRemoteAck() && s.AreAtSameSite(primary, n)
 }
 
-// RequiresRemoteAck reports whether commits need an acknowledgement from another site. That needs
-// lossless mode, AcrossSites, and data nodes at more than one site.
+// RequiresRemoteAck reports whether commits need an acknowledgement from another site. That is the
+// case if the mode is lossless, AcrossSites is set, and the data nodes are at more than one site.
+// Cascading replicas do not count.
 func (s Settings) RequiresRemoteAck() bool {
 	if s.Durability != Lossless || !s.AcrossSites {
 		return false
@@ -18,22 +20,25 @@ func (s Settings) RequiresRemoteAck() bool {
 	return slices.ContainsFunc(data, func(n NodeName) bool { return s.siteOf(n) != s.siteOf(data[0]) })
 }
 
-// IsStrictAcrossSites reports whether commits wait for another site without a time limit
-// (durability.across_sites: strict).
+// IsStrictAcrossSites reports whether commits wait without a time limit for an acknowledgement from
+// another site (durability.across_sites: strict).
 func (s Settings) IsStrictAcrossSites() bool { return s.StrictAcrossSites && s.RequiresRemoteAck() }
 
-// IsAckRestrictedBySite reports whether n may never acknowledge in place of a replica at another site.
+// IsAckRestrictedBySite reports whether n is at the primary's site while durability.across_sites is
+// strict. In that mode, n may never acknowledge commits in place of a replica at another site.
 func (s Settings) IsAckRestrictedBySite(primary, n NodeName) bool {
 	return s.IsStrictAcrossSites() && s.AreAtSameSite(primary, n)
 }
 
-// WaitsOnEmptyAckSet reports whether commits wait while no replica acknowledges.
+// WaitsOnEmptyAckSet reports whether commits on the primary block while no replica is available to
+// acknowledge them.
 func (s Settings) WaitsOnEmptyAckSet() bool {
 	return s.OnEmptyAckSet == EmptyAckSetWait || s.IsStrictAcrossSites()
 }
 
-// DescribeWaitSetting names the setting that makes WaitsOnEmptyAckSet true, and the one that lets
-// commits continue.
+// DescribeWaitSetting returns two phrases for messages. current names the setting that makes
+// commits wait while no replica acknowledges them (see WaitsOnEmptyAckSet). relaxed names the
+// change that would let commits continue.
 func (s Settings) DescribeWaitSetting() (current, relaxed string) {
 	if s.IsStrictAcrossSites() {
 		return "durability.across_sites: strict", "durability.across_sites to true"
@@ -44,8 +49,9 @@ func (s Settings) DescribeWaitSetting() (current, relaxed string) {
 // AreAtSameSite reports whether two nodes are at the same site.
 func (s Settings) AreAtSameSite(a, b NodeName) bool { return s.siteOf(a) == s.siteOf(b) }
 
-// IsAtMajoritySite reports whether the site of n is a majority of the nodes by itself, although
-// another site has a data node on which the cluster could be recovered.
+// IsAtMajoritySite reports whether the site of n alone has a majority of the nodes. It returns
+// false if no other site has a data node, because the cluster then cannot be recovered at another
+// site.
 func (s Settings) IsAtMajoritySite(n NodeName) bool {
 	site := s.siteOf(n)
 	return s.countNodesAt(site) >= s.Majority() &&
@@ -66,12 +72,16 @@ func (s Settings) siteOf(n NodeName) string {
 	return node.Site
 }
 
-// SelectAckSet chooses the replicas that should acknowledge the primary's commits, among those that
-// are able to. A server counts acknowledgements from any replica. So if a commit needs k
-// acknowledgements, the set has at most k-1 replicas from the primary's site, which ensures that
-// every confirmed commit has reached another site. If no replica at another site is able, all able
-// replicas are returned, because a commit on two servers of one site is safer than on one. That
-// exception does not apply with IsStrictAcrossSites.
+// SelectAckSet chooses, from the eligible replicas, those that should acknowledge the primary's
+// commits.
+//
+// A server counts acknowledgements from any replica, regardless of its site. So if a commit needs k
+// acknowledgements, the result has at most k-1 replicas from the primary's site. Every confirmed
+// commit has then reached another site.
+//
+// If no eligible replica is at another site, all eligible replicas are returned, because a commit
+// on two servers of one site is safer than on one server. That exception does not apply if
+// IsStrictAcrossSites is true.
 func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
 	near := func(n NodeName) bool { return s.IsAtPrimarySite(primary, n) }
 	if !s.IsStrictAcrossSites() && !slices.ContainsFunc(able, func(n NodeName) bool { return !near(n) }) {
@@ -87,8 +97,9 @@ func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
 	})
 }
 
-// ForbiddenAckMembers returns the members at the primary's site that must leave the ack set, because
-// IsStrictAcrossSites does not allow them. Such members exist only after the setting has changed.
+// ForbiddenAckMembers returns the ack set members at the primary's site that must leave the ack
+// set, because durability.across_sites: strict does not allow them. Such members exist only after
+// that setting has changed.
 func (s Settings) ForbiddenAckMembers(q AckQuorum) []NodeName {
 	if !s.IsStrictAcrossSites() {
 		return nil
@@ -97,8 +108,8 @@ func (s Settings) ForbiddenAckMembers(q AckQuorum) []NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(allowed, m) })
 }
 
-// MustKeepLastAckMembers reports whether the ack set must not become empty, because commits wait for
-// whichever of its members returns first.
+// MustKeepLastAckMembers reports whether the last members must stay in the ack set even if they
+// stop acknowledging commits. Commits then wait until any one of these members returns.
 func (s Settings) MustKeepLastAckMembers(q AckQuorum) bool {
 	forbidden := len(s.ForbiddenAckMembers(q))
 	return s.WaitsOnEmptyAckSet() && (forbidden == 0 || forbidden < len(q.Members))

@@ -5,12 +5,13 @@ import (
 	"strings"
 )
 
-// Terminology adapts Baton's messages to a kind of cluster. Messages are written for a database, and the
-// zero value leaves them unchanged.
+// Terminology adapts the words in Baton's messages to the kind of cluster: a database, or a service
+// such as a proxy. Messages are written for a database, and the zero value leaves them unchanged.
 type Terminology struct{ service bool }
 
-// serviceTerminology maps database words, such as "replica", to the words for a service, such as
-// "standby node". The first match wins, so longer phrases come before their prefixes.
+// serviceTerminology maps database terms, such as "replica", to the terms for a service, such as
+// "standby node". The first match wins, so a longer phrase must come before a shorter phrase with
+// the same beginning.
 func serviceTerminology() [][2]string {
 	return [][2]string{
 		{"a primary", "an active node"},
@@ -34,10 +35,12 @@ func TerminologyFor(service bool) Terminology { return Terminology{service} }
 // Terminology returns the wording, database or service, for messages about this cluster.
 func (s Settings) Terminology() Terminology { return TerminologyFor(s.Service) }
 
-// PrimaryRoleName returns the word that messages use for the role of the node that serves clients.
+// PrimaryRoleName returns the role name of the node that serves clients: "primary" for a database
+// and "active" for a service.
 func (t Terminology) PrimaryRoleName() string { return t.SelectMessage("primary", "active") }
 
-// ReplicaRoleName returns the word that messages use for the role of a node that can take over.
+// ReplicaRoleName returns the role name of a node that can take over: "replica" for a database and
+// "standby" for a service.
 func (t Terminology) ReplicaRoleName() string { return t.SelectMessage("replica", "standby") }
 
 // SelectMessage returns the database or the service variant of a message. It is for the few
@@ -55,9 +58,9 @@ func (t Terminology) Sprintf(format string, args ...any) string {
 	return fmt.Sprintf(t.Text(format), args...)
 }
 
-// Text returns a message with the wording for this kind of cluster. The message must not contain
-// user input. Only whole words are replaced, so reason codes, configuration keys, flags and paths
-// stay unchanged.
+// Text returns the message with its database terms replaced by service terms if the cluster is a
+// service. The message must not contain user input. Only whole words are replaced, so reason codes,
+// configuration keys, flags and paths stay unchanged.
 func (t Terminology) Text(message string) string {
 	if !t.service {
 		return message

@@ -1,10 +1,10 @@
 package cluster
 
-// ChannelTLS holds the TLS options of a replication channel. The zero value is plain text.
-// Paths are those of the replica's host.
+// ChannelTLS holds the TLS options of a replication channel. The zero value means no encryption.
+// The file paths refer to the replica's host.
 type ChannelTLS struct {
 	Enabled bool   `json:"enabled,omitempty"`
-	Verify  bool   `json:"verify,omitempty"` // the source's certificate must name the host
+	Verify  bool   `json:"verify,omitempty"` // the source's certificate must contain the host name that the replica connects to
 	CA      string `json:"ca,omitempty"`
 	CAPath  string `json:"ca_path,omitempty"`
 	Cert    string `json:"cert,omitempty"`
@@ -31,11 +31,12 @@ func (s TLSSupport) AcceptsTLS() bool { return s == TLSUnverified || s == TLSUsa
 
 // ConnectionFact is the state of a node's replication connection settings.
 type ConnectionFact struct {
-	// BaselineTLS holds the TLS options of the node's most recent channel. They are kept when a
-	// promotion or a reclone removes the channel.
+	// BaselineTLS holds the TLS options of the node's most recent replication channel. The options
+	// are kept when a promotion or a reclone removes the channel.
 	BaselineTLS ChannelTLS `json:"found,omitzero"`
-	// Encrypted reports that the channel was connected to a source that offered TLS. MariaDB
-	// uses plain text without an error if the source offers none and Verify is off.
+	// Encrypted is true if the replication channel has connected to a source that offered TLS.
+	// Enabled TLS options alone do not prove encryption: if the source offers no TLS and Verify is
+	// off, MariaDB silently uses plain text.
 	Encrypted bool `json:"encrypted,omitempty"`
 
 	Support TLSSupport `json:"support,omitempty"`
@@ -51,7 +52,7 @@ type ConnectionFact struct {
 	// Problem describes what is wrong with replication TLS. It is reported as the condition
 	// ReplicationTLS.
 	Problem string `json:"problem,omitempty"`
-	// UnfitReason explains why encrypted channels could not connect if this server were the
-	// primary.
+	// UnfitReason explains why replicas that use TLS could not connect to this server if it were
+	// the primary.
 	UnfitReason string `json:"unfit,omitempty"`
 }

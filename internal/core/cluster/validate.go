@@ -9,8 +9,8 @@ import (
 // corrupt, and incrementing it could overflow.
 const maxEpoch = Epoch(1) << 62
 
-// validate rejects a cluster record that no decision could have produced. A node that acted on such
-// a record could fence a healthy primary.
+// validate rejects a cluster record that Baton could not have written. A node that acted on such a
+// corrupt record could fence a healthy primary.
 func (r Record) validate() error {
 	named := r.Primary != ""
 	switch r.Phase {

@@ -13,7 +13,8 @@ type View struct {
 	unknownFields map[string]json.RawMessage
 }
 
-// HealthState is the state of one health check of one node, as evaluated by an observer.
+// HealthState is the state of one health check that one node (the observer) runs against another
+// node.
 type HealthState string
 
 // The states of a health check.
