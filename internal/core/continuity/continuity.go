@@ -1,10 +1,11 @@
-// Package continuity detects changes of a server's GTID history outside replication: RESET
-// MASTER, RESET BINARY LOGS AND GTIDS, and a position set by a restored dump.
+// Package continuity detects changes of a server's GTID history that replication did not cause:
+// RESET MASTER, RESET BINARY LOGS AND GTIDS, and a GTID position set by restoring a dump.
 //
-// It compares each sample of one server with the previous one. GTID sets alone are not enough,
-// because a server that was reset numbers its transactions from 1 again and may pass its old
-// position before the next sample. So the oldest binary log file is compared, too: a purge
-// replaces it with a later file, and a reset with one whose number is not greater.
+// The package compares each sample of a server's GTID state with the previous sample. Comparing
+// GTID sets is not enough. A server that was reset numbers its transactions from 1 again, and may
+// pass its old position before the next sample. So the package also compares the oldest binary log
+// file. After a purge, the oldest file has a higher number than before. After a reset, the oldest
+// file is new but its number is not higher.
 package continuity
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// LogFile describes a binary log file. The zero value is a file that could not be read.
+// LogFile describes a binary log file. The zero value means that the file could not be read.
 type LogFile struct {
 	Number  uint64   `json:"number"`
 	Created uint32   `json:"created"`         // timestamp of the file's first event
@@ -30,14 +31,15 @@ type Sample struct {
 	HasChannel  bool   `json:"has_channel,omitempty"` // any replication channel is configured
 	Applying    bool   `json:"applying,omitempty"`    // the replication applier is running
 
-	Logged gtid.Set `json:"logged,omitzero"` // gtid_executed, or gtid_binlog_state
-	Base   gtid.Set `json:"base,omitzero"`   // gtid_purged or gtid_slave_pos, which restoring a dump sets
+	Logged gtid.Set `json:"logged,omitzero"` // Logged is gtid_executed on MySQL and gtid_binlog_state on MariaDB
+	Base   gtid.Set `json:"base,omitzero"`   // Base is gtid_purged (MySQL) or gtid_slave_pos (MariaDB); restoring a dump sets it
 	Oldest LogFile  `json:"oldest,omitzero"`
 }
 
 func (s Sample) isMySQL() bool { return s.UUID != "" }
 
-// State tracks the GTID history of one server. It is stored across restarts of the agent.
+// State tracks the GTID history of one server. The agent saves the state so that it survives agent
+// restarts.
 type State struct {
 	Last Sample `json:"last,omitzero"`
 	// Change is the detected change of the GTID history. It stays set until the cluster record
@@ -47,8 +49,8 @@ type State struct {
 	// in its binary log. This happens after a binary log reset or after the variable was set
 	// manually. No replica can receive these transactions.
 	StrayPosition gtid.Set `json:"stray,omitzero"`
-	// Discarded holds the transactions that a MariaDB replica had logged before a harmless RESET
-	// MASTER.
+	// Discarded holds the transactions that RESET MASTER removed from a MariaDB replica's binary
+	// log. That reset was harmless, because the replica kept its replication position.
 	Discarded gtid.Set `json:"discarded,omitzero"`
 }
 
@@ -56,8 +58,8 @@ type State struct {
 // log.
 func (s State) PurgedGTIDs() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
 
-// WithSample returns the state after a new sample. If the sample shows a history change, the change gets
-// the given id.
+// WithSample returns the state updated with a new sample. If the sample shows a change of the GTID
+// history, that change gets the ID changeID.
 func (s State) WithSample(now Sample, id string) State {
 	last := s.Last
 	if last.DataDirID != "" && now.DataDirID != "" && last.DataDirID != now.DataDirID {
@@ -104,7 +106,8 @@ func describeGTIDHistoryChange(last, now Sample) string {
 		return fmt.Sprintf("the binary log was reset (%s) after %s", statement, last.Logged)
 	}
 	if now.isMySQL() && last.Writable && last.Incarnation == now.Incarnation && !last.HasChannel && !now.HasChannel {
-		// The server's own transactions may have been written and purged since the last sample.
+		// Ignore the server's own transactions, which may have been written and purged since the
+		// last sample.
 		added := now.Base.Subtract(last.Logged)
 		if added = added.Subtract(added.FilterByServerUUID(now.UUID)); !added.IsZero() {
 			return fmt.Sprintf("gtid_purged was set, as by a restored dump: %s is in no binary log", added)
@@ -118,14 +121,14 @@ func wasBinlogReset(last, now Sample) bool {
 	known := last.Oldest.Number != 0 && now.Oldest.Number != 0
 	replaced := wasOldestBinlogReplaced(last, now)
 	if replaced && now.Oldest.Before.Contains(last.Logged) {
-		return false // the new log continues the old one, as after a purge
+		return false // the new binary log continues the old one, as after a purge
 	}
 	if last.Incarnation != now.Incarnation {
 		if now.isMySQL() && now.Base.Contains(last.Logged) {
 			return false // the logs were removed or renamed, and mysql.gtid_executed has kept the history
 		}
-		// After a restart, a shorter binary log does not prove a reset: crash recovery may truncate
-		// it, and a replica may have been restored in place.
+		// After a restart, a shorter binary log does not prove a reset. Crash recovery may have
+		// truncated the log, or a replica may have been restored into its existing data directory.
 		return replaced && last.Writable && last.DataDirID != "" && last.DataDirID == now.DataDirID
 	}
 
@@ -154,7 +157,7 @@ func wasPositionSetByOperator(last, now Sample, reset bool) bool {
 		return false
 	}
 	if !now.isMySQL() {
-		return !last.Applying && !now.Applying // a running applier also changes gtid_slave_pos
+		return !last.Applying && !now.Applying // a running applier changes gtid_slave_pos too, so the applier must have been stopped
 	}
-	return reset || !last.Logged.Contains(now.Base) // a purge advances gtid_purged, too
+	return reset || !last.Logged.Contains(now.Base) // a purge changes gtid_purged too, but adds only transactions that were already logged
 }
