@@ -1,8 +1,9 @@
 // Package convergence estimates how long clients and network devices keep using a host that is no
 // longer the primary. The estimates are based on settings read from the nodes' hosts.
 //
-// It reads nothing itself; package hostnet and the agent do that. A value that could not be read is
-// reported as unknown, and a typical value is never presented as a measured one.
+// The package does not read the settings itself; package hostnet and the agent do that. A value
+// that could not be read is reported as unknown. A typical value is never presented as if it had
+// been measured.
 package convergence
 
 import (
@@ -25,7 +26,7 @@ type Host struct {
 	Conntrack         Sysctls            `json:"conntrack,omitempty"`
 	ServerLimits      *ServerLimits      `json:"server,omitempty"`  // nil on a witness node, or if the server did not respond
 	ClientConnections *ClientConnections `json:"clients,omitempty"` // nil on a witness node, or if the connections could not be listed
-	EndpointLatency   []EndpointLatency  `json:"calls,omitempty"`   // call durations of each endpoint that the host manages
+	EndpointLatency   []EndpointLatency  `json:"calls,omitempty"`   // how long the calls to each endpoint that the host manages have taken
 	// Missing lists what could not be read, with the reasons.
 	Missing []string `json:"missing,omitempty"`
 }
@@ -40,16 +41,17 @@ type AddressPath struct {
 	// Interface is the interface that has the VIP, or through which the host would reach it.
 	Interface string `json:"interface,omitempty"`
 	IsLocal   bool   `json:"here,omitempty"` // the VIP is bound on this host
-	// Loopback is true if the VIP is bound on lo. Interface is then the interface of the node's own
-	// address, on which neighbours would send ARP requests.
+	// Loopback is true if the VIP is bound on the loopback interface lo. Interface is then the
+	// interface that has the node's own address, where ARP requests from neighbours would arrive.
 	Loopback bool `json:"loopback,omitempty"`
-	// Gateway is the next hop to the VIP. It is unset if the host is a direct neighbour.
+	// Gateway is the next hop to the VIP. It is unset if the host reaches the VIP without a router.
 	Gateway netip.Addr `json:"gateway,omitzero"`
 	// Entry is the state of the VIP's entry in the neighbour table, or empty if there is no entry.
 	Entry string `json:"entry,omitempty"`
 	MAC   string `json:"mac,omitempty"`
-	// Sysctls are the effective settings of the interface for the VIP's address family, combined
-	// with conf/all as the kernel does.
+	// Sysctls are the interface's effective kernel settings for the VIP's address family. The
+	// interface's own values are combined with those in conf/all, by the same rules as in the
+	// kernel.
 	Sysctls Sysctls `json:"settings,omitempty"`
 	// ReadError explains why the path could not be determined.
 	ReadError string `json:"why,omitempty"`
@@ -63,8 +65,8 @@ func (p AddressPath) IsOnLink() bool {
 
 // ServerLimits holds a database server's connection settings.
 type ServerLimits struct {
-	// The connection timeouts in seconds, and back_log. A field is nil if the server has no such
-	// setting.
+	// These fields hold the server's connection timeouts in seconds, and its back_log. A field is
+	// nil if the server has no such setting.
 	Wait        *int64 `json:"wait_timeout_s,omitempty"`
 	Interactive *int64 `json:"interactive_timeout_s,omitempty"`
 	NetRead     *int64 `json:"net_read_timeout_s,omitempty"`
@@ -83,8 +85,9 @@ type ServerLimits struct {
 type ClientConnections struct {
 	Connections int `json:"connections"`
 	// WithKeepalive counts the connections with a running keepalive timer. WithOtherTimer counts
-	// those on which another timer hides the keepalive state. WithoutTimer counts those with no
-	// timer, on which the server cannot detect a failed client.
+	// the connections with another running TCP timer, which hides whether keepalive is on.
+	// WithoutTimer counts the connections with no timer, on which the server cannot detect a failed
+	// client.
 	WithKeepalive  int `json:"kept"`
 	WithOtherTimer int `json:"busy"`
 	WithoutTimer   int `json:"unwatched"`
@@ -102,12 +105,14 @@ type KeepaliveStats struct {
 	// among them whose client sent a keepalive probe.
 	Idle   int `json:"idle"`
 	Probed int `json:"probed"`
-	// IntervalMillis is the longest observed time between two probes, in milliseconds, at the
-	// resolution of the samples. It is 0 if no connection was probed twice.
+	// IntervalMillis is the longest observed time between two keepalive probes on one connection,
+	// in milliseconds. It is only as precise as the sampling interval. It is 0 if no connection was
+	// probed twice.
 	IntervalMillis int64 `json:"every_ms,omitempty"`
 }
 
-// EndpointLatency holds the durations of one endpoint's calls since the agent started.
+// EndpointLatency holds the durations of the agent's calls to one endpoint, such as a proxy or a
+// DNS service, since the agent started.
 type EndpointLatency struct {
 	Endpoint string       `json:"endpoint"`
 	Kind     string       `json:"kind"`
@@ -118,16 +123,17 @@ type EndpointLatency struct {
 // Distribution summarizes the durations of many calls.
 type Distribution struct {
 	Count  int64 `json:"count"`
-	Failed int64 `json:"failed,omitempty"` // failed calls, which are included in the other figures
+	Failed int64 `json:"failed,omitempty"` // number of failed calls; the other fields include these calls
 	Median int64 `json:"median_us"`        // median duration in microseconds, accurate to 10 %
 	Worst  int64 `json:"worst_us"`
 	Sum    int64 `json:"sum_us"`
 }
 
-// StaleARPEntryDuration returns how long a Linux host keeps sending to an outdated neighbour table
-// entry if it receives no announcement. The entry stays valid for 0.5 to 1.5 times
-// base_reachable_time. The host then waits for delay_first_probe_time and sends ucast_solicit
-// probes, one every retrans_time, before it broadcasts. See RFC 4861, sections 6.3.2 and 7.3.3.
+// StaleARPEntryDuration returns how long a Linux host keeps sending to an outdated MAC address in
+// its neighbour table, if it receives no announcement (gratuitous ARP) of the new address. The
+// entry stays valid for 0.5 to 1.5 times base_reachable_time. The host then waits for
+// delay_first_probe_time, and sends as many unicast probes as ucast_solicit specifies, one every
+// retrans_time. Only then does it broadcast. See RFC 4861, sections 6.3.2 and 7.3.3.
 func StaleARPEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
 	base, ok1 := s["base_reachable_time_ms"]
 	first, ok2 := s["delay_first_probe_time"]
@@ -151,8 +157,8 @@ func AcceptsGratuitousARP(s Sysctls, v6 bool) (heeds, known bool) {
 	return drops == 0, known
 }
 
-// KeepaliveTimeout returns the time after which the kernel closes an idle connection with
-// SO_KEEPALIVE whose peer has failed.
+// KeepaliveTimeout returns how long the kernel takes to close an idle connection whose peer has
+// failed, if the socket has SO_KEEPALIVE set.
 func KeepaliveTimeout(s Sysctls) (time.Duration, bool) {
 	idle, ok1 := s["tcp_keepalive_time"]
 	apart, ok2 := s["tcp_keepalive_intvl"]

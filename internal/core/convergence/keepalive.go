@@ -18,12 +18,13 @@ type ConnCounters struct {
 }
 
 // KeepaliveDetector detects which clients send TCP keepalive probes, from periodic samples of their
-// connections' counters. A probe carries no data and acknowledges nothing new, so the kernel counts
-// the segment without accepting an acknowledgement. The response to the server's own probe is
-// accepted as an acknowledgement, which distinguishes the two.
+// connections' counters. A client's probe carries no data and acknowledges nothing new. So the
+// kernel counts a received segment but accepts no acknowledgement. In contrast, the kernel accepts
+// a client's response to the server's own probe as an acknowledgement. The detector uses this
+// difference to tell probes from responses.
 //
-// The zero value is ready to use. It tracks at most maxTrackedConns connections and ignores the
-// rest.
+// The zero value is ready to use. The detector tracks at most maxTrackedConns connections and
+// ignores the rest.
 type KeepaliveDetector struct {
 	firstSampleAt, lastSampleAt cluster.Instant
 	conns                       map[netip.AddrPort]trackedConn
@@ -61,12 +62,14 @@ func (p *KeepaliveDetector) Observe(now cluster.Instant, all []ConnCounters) {
 	p.conns, p.lastSampleAt = next, now
 }
 
-// classifyTraffic classifies the traffic on one connection since the previous sample.
+// classifyTraffic determines whether one connection carried data, was idle, or received a keepalive
+// probe since the previous sample. It updates the statistics and returns the connection's new
+// state.
 func (p *KeepaliveDetector) classifyTraffic(before trackedConn, c ConnCounters, now cluster.Instant) trackedConn {
 	h := before
 	h.ConnCounters = c
 	if c.DataIn != before.DataIn || c.DataOut != before.DataOut || c.SegmentsIn < before.SegmentsIn {
-		h.probedAt = 0 // the connection was used, or a new one reuses the port
+		h.probedAt = 0 // the connection carried data, or a new connection reuses the client's port
 		return h
 	}
 	if !h.countedAsIdle {

@@ -29,7 +29,7 @@ func ExplainHostSettings(h Host) []Note {
 			family = "ipv6"
 		}
 		if p.Interface == "" || seen[family+p.Interface] {
-			continue // another VIP has already covered this interface
+			continue // the interface is unknown, or its notes were already added for another VIP
 		}
 		seen[family+p.Interface] = true
 		for _, name := range slices.Sorted(maps.Keys(p.Sysctls)) {
@@ -79,9 +79,9 @@ func NeighbourSysctlNames() []string {
 		"retrans_time_ms", "ucast_solicit"}
 }
 
-// explainInterfaceSetting describes the effect of a network interface setting. A setting can affect
-// the host as the owner of a VIP or as a neighbour of the owner. Every data node has both roles at
-// different times.
+// explainInterfaceSetting describes the effect of a network interface's kernel setting. A setting
+// can matter while the host has a VIP, or while the host is a neighbour of the host that has the
+// VIP. Every data node is in both situations at different times.
 func explainInterfaceSetting(p AddressPath, name string, v int64) (effect, fix string) {
 	switch name {
 	case "arp_accept":

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// maxWaitTimeoutSeconds is the highest recommended wait_timeout. An abandoned connection occupies a
-// slot and, within a transaction, holds locks.
+// maxWaitTimeoutSeconds is the highest recommended wait_timeout. Until that timeout, an abandoned
+// connection occupies a connection slot, and holds the locks of any open transaction.
 const maxWaitTimeoutSeconds = 28800
 
 // explainServerLimits describes how a server's connection settings affect a change of primary.
