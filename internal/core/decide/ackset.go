@@ -11,13 +11,14 @@ import (
 )
 
 // maxJoinLag is the maximum number of transactions that a replica may lack when it enters the ack
-// set. Safety does not depend on it: a lagging member only makes the catch-up after an election
-// longer.
+// set (the replicas that acknowledge commits). Safety does not depend on this limit. A lagging
+// member only makes the catch-up after an election longer.
 const maxJoinLag = 1000
 
-// updateAckSet maintains the ack set, the replicas whose acknowledgements count. Only the primary's
-// node changes the set, because only its firewall gate can block replication to a replica. Safety
-// depends on the order of the steps; see docs/dev/design.md, "The ack set".
+// updateAckSet adds replicas to the ack set and removes replicas from it. The ack set contains the
+// replicas whose semi-sync acknowledgements count. Only the primary's agent changes the set,
+// because only the primary's firewall rules can block replication to a replica. Safety depends on
+// the order of the steps; see docs/dev/design.md, "The ack set".
 func updateAckSet(w World, now cluster.Instant) Outcome {
 	r := w.Record
 	q := r.CurrentAckQuorum()
@@ -33,8 +34,8 @@ func updateAckSet(w World, now cluster.Instant) Outcome {
 	return growAckSet(w, q, now)
 }
 
-// withCurrentBootIDs returns a copy of the given boot IDs, updated with the current boot ID of each
-// ack set member's host where it is known.
+// withCurrentBootIDs returns a copy of the map before, updated with the current boot ID of each
+// given member's host. A member whose boot ID is unknown is left unchanged.
 func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ...cluster.NodeName) map[cluster.NodeName]string {
 	known := maps.Clone(before)
 	for _, m := range members {
@@ -66,14 +67,15 @@ func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outco
 	return Outcome{}
 }
 
-// shrinkAckSet removes the ack set members whose replication the firewall gate blocks, once the
-// remaining members have every transaction that was acknowledged before the block.
+// shrinkAckSet removes the ack set members whose replication the primary's firewall rules block. It
+// removes them only when the remaining members have every transaction that was acknowledged before
+// the blocking began.
 func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	own := w.fact(w.Self)
 	cut := slices.DeleteFunc(slices.Clone(q.Members),
 		func(m cluster.NodeName) bool { return !slices.Contains(own.CutReplicas, m) })
 	if len(cut) == 0 || own.CutPosition.IsZero() {
-		return Outcome{} // the GTID position at the replication block is unknown; package reconcile repeats the block
+		return Outcome{} // nothing to remove yet; if CutPosition is unknown, package reconcile repeats the block
 	}
 	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
 	if len(rest) == 0 && w.Settings.MustKeepLastAckMembers(q) {
@@ -103,20 +105,25 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft, detail)
 }
 
-// growAckSet adds a replica that has caught up to the ack set.
+// growAckSet adds a replica to the ack set (the replicas whose acknowledgements count) once the
+// replica has caught up.
 //
-// If the set has members, the replica is added to the cluster record first and starts to
-// acknowledge afterwards, because the record must name every replica whose acknowledgements the
-// server counts. If the set is empty, no election relies on acknowledgements. The replica then
-// starts to acknowledge first (Record.Joining), and enters the set once it has everything that was
-// committed before commits began to wait for it. If the set has fewer than k members, the replica's
-// election promise alone would satisfy an election, so it must have everything too. A joining
-// replica that is dropped may still acknowledge, so its replication is blocked first.
+// If the set has members, the replica is first added to the cluster record, and starts to
+// acknowledge afterwards. The reason is that the record must name every replica whose
+// acknowledgements the server counts. If the set has fewer members than a commit needs
+// acknowledgements (k), the new replica's vote alone would satisfy an election. So that replica
+// must first have all earlier transactions.
+//
+// If the set is empty, no election relies on acknowledgements. The replica then first starts to
+// acknowledge (Record.Joining). It enters the set once it has everything that was committed before
+// commits began to wait for it. If Baton gives up on a joining replica, that replica may still
+// acknowledge, so Baton first blocks its replication.
 //
 // Replicas at the primary's site are considered last, and are usually not added (see
-// isAllowedInAckSetBySite). A replica that must acknowledge in order to replicate is added regardless, until
-// it has recovered its own lost transactions (see RemoteSiteAckState.RemovableLocalAckMembers).
-// With durability.across_sites: strict, it recovers them from another replica instead.
+// isAllowedInAckSetBySite). The exception is a replica that can get its own lost transactions back
+// only as a semi-sync replica. It is a member until it has those transactions (see
+// RemoteSiteAckState.RemovableLocalAckMembers). With durability.across_sites: strict, that replica
+// gets them from another replica instead.
 func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	own := w.fact(w.Self)
 	if j := w.Record.Joining; j != "" {
@@ -148,7 +155,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			return addAckMember(w, q, n)
 		}
 		if len(q.Members) == 0 && w.Settings.WaitsOnEmptyAckSet() && w.mustRecoverOwnTransactions(n, now) {
-			return startAddingToAckSet(w, n) // commits are blocked, and this replica can recover only as a semi-sync replica
+			return startAddingToAckSet(w, n) // commits are blocked, and only semi-sync lets this replica get its lost transactions
 		}
 		if !w.isHealthyReplica(n, now) || w.Settings.IsCascading(n) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
 			continue
@@ -182,7 +189,7 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 	next.Joining = ""
 	next.Quorums = slices.Clone(w.Record.Quorums)
 	if len(q.Members) == 0 {
-		q.K = w.Settings.Acks // the epoch may have started in asynchronous mode
+		q.K = w.Settings.Acks // K is 0 if the epoch started in asynchronous mode
 	}
 	q.Members = append(slices.Clone(q.Members), n)
 	slices.Sort(q.Members)
@@ -192,10 +199,11 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 		fmt.Sprintf("%s joined the ack set", n))
 }
 
-// isHealthyReplica reports whether n replicates from the current primary, directly or as a cascading
-// replica, and an election could rely on it. A node in observe mode does not qualify, because it would neither vote nor promote its
-// server. A delayed replica does not qualify, because an election would have to wait for its
-// acknowledged transactions. For a service, it is enough that the service runs on n.
+// isHealthyReplica reports whether n replicates from the current primary, directly or as a
+// cascading replica, and whether an election could rely on n. A node in observe mode does not
+// qualify, because it would neither vote nor promote its server. A delayed replica does not
+// qualify, because an election would have to wait until it has applied the transactions that it
+// acknowledged. In a service cluster, it is enough that the service runs on n.
 func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 	if w.Settings.Service {
 		return w.isAlive(n, now) && !w.isObserveOnly(n)
@@ -208,8 +216,8 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 }
 
 // mustRecoverOwnTransactions reports whether n is ready to replicate but has lost transactions that
-// originated on it. It can receive them only as a semi-sync replica (see
-// cluster.ServerFact.MissingOwnTransactions).
+// originated on its own server. The server can receive those transactions again only as a semi-sync
+// replica (see cluster.ServerFact.MissingOwnTransactions).
 func (w World) mustRecoverOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
 	lost := f.Server.MissingOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
@@ -219,20 +227,22 @@ func (w World) mustRecoverOwnTransactions(n cluster.NodeName, now cluster.Instan
 		!(rep.Source == w.Record.Primary && rep.Started)
 }
 
-// joinStallTimeout is how long commits may stall for a replica that is still joining the ack set.
+// joinStallTimeout is how long commits may wait for the acknowledgement of a replica that is still
+// joining the ack set.
 const joinStallTimeout = 500 * time.Millisecond
 
-// TrackMissingAcks returns, for each ack set member that does not acknowledge, the time when it
-// stopped. before is the result of the previous call, which the agent keeps. Package reconcile
-// blocks replication to members that exceed the timeout. A joining replica counts as not
-// acknowledging whenever commits stall, regardless of what it reports, because dropping it loses
-// nothing. A member whose server is known to be down times out immediately if commits would wait
-// for it.
+// TrackMissingAcks returns the time at which each ack set member stopped acknowledging commits. It
+// omits members that still acknowledge. previous is the result of the last call, which the agent
+// keeps. Package reconcile blocks replication to members that exceed the timeout.
 //
-// A server that refuses its agent's login is assumed to keep its last configuration. If it is the
-// primary's server, no member is blocked, because the primary's GTID position could not be read
-// afterwards. If it is a member's server, that member times out only while other members
-// acknowledge.
+// A replica that is still joining the set counts as not acknowledging whenever commits stall,
+// whatever it reports, because dropping that replica loses nothing. A member whose server is known
+// to be down times out immediately if commits would wait for it.
+//
+// A server that refuses its agent's login is assumed to keep its last configuration. If the
+// primary's server refuses the login, no member is blocked, because the primary's GTID position
+// could not be read afterwards. If a member's server refuses the login, that member times out only
+// while other members acknowledge.
 func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
 	missing := make(map[cluster.NodeName]cluster.Instant)
@@ -282,18 +292,19 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	return missing
 }
 
-// isReplicationStalled reports whether commits wait although replica m is connected, and m receives
-// nothing, not even a replication heartbeat. The primary then responds, but neither sends events
-// nor searches its binary log.
+// isReplicationStalled reports whether commits on the primary are stuck while the connected replica
+// m receives nothing, not even a replication heartbeat. In that state the primary responds but
+// sends no events. The result is false while the primary searches its binary log for a replica's
+// position.
 func (w World) isReplicationStalled(m cluster.NodeName) bool {
 	own := w.fact(w.Self).Server
 	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
 }
 
 // isPreparingToChangeSource reports whether replica m is making progress in a long transaction that
-// it must finish or roll back before it can replicate from this primary. If durability.alone allows
-// commits without any replica, the result is true only if m is not expected to need longer than
-// timing.handoff.
+// it must finish or roll back before it can replicate from this primary. The result is false if the
+// transaction is expected to need longer than timing.handoff, unless the settings require commits
+// to wait for a replica (durability.alone).
 func (w World) isPreparingToChangeSource(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)
 	rep := f.Server.Replica

@@ -33,8 +33,8 @@ func (w World) PromotionBacklog() (PromotionBacklog, bool) {
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }
 
-// isCandidateFetching reports whether the candidate has yet to receive transactions from another
-// replica.
+// isCandidateFetching reports whether the node that is being promoted still has to receive required
+// transactions from another replica.
 func (w World) isCandidateFetching() bool {
 	return w.Record.Source != "" && !w.fact(w.Record.Primary).Server.Transactions().Contains(w.Record.Required)
 }

@@ -8,10 +8,10 @@ import (
 )
 
 // bootstrap decides the first cluster record. It waits until every node's agent has reported,
-// because a missing node could be the one that clients write to. A single writable server is
-// adopted as primary. If no server is writable, an election chooses the server that the others
-// replicate from, or else the one that has all transactions. A node configured with never: true is
-// adopted only if it is already writable.
+// because a missing node could be the one that clients write to. If exactly one server is writable,
+// that server is adopted as primary. If no server is writable, an election chooses the server that
+// the others replicate from, or else the server that has all transactions. A node configured with
+// never: true (never promote) becomes the first primary only if it is already writable.
 func bootstrap(w World, now cluster.Instant) Outcome {
 	if w.Settings.Service {
 		return bootstrapService(w, now)
@@ -61,7 +61,8 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	}
 	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w),
 		Phase: cluster.PhaseElecting, ForcedEpoch: initialForcedEpoch(w),
-		// There is no earlier ack set, so every data node must vote in the election.
+		// No record says which replicas acknowledged earlier commits, so every data node must vote
+		// in the election.
 		Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
 	if len(sources) == 1 && w.replicationSourceOf(sources[0]) == "" {
 		if n, _ := w.Settings.Node(sources[0]); !n.NeverPromote {
@@ -74,10 +75,10 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	return replaceRecord(first, cluster.Bootstrapped, "no server is writable, so an election compares their positions")
 }
 
-// replicationSourceOf returns the node that n replicates from. If n's server knows its source by a
-// host name or by an address on another network, the source is identified by its server_id. An
-// external server may have the same server_id, because 1 is the default. So the node must also have
-// every transaction that n has.
+// replicationSourceOf returns the node that n replicates from. The server of n may name its source
+// by a host name or by an address on another network. The source is then identified by its
+// server_id. But a server outside the cluster may have the same server_id, because 1 is the
+// default. So a node counts as the source only if it also has every transaction that n has.
 func (w World) replicationSourceOf(n cluster.NodeName) cluster.NodeName {
 	own := w.fact(n).Server
 	if own.Replica.Source != "" || own.Replica.SourceID == 0 {
@@ -95,9 +96,10 @@ func (w World) replicationSourceOf(n cluster.NodeName) cluster.NodeName {
 	return known[0]
 }
 
-// firstEpoch returns 1, unless the nodes remember epochs from a previous store. It then returns an
-// epoch above all of them. Otherwise agents would refuse the cluster record as stale, and servers
-// would treat the new epoch marker as an older one.
+// firstEpoch returns the epoch for the first cluster record. That is 1, unless the nodes remember
+// epochs from a previous store. The result is then higher than all those epochs. With a lower
+// epoch, agents would refuse the cluster record as stale, and servers would treat the new epoch
+// marker (the primary's first transaction) as an older marker.
 func firstEpoch(w World) cluster.Epoch {
 	newest := cluster.Epoch(0)
 	for _, n := range w.Settings.Nodes {
@@ -107,8 +109,9 @@ func firstEpoch(w World) cluster.Epoch {
 	return newest + 1
 }
 
-// initialForcedEpoch returns the initial Record.ForcedEpoch. For a re-created store this is its
-// first epoch, because it is unknown whether an earlier election was forced.
+// initialForcedEpoch returns Record.ForcedEpoch for the first cluster record. That is 0 for a new
+// cluster. If the store was re-created, it is the record's own epoch, because an earlier election
+// may have been forced.
 func initialForcedEpoch(w World) cluster.Epoch {
 	if first := firstEpoch(w); first > 1 {
 		return first
@@ -116,9 +119,10 @@ func initialForcedEpoch(w World) cluster.Epoch {
 	return 0
 }
 
-// adoptPrimary starts the first epoch with the server that has the data: the one that clients
-// already write to, or the only one that is not empty. Empty servers get a copy afterwards. Until a
-// replica acknowledges the epoch marker, only this primary's data may be elected.
+// adoptPrimary starts the first epoch with p as primary, without an election. p is the server that
+// clients already write to, or the only server that is not empty. Empty servers get a copy of its
+// data afterwards. Until a replica acknowledges the epoch marker (the primary's first transaction),
+// any election needs the data of p.
 func adoptPrimary(w World, p cluster.NodeName) Outcome {
 	var members, empty []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {

@@ -6,14 +6,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxCascadeLead is the maximum number of transactions by which a cascading replica may be ahead of
-// the node that it follows when it returns to that node. The replica receives nothing until that
-// node has applied them.
+// maxCascadeLead limits when a cascading replica switches back to its configured source: the
+// replica may be at most this many transactions ahead of that source. The replica receives nothing
+// until the source has applied those transactions.
 const maxCascadeLead = 1000
 
-// CascadeSource returns the replica from which this node should replicate, or "" if it should
-// replicate from the primary. A cascading replica falls back to the primary whenever the node that
-// it follows cannot pass on the primary's transactions.
+// CascadeSource returns the replica from which this node should replicate, or "" if this node
+// should replicate from the primary. A cascading replica falls back to the primary whenever its
+// configured source cannot pass on the primary's transactions.
 func CascadeSource(w World, now cluster.Instant) cluster.NodeName {
 	self, _ := w.Settings.Node(w.Self)
 	source, own := self.Follows, w.fact(w.Self).Server
@@ -22,7 +22,7 @@ func CascadeSource(w World, now cluster.Instant) cluster.NodeName {
 	}
 	connected := own.Replica.Source == source
 	if w.StoreUnavailable && connected {
-		return source // the states of the other nodes are outdated, so change nothing
+		return source // the states of the other nodes are outdated, so keep the current source
 	}
 	theirs := w.fact(source).Server
 	switch {
@@ -37,16 +37,17 @@ func CascadeSource(w World, now cluster.Instant) cluster.NodeName {
 	return source
 }
 
-// needsDirectReplication reports whether the cascading replica n must replicate from the primary
-// for now: it is still in the ack set, needs a first copy of the data, or must recover its own lost
-// transactions.
+// needsDirectReplication reports whether the cascading replica n must temporarily replicate from
+// the primary. That is the case if n is still in the ack set or joining it, needs a first copy of
+// the data, or must get back lost transactions that originated on it.
 func (w World) needsDirectReplication(n cluster.NodeName) bool {
 	return w.Record.Joining == n || slices.Contains(w.Record.CurrentAckQuorum().Members, n) ||
 		w.fact(n).Server.Empty || w.lacksOwnTransactions(n)
 }
 
-// mustLeaveAckSetToCascade reports whether ack set member m is configured as a cascading replica
-// and no longer needs to acknowledge (see mustRecoverOwnTransactions).
+// mustLeaveAckSetToCascade reports whether ack set member m must leave the set because it is
+// configured as a cascading replica. The result is false while m still needs semi-sync to get back
+// its own lost transactions (see mustRecoverOwnTransactions).
 func (w World) mustLeaveAckSetToCascade(m cluster.NodeName) bool {
 	return w.Settings.IsCascading(m) && !w.lacksOwnTransactions(m)
 }
@@ -55,7 +56,7 @@ func (w World) lacksOwnTransactions(n cluster.NodeName) bool {
 	return !w.fact(n).Server.MissingOwnTransactions(w.Record.Required.Union(w.fact(w.Record.Primary).Server.Transactions())).IsZero()
 }
 
-// followersOf returns the cascading replicas that follow n.
+// followersOf returns the cascading replicas whose configured source is n.
 func (w World) followersOf(n cluster.NodeName) (names []cluster.NodeName) {
 	for _, o := range w.Settings.Nodes {
 		if o.Follows == n {

@@ -21,9 +21,9 @@ func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, b
 	return cluster.CatchUp{}, false
 }
 
-// chooseSwitchoverTarget chooses the candidate of a switchover. It keeps the candidate that is
-// already catching up while that node is eligible, because the ranking changes with the replicas'
-// lag.
+// chooseSwitchoverTarget chooses the candidate of a switchover. If a candidate is already catching
+// up and is still eligible, that candidate is kept. Otherwise the choice could keep changing,
+// because the ranking depends on the replicas' lag.
 func chooseSwitchoverTarget(w World, q cluster.Request, now cluster.Instant) (candidate.Choice, bool) {
 	choice, ok := PreviewSwitchover(w, q.To, now)
 	if c := w.CatchUp; ok && c.Request == q.ID && c.Candidate != choice.Winner {
@@ -34,13 +34,14 @@ func chooseSwitchoverTarget(w World, q cluster.Request, now cluster.Instant) (ca
 	return choice, ok
 }
 
-// evaluateCatchUp refuses a switchover whose candidate lags too much, or makes it wait for the
-// catch-up. caughtUp is true if the switchover may start.
+// evaluateCatchUp checks the lag of a switchover's candidate. It refuses the switchover if the lag
+// is too large, or makes the switchover wait until the candidate has caught up. caughtUp is true if
+// the switchover may start.
 func evaluateCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outcome, caughtUp bool) {
 	primary, c := w.fact(w.Record.Primary), w.CatchUp
-	// The estimated lag can refuse a switchover only until the primary measures the actual
-	// catch-up. The estimate is also not used if commits will be delayed (--slow-writers), because
-	// it cannot predict that effect.
+	// The lag estimate is a reason to refuse a switchover only until the primary starts to measure
+	// the actual catch-up. The estimate is also ignored with --slow-writers, because it cannot
+	// predict the effect of delayed commits.
 	measured := c.Request == q.ID || primary.CatchUp != nil && primary.CatchUp.Request == q.ID ||
 		q.SlowWriters && primary.RunsCatchUp
 	if why := w.DescribeExcessiveLag(to); why != "" && !measured {

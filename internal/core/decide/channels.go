@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// describeBlockingChannels lists the external replication channels that prevent a node from being a
-// replica, and the statements that remove the obstacle. It returns "" if there are no such
-// channels.
+// describeBlockingChannels lists the replication channels from outside the cluster that prevent
+// node n from being a replica, and the SQL statements that stop or remove them. It returns "" if
+// there are no such channels.
 func (w World) describeBlockingChannels(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	var channels, statements []string

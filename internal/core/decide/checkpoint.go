@@ -5,15 +5,16 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// GTIDCheckpoint is a GTID position that the primary read after the last change of the ack set or of
-// its semi-sync settings, or after the last restart of any server. Later commits were acknowledged
-// under the current rules, so a replica that has the checkpoint lacks nothing from before the
-// change.
+// GTIDCheckpoint is a GTID position that the primary read after the most recent of these events: a
+// change of the ack set, a change of the primary's semi-sync settings, or a restart of any server.
+// Commits after the checkpoint were acknowledged under the current rules. A replica that has
+// reached the checkpoint has every transaction from before the event.
 //
-// The position that the primary publishes is unsuitable for this. It may be older than the change,
-// and under load it advances before a replica can report that it has reached it.
+// The GTID position that the primary publishes cannot serve as a checkpoint. That position may be
+// older than the event. Also, under load it advances before a replica can report that it has
+// reached the position.
 type GTIDCheckpoint struct {
-	AwaitsRead bool // the primary's position has not been read since the change
+	AwaitsRead bool // the primary's GTID position has not been read since the latest change or restart
 	Position   gtid.Set
 }
 
@@ -23,7 +24,7 @@ func (w World) hasReachedCheckpoint(n cluster.NodeName) bool {
 	return !w.Checkpoint.AwaitsRead && w.fact(n).Server.Transactions().Contains(w.positionOrLocalGTIDExecuted(w.Checkpoint.Position))
 }
 
-// countUnreceivedTransactions counts the transactions that the primary had, and n had not received,
+// countUnreceivedTransactions returns how many of the primary's transactions n had not received
 // when n was last observed.
 func (w World) countUnreceivedTransactions(n cluster.NodeName) uint64 {
 	return w.positionOrLocalGTIDExecuted(w.Lags[n].PrimaryPosition).CountMissingFrom(w.fact(n).Server.Transactions())

@@ -10,13 +10,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// chooseCandidate runs the election of the current epoch.
+// chooseCandidate runs the election of the current epoch. requested is the node that the operator
+// asked for, or empty.
 func chooseCandidate(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
 	return candidate.Choose(w.buildElection(w.Record.Previous, wanted, false, now))
 }
 
-// PreviewSwitchover returns the node that a switchover would promote now, and why the others would
-// be rejected. wanted may be empty.
+// PreviewSwitchover returns the node that a switchover would promote now, and why the other nodes
+// would be rejected. requested is the node that the operator asked for, or empty.
 func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
 	e := w.buildElection(w.Record.Primary, wanted, true, now)
 	for i := range e.Replicas {
@@ -51,15 +52,16 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 		}
 
 		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasPromiseFromHealthyReplica(now) && !w.isInAnyAckSet(n.Name) {
-			// Do not wait for the unapplied transactions of a delayed or broken replica: other
-			// nodes have the acknowledged ones.
+			// Do not wait for the unapplied transactions of a delayed or broken replica. Other
+			// nodes have all acknowledged transactions.
 			p := *r.Promise
 			p.Received, r.Promise = p.Executed, &p
 		}
 
 		if n.Follows != "" && n.Follows != old && r.Server.Replica.Source == n.Follows && !w.isInAnyAckSet(n.Name) {
-			// Ignore the data of a cascading replica. It has acknowledged nothing, and it may have
-			// received errant transactions of its source, which would look like the primary's.
+			// Ignore the data of a cascading replica. That replica has acknowledged nothing. It may
+			// also have received errant transactions from its source, and those would look like
+			// transactions of the primary.
 			r.Promise = nil
 		}
 
@@ -76,15 +78,16 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 	return e
 }
 
-// hasPromiseFromHealthyReplica reports whether a node whose replication is neither delayed nor
-// broken has given a valid election promise.
+// hasPromiseFromHealthyReplica reports whether the election has a valid vote from a node whose
+// replication is neither delayed nor broken.
 func (w World) hasPromiseFromHealthyReplica(now cluster.Instant) bool {
 	return slices.ContainsFunc(w.nodesWithValidPromise(w.nodesWithPromise(), now),
 		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.IsDelayedOrBroken() })
 }
 
-// isInAnyAckSet reports whether n is in any ack set of the cluster record, and so may be the only
-// node with an acknowledged write.
+// isInAnyAckSet reports whether the cluster record lists n as a replica that acknowledged commits,
+// in the current epoch or an earlier one. If so, n may be the only node that has an acknowledged
+// write.
 func (w World) isInAnyAckSet(n cluster.NodeName) bool {
 	return slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return slices.Contains(q.Members, n) })
 }
@@ -101,9 +104,9 @@ func describeRejections(c candidate.Choice) string {
 	return "no node can take over: " + strings.Join(parts, "; ")
 }
 
-// maxCandidateFactAge returns how old a node's published state may be for the node to be a
-// candidate. During an election, nodes publish at every lease renewal interval, so the limit is
-// shorter than in a steady epoch.
+// maxCandidateFactAge returns the maximum age of a candidate's published state. A node with an
+// older state cannot be chosen. The limit is shorter in an election than in a switchover, because
+// during an election nodes publish their state at every lease renewal interval.
 func (w World) maxCandidateFactAge(planned bool) time.Duration {
 	if planned {
 		return w.maxFactAge()

@@ -9,7 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Next decides the next state of the cluster record, from the point of view of node w.Self at now.
+// Next decides the next state of the cluster record, from the point of view of node w.Self at the
+// time now.
 func Next(w World, now cluster.Instant) Outcome {
 	switch {
 	case w.Record.Reason == cluster.Superseded:
@@ -46,8 +47,8 @@ func Next(w World, now cluster.Instant) Outcome {
 	return noChange(cluster.NewerSchema, fmt.Sprintf("the record's phase %q is not known to this build", w.Record.Phase))
 }
 
-// decideInSteadyPhase decides while a primary serves. It handles requests first, then failures, then the
-// ack set.
+// decideInSteadyPhase makes the decisions of normal operation, while a primary serves. It handles
+// operator requests first, then failures of the primary, then changes of the ack set.
 func decideInSteadyPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
@@ -104,10 +105,12 @@ func decideInFencingPhase(w World, now cluster.Instant) Outcome {
 		w.Lease.ExpiresAt(w.Settings))
 }
 
-// isWritableWithoutLease reports whether the primary to be fenced was adopted while writable, and
-// no node has held a lease since. An elected candidate, in contrast, is read-only until it holds
-// the lease. It also returns true for an adopted service node that has not reported a gate yet, even
-// if that node has taken the lease.
+// isWritableWithoutLease reports whether the primary that must be fenced may accept writes without
+// holding a lease. That is the case if it was already writable when Baton adopted it, and no node
+// has held a lease since. An elected candidate, in contrast, is read-only until it holds the lease.
+//
+// The result is also true for an adopted service node that has not yet reported having Baton's
+// firewall rules, even if that node has taken the lease.
 func (w World) isWritableWithoutLease() bool {
 	if w.hasVIPWithoutFirewallGate(w.Record.Previous) {
 		return true
@@ -166,8 +169,9 @@ func decideInPromotingPhase(w World, now cluster.Instant) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.EpochBegan, fmt.Sprintf("%s serves at epoch %d", c, r.Epoch))
 }
 
-// checkCandidateProgress checks a candidate that does not serve yet. It returns the reason and
-// detail if the candidate is lost or stalled, and otherwise the time of the next check.
+// checkCandidateProgress checks the promotion of a candidate that does not serve clients yet. If
+// the candidate is lost or stalled, it returns a reason and a detail message. Otherwise it returns
+// the time of the next check.
 func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, string, cluster.Instant) {
 	c := w.Record.Primary
 	seen := w.Facts[c]
@@ -185,9 +189,10 @@ func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, strin
 	}
 	progressAt := max(seen.ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
 	if source := w.Record.Source; source != "" && !isPromotionBlockedByCandidate(seen.Value.Server, w.Record) {
-		// The source replica must apply a transaction before it can send it, so its progress counts
-		// as progress of the promotion. This also holds after the candidate has received the
-		// transaction, because the candidate has only just started to apply it.
+		// The replica from which the candidate fetches must apply a transaction before it can send
+		// that transaction. So the progress of that replica counts as progress of the promotion. It
+		// still counts after the candidate has received the transaction, because the candidate has
+		// then only just started to apply it.
 		progressAt = max(progressAt, w.Facts[source].ProgressAt)
 	}
 	stallAt := progressAt.Add(w.Settings.PromoteStallTimeout)

@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// mayHaveLostDiscardedRelayLog reports whether node m became primary after the epoch of ack quorum
-// q, and then lost required transactions in a crash. Replicas of m may have discarded the same
-// transactions from their relay logs (see reconcile.canDiscardRelayLog). The votes of the ack set
-// then no longer cover every acknowledged write.
+// mayHaveLostDiscardedRelayLog reports whether node m became primary after the epoch of q, and then
+// lost required transactions in a crash. The replicas of m may have discarded the same transactions
+// from their relay logs (see reconcile.canDiscardRelayLog). Even together, the voting members of q
+// may then lack some acknowledged writes.
 func (w World) mayHaveLostDiscardedRelayLog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {

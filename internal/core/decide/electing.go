@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// decideInElectingPhase waits for enough election promises and then chooses the new primary.
+// decideInElectingPhase waits until enough nodes have voted, and then chooses the new primary.
 func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
@@ -75,8 +75,8 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 }
 
 // awaitPromisesCoveringData makes the election of a database primary wait until the nodes that have
-// voted have every acknowledged transaction. The outcome's reason is NoReason if the election need
-// not wait.
+// voted together have every acknowledged transaction. The outcome's reason is NoReason if the
+// election need not wait.
 func awaitPromisesCoveringData(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
 		return out
@@ -115,9 +115,10 @@ func awaitPromisesCoveringData(w World, promised []cluster.NodeName, now cluster
 }
 
 // awaitsHealthyOldPrimary reports whether the election should wait for the old primary's vote. That
-// is the case if the old primary is healthy, did not cause the failover (for example, the store was
-// down) and has not voted yet. Otherwise the election would replace a healthy primary. The old
-// primary's report that it is fenced proves that it was alive after its lease ended.
+// is the case if the old primary is healthy, has not voted yet, and did not cause the failover. For
+// example, the cause may have been an outage of the store. Without the wait, the election would
+// replace a healthy primary. The old primary must also have reported that it is fenced, which
+// proves that it was alive after its lease ended.
 func (w World) awaitsHealthyOldPrimary(promised []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
 	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(promised, p) &&
@@ -130,9 +131,12 @@ func (w World) hasReportedBeingFenced(n cluster.NodeName) bool {
 	return fenced+1 >= w.Record.Epoch && fenced > 0
 }
 
-// isLastResort reports whether n should serve only if no other node can. That is the case if it
-// failed in this failover, clients cannot reach it or would miss data, or it fails a resource check
-// that triggers failover or a health check of its service.
+// isLastResort reports whether n should become primary only if no other node can.
+// That is the case if:
+//   - n has failed in this failover,
+//   - clients cannot reach n, or would miss data on n,
+//   - n fails a resource check that is set to trigger a failover, or
+//   - the service on n fails a health check.
 func (w World) isLastResort(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
 		func(check string) bool { return w.fact(n).ThresholdBreachOf(check) != nil })
@@ -140,9 +144,10 @@ func (w World) isLastResort(n cluster.NodeName) bool {
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
 
-// betterCandidateYetToVote returns a live node that has not voted in the election yet and is better
-// than a last-resort candidate. The old primary's vote may arrive first and be enough to decide the
-// election, but it must not win only for that reason.
+// betterCandidateYetToVote returns a live node that could become primary, has not voted yet, and is
+// not a last resort (see isLastResort). It returns "" if there is no such node. The old primary's
+// vote may arrive first and be enough to decide the election. But the old primary must not win
+// merely because it voted first.
 func (w World) betterCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(promised, n.Name) && !w.isLastResort(n.Name) {
@@ -152,10 +157,10 @@ func (w World) betterCandidateYetToVote(promised []cluster.NodeName, now cluster
 	return ""
 }
 
-// sameSiteCandidateYetToVote returns a live node at the old primary's site that has not voted in
-// the election yet. The votes from other sites are enough to decide the election, because those
-// replicas acknowledged the commits. But the primary role must not move to another site only
-// because its nodes voted first.
+// sameSiteCandidateYetToVote returns a live node at the old primary's site that could become
+// primary and has not voted yet. It returns "" if there is no such node. The votes from other sites
+// are enough to decide the election, because the replicas there acknowledged the commits. But the
+// primary role must not move to another site merely because the nodes there voted first.
 func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.Settings.IsAtPrimarySite(w.Record.Previous, n.Name) && w.canTakeOver(n, w.Record.Previous, now) &&
@@ -167,18 +172,19 @@ func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now clust
 	return ""
 }
 
-// reliesOnRestartedPrimary reports whether the election relies on the vote of a primary that had an
-// empty ack set and whose server has restarted. That server may have lost transactions that
-// replicas received, and would reuse their GTID sequence numbers.
+// reliesOnRestartedPrimary reports whether the election relies on the vote of an old primary whose
+// commits no replica acknowledged, and whose server has restarted. That server may have lost
+// transactions that replicas received. As primary, it would reuse the GTID sequence numbers of
+// those transactions.
 func (w World) reliesOnRestartedPrimary(promised []cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	p := w.fact(q.Primary).Promise
 	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.PrimaryRestarted(p.Incarnation)
 }
 
-// findTruncatedTransactions returns the transactions that a restarted primary with an empty ack set
-// has lost, and a node that received them. It returns nothing if a live node that has already voted
-// in the election has them.
+// findTruncatedTransactions looks for transactions that the old primary lost in a restart while no
+// replica acknowledged its commits. It returns a node that received those transactions, and the
+// transactions. It returns zero values if a live node that has already voted has them.
 func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluster.Instant) (cluster.NodeName, gtid.Set) {
 	if !w.reliesOnRestartedPrimary(promised) {
 		return "", gtid.Set{}
@@ -203,8 +209,8 @@ func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluste
 	return "", gtid.Set{}
 }
 
-// awaitsMorePromises reports whether a live replica has not given its election promise yet, and
-// until when to wait for it. It applies to elections that any single promise could decide.
+// awaitsMorePromises reports whether the election should wait for a live replica that has not voted
+// yet, and until when. It is used for elections that any single vote could decide.
 func (w World) awaitsMorePromises(promised []cluster.NodeName, now cluster.Instant) (cluster.Instant, bool) {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
@@ -218,11 +224,11 @@ func (w World) awaitsMorePromises(promised []cluster.NodeName, now cluster.Insta
 	return 0, false
 }
 
-// effectiveQuorums returns the ack quorums of the cluster record, adjusted for restarts. The
-// election promise of a primary whose server has restarted is not sufficient by itself: MariaDB's
-// crash recovery as a replica discards transactions that the engine had not durably committed, even
-// if they were confirmed to clients. The exception is an empty ack set, where the primary has the
-// only copy.
+// effectiveQuorums returns the ack quorums of the cluster record, adjusted for server restarts and
+// host reboots. If a primary's server has restarted, its vote alone no longer satisfies its quorum.
+// The reason is that MariaDB, when it recovers from a crash as a replica, discards transactions
+// that the storage engine had not durably committed, even if clients saw them succeed. The
+// exception is a primary with an empty ack set, because that primary has the only copy.
 func (w World) effectiveQuorums() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {
@@ -235,9 +241,10 @@ func (w World) effectiveQuorums() []cluster.AckQuorum {
 	return all
 }
 
-// rebootedAckMembers returns the ack set members that have voted in the election and have rebooted
-// since they acknowledged in the epoch of q. It also includes members that lost transactions which
-// other members have discarded from their relay logs.
+// rebootedAckMembers returns the members of q that have voted in the election and whose hosts have
+// rebooted since they acknowledged commits in the epoch of q. The result also includes a member
+// that lost transactions in a crash after other members had discarded those transactions from their
+// relay logs.
 func (w World) rebootedAckMembers(q cluster.AckQuorum) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool {
 		p := w.fact(m).Promise
@@ -245,9 +252,10 @@ func (w World) rebootedAckMembers(q cluster.AckQuorum) []cluster.NodeName {
 	})
 }
 
-// nodesWithValidPromise returns the nodes that still have the transactions reported in their
-// election promise. Transactions that a node received but did not apply are lost if its server
-// died, and unreachable while the node does not respond. No other node may have them.
+// nodesWithValidPromise returns the nodes in votedNodes that can still provide the transactions
+// that they reported with their vote. Transactions that a node received but did not apply are lost
+// if its server has died, and are unreachable while the node does not respond. That node may have
+// had the only copy of those transactions.
 func (w World) nodesWithValidPromise(promised []cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(promised), func(n cluster.NodeName) bool {
 		f := w.fact(n)

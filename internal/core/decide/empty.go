@@ -7,18 +7,19 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// nodesWithData returns the data nodes whose server has data or may have data. A stopped server is
-// not known to be empty.
+// nodesWithData returns the data nodes whose server is not known to be empty. The result includes
+// stopped servers, which may have data.
 func (w World) nodesWithData() []cluster.NodeName {
 	return slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.fact(n).Server.Empty })
 }
 
-// clusterHasData reports whether promoting an empty server would lose data. For a dead node, its
-// last published state is used.
+// clusterHasData reports whether any server has or may have data. If so, promoting an empty server
+// would lose that data. For a dead node, the node's last published state is used.
 func (w World) clusterHasData() bool { return len(w.nodesWithData()) > 0 }
 
-// cloneEmptyServer starts an automatic reclone of an empty server, which has no data to lose. It
-// skips a server whose reclone would be refused.
+// cloneEmptyServer automatically starts to copy another server's data to an empty server (a
+// reclone). That is safe, because an empty server has no data to lose. A server is skipped if
+// PlanRejoin would refuse its reclone.
 func cloneEmptyServer(w World, now cluster.Instant) Outcome {
 	for _, n := range w.Settings.DataNodes() {
 		if !w.Record.NeedsInitialCopy(n, w.fact(n).Server) || slices.Contains(w.Record.HeldNodes, n) {

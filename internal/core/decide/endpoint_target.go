@@ -2,12 +2,14 @@ package decide
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// LocalEndpointTarget returns the primary to which a node points its host-local endpoints, such as
-// a proxy's configuration file. It returns "" if they should stay unchanged. A new primary becomes
-// the target as soon as it accepts clients, and stays the target until there is another primary.
+// LocalEndpointTarget returns the primary to which a node points the endpoints on its own host,
+// such as a proxy's configuration file. It returns "" if these endpoints should stay unchanged. A
+// new primary becomes the target as soon as it accepts clients, and stays the target until there is
+// another primary.
 //
-// A node whose cluster record may be outdated changes nothing. Its clients keep connecting to the
-// old server, which refuses them if it is no longer primary.
+// If the node's copy of the cluster record may be outdated, the endpoints stay unchanged. The
+// node's clients then keep connecting to the old server, which refuses them if it is no longer the
+// primary.
 func LocalEndpointTarget(w World) cluster.NodeName {
 	r := w.Record
 	switch {
@@ -19,10 +21,11 @@ func LocalEndpointTarget(w World) cluster.NodeName {
 	return r.Primary
 }
 
-// PrimaryAnnouncement is a new primary's direct message to the other nodes that its firewall gate
-// accepts clients. It bypasses the store, so it arrives before the primary's published state, and
-// it stays valid for the whole epoch. It only routes clients and affects no decision: a node that
-// may not serve refuses clients anyway.
+// PrimaryAnnouncement is the message in which a new primary tells the other nodes that its firewall
+// now admits clients. The message is sent directly and not through the store, so it arrives before
+// the primary's published state. It stays valid for the whole epoch. Nodes use it only to route
+// clients, never for a decision. A wrong announcement is harmless, because a node that must not
+// serve refuses clients anyway.
 type PrimaryAnnouncement struct {
 	Primary cluster.NodeName
 	Epoch   cluster.Epoch

@@ -9,9 +9,9 @@ import (
 )
 
 // transactionsLostByPrimary returns the errant transactions of node n that the primary once had,
-// because it wrote them or was elected with them. They show that the primary's GTID history has
-// changed. The primary may still have the rows, so these transactions are no reason to discard the
-// data of n.
+// because the primary wrote them or had them when it was elected. Such transactions show that the
+// primary's GTID history has changed. The primary may still have the rows, so these transactions
+// are no reason to discard the data of n.
 func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 	primary, errant := cmp.Or(w.Record.Primary, w.Record.Previous), w.fact(n).Errant
 	if primary == n {
@@ -32,8 +32,8 @@ func (w World) wroteAllErrantTransactions(n cluster.NodeName) bool {
 	return f.Errant.FilterByServerID(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
 }
 
-// writesSinceLastErrantCheck returns the transactions that were written on n after its errant set was last
-// computed.
+// writesSinceLastErrantCheck returns the transactions that were written directly on n after its
+// agent last checked for errant transactions.
 func (w World) writesSinceLastErrantCheck(n cluster.NodeName) gtid.Set {
 	if !w.Record.HasPrimary() {
 		return gtid.Set{} // without a primary, errant transactions cannot be determined
@@ -42,8 +42,9 @@ func (w World) writesSinceLastErrantCheck(n cluster.NodeName) gtid.Set {
 	return f.Server.Executed.FilterByServerID(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
-// whyCannotCatchUpFromBinlog returns why the primary's binary log cannot bring n up to date, or "" if it
-// may be able to. Nodes with errant transactions are handled by the rejoin policy instead.
+// whyCannotCatchUpFromBinlog returns why n cannot catch up by replicating from the primary's binary
+// log, or "" if no obstacle is known. It also returns "" for a node with errant transactions,
+// because the rejoin policy handles such nodes.
 func (w World) whyCannotCatchUpFromBinlog(n cluster.NodeName, now cluster.Instant) string {
 	r, f := w.Record, w.fact(n)
 	if n == r.Primary || !f.Errant.IsZero() {
@@ -58,8 +59,8 @@ func (w World) whyCannotCatchUpFromBinlog(n cluster.NodeName, now cluster.Instan
 	return ""
 }
 
-// whyRecloneRequired returns why neither replication nor a rewind can repair n, or "" if one of
-// them may.
+// whyRecloneRequired returns why n needs a new copy of the data (a reclone). It returns "" if
+// replication or a rewind (undoing the errant transactions) may be enough to repair n.
 func (w World) whyRecloneRequired(n cluster.NodeName) string {
 	if hold := w.Record.GTIDHistoryMismatchReason(n, w.fact(n).Server); hold != "" {
 		return hold

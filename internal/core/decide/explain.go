@@ -13,14 +13,14 @@ import (
 // Explanation describes what Baton would do if the agents in observe mode were active. It is only
 // for display and must never be written to the store.
 type Explanation struct {
-	// Bootstrap is the first cluster record that active agents would write, or the reason why they
-	// would not. It is nil if a record exists.
+	// Bootstrap is the first cluster record that agents in active mode would write, or the reason
+	// why they would not write one. It is nil if a cluster record exists.
 	Bootstrap *Outcome
 	// RecordInferred is true if there is no cluster record, and one was inferred from the servers'
 	// read_only settings and replication topology.
 	RecordInferred bool
-	// World is the input of the decision in Current. If it has no cluster record, none could be
-	// inferred from the servers.
+	// World is the cluster state on which the decision in Current is based. If World has no cluster
+	// record, no record could be inferred from the servers.
 	World World
 	// Current is the decision that would be made now.
 	Current Outcome
@@ -33,8 +33,9 @@ type Explanation struct {
 	IfPrimaryLost *Outcome
 }
 
-// Explain simulates the decisions that agents in active mode would make in state w. If all agents
-// are in observe mode, it treats all as active. Otherwise each agent keeps its actual mode.
+// Explain simulates the decisions that agents in active mode would make in the cluster state w. If
+// all agents are in observe mode, it simulates all of them as active. Otherwise each agent keeps
+// its actual mode.
 func Explain(w World, now cluster.Instant) Explanation {
 	w.Requests = nil
 	var e Explanation
@@ -96,9 +97,9 @@ func (w World) withFacts(edit func(cluster.NodeName, *ObservedValue[cluster.Fact
 	return w
 }
 
-// withInferredRecord returns a copy of w with a steady cluster record inferred from the servers'
-// state. The server that the others replicate from is the primary, and its replicas form the ack
-// set. It returns false if no primary can be inferred.
+// withInferredRecord returns a copy of w with a cluster record in the steady phase, inferred from
+// the servers' state. The primary is the server that the others replicate from, and its replicas
+// form the ack set. The second result is false if no primary can be inferred.
 func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 	p, ok := w.inferPrimary()
 	if srv := w.fact(p).Server; !ok || srv.State == cluster.ServerUp && srv.ReadOnly {
@@ -122,7 +123,7 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 		case cluster.ServerUp, cluster.ServerHung:
 			s.Value.ServingEpoch, s.Value.MarkerAckedEpoch, s.Value.EndpointsEpoch = 1, 1, 1
 		case cluster.ServerStopped, cluster.ServerExiting:
-			s.Value.FencedEpoch = 1 // an active agent would resign immediately (see package reconcile)
+			s.Value.FencedEpoch = 1 // an agent in active mode would give up the primary role at once (see package reconcile)
 		}
 	})
 
@@ -159,8 +160,8 @@ func (w World) inferPrimary() (cluster.NodeName, bool) {
 	return roots[0], true
 }
 
-// maxElectionWait returns a duration longer than any time that an election waits for more votes or
-// for a requested candidate.
+// maxElectionWait returns an upper bound for the time that an election waits for more votes or for
+// a requested candidate.
 func (w World) maxElectionWait() time.Duration {
 	return w.Settings.PromiseWait + w.Settings.PromoteStallTimeout
 }
@@ -189,8 +190,8 @@ func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outco
 	return &out
 }
 
-// withExpectedPromises returns a copy of w in which every node that is expected to vote has given
-// its election promise. It skips nodes that are down, held or in observe mode.
+// withExpectedPromises returns a copy of w in which each node has voted if wouldVote returns true
+// for it. It skips nodes that are down, on hold or in observe mode.
 func (w World) withExpectedPromises(now cluster.Instant, expected func(cluster.NodeName) bool) World {
 	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		if !expected(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {

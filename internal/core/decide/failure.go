@@ -9,27 +9,27 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// primaryFailure describes why an epoch must end.
+// primaryFailure describes why the current primary must be replaced, which ends its epoch.
 type primaryFailure struct {
 	why    cluster.Reason
 	detail string
 	// cannotServe is true if the primary certainly cannot serve any more, so no fencing phase is
 	// needed.
 	cannotServe bool
-	// fenced is true if the primary's agent has reported that it is fenced, so the voters can end
-	// its lease early.
+	// fenced is true if the primary's agent has reported that its node is fenced. The nodes that
+	// grant the lease can then end the lease early.
 	fenced bool
 	// notAtFault is true if the primary did not cause the failure, so it may be elected again
 	// immediately.
 	notAtFault bool
 	// byOperator is true if the operator caused the failover, by a request or by shutting down the
-	// server. The failover limits neither apply to it nor count it.
+	// server. The failover limits do not apply to such a failover and do not count it.
 	byOperator bool
 }
 
-// approveFailover returns the failure for which the primary must be replaced now. If there is a
-// problem but no failover is allowed, the Outcome explains why. See docs/dev/design.md,
-// "Failure detection".
+// approveFailover returns the failure that requires replacing the primary now, or the zero value if
+// there is none. If there is a problem but no failover is allowed, the Outcome explains why. See
+// docs/dev/design.md, "Failure detection".
 func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
@@ -100,8 +100,9 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 	return detectHostFailure(w, now)
 }
 
-// detectHostFailure checks whether the primary has lost its client network or fails a resource
-// check that triggers failover, while another node does not.
+// detectHostFailure checks whether the primary has lost its network to the clients, or fails a
+// resource check that is set to trigger a failover. It reports a failure only if another node does
+// not have the same problem and could take over.
 func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 	p, f := w.Record.Primary, w.fact(w.Record.Primary)
 	if f.Network.State == cluster.HealthDown && w.hasCandidateWithWorkingNetwork(p, now) {
@@ -130,10 +131,10 @@ func (w World) describeLeaseExpiry(n cluster.NodeName, now cluster.Instant) stri
 	return fmt.Sprintf("%s has not renewed its lease for %s", n, now.Sub(w.Lease.SeenAt).Round(time.Millisecond))
 }
 
-// hasReportedSinceLeaseRenewal reports whether node n published its state after its latest lease renewal,
-// from the same agent process. A write can be delayed: the state of a killed agent may arrive after
-// the next agent has taken the lease. Only the agent that renewed last knows the current state of
-// the lease.
+// hasReportedSinceLeaseRenewal reports whether node n has published its state after its latest
+// lease renewal, and from the same agent process. The process matters because a write to the store
+// can be delayed. The state of a killed agent may arrive after the next agent on that host has
+// taken the lease. Only the agent that renewed the lease last knows the lease's current state.
 func (w World) hasReportedSinceLeaseRenewal(n cluster.NodeName) bool {
 	l := w.Lease
 	return w.Facts[n].Rev > l.Rev && (l.Holder != n || l.Agent == "" || l.Agent == w.fact(n).Agent)
@@ -189,17 +190,20 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 	return o.withWakeupTime(w.Lease.ExpiresAt(w.Settings))
 }
 
-// checkFailoverLimits returns why a confirmed failure does not cause a failover yet. Why is
+// checkFailoverLimits returns why a confirmed failure does not cause a failover yet. Outcome.Why is
 // NoReason if the failover may start.
 //
-// The limits prevent flapping, but never leave a cluster without a writer for more than some
-// seconds. A primary that has stopped serving is replaced regardless of the cool-down. A primary
-// that runs but accepts no writes is replaced after a short warm-up period. The full cool-down
-// applies only to a degraded primary that still serves.
+// The limits prevent flapping, but never leave a cluster without a writable primary for more than
+// some seconds. A primary that has stopped serving is replaced regardless of the cool-down (the
+// minimum time between failovers). A primary that runs but accepts no writes is replaced after a
+// short warm-up period. The full cool-down applies only to a primary that fails a resource check
+// (is degraded) but still serves.
 //
-// For a service, the cool-down applies only to a degraded node. The hourly limit also applies to a
-// node that is unreachable or has lost its client network, because an overload moves with the VIP.
-// No other failure is delayed here; earliestTakeover limits the failovers of flapping checks.
+// In a service cluster, the cool-down applies only to a degraded active node. The hourly limit
+// applies to that node, and also to an active node that is unreachable or has lost its client
+// network. The cause may be an overload, which would move with the VIP to the next node. This
+// function delays no other failover of a service. earliestTakeover limits the failovers that
+// flapping health checks cause.
 func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
 		return noChange(cluster.ClusterPaused, fmt.Sprintf("by %s; a failover is pending: %s (%s)", w.Record.Paused.By, f.detail, f.why))
@@ -251,9 +255,9 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 const warmupGrace = 10 * time.Second
 
 // failoverBackoffSeconds returns the minimum time between two failovers while clients cannot write.
-// Its argument is the number of failovers above the hourly limit. The backoff grows, so that a
-// recurring fault causes fewer failovers. It stays short, because the cluster has no writable
-// primary meanwhile, and the next failure may have a different cause.
+// The backoff grows with the number of failovers above the hourly limit, so that a recurring fault
+// causes fewer failovers. The backoff stays short, because the cluster has no writable primary
+// meanwhile, and the next failure may have a different cause.
 func failoverBackoffSeconds(more int) int64 { return min(int64(1)<<min(more, 10), 30) }
 
 func ordinal(n int) string {
@@ -270,19 +274,21 @@ func ordinal(n int) string {
 }
 
 // deferFailover returns an outcome that explains which failover is deferred, until when, and how
-// the operator can start it. until is wall-clock time, like the limits.
+// the operator can start it sooner. until is a Unix time, because the failover limits use the wall
+// clock.
 func deferFailover(why cluster.Reason, f primaryFailure, because string, until int64) Outcome {
 	return noChange(why, fmt.Sprintf("failover deferred until %s, or until you run `baton failover`: %s (%s), and %s",
 		time.Unix(until, 0).UTC().Format(time.RFC3339), f.detail, f.why, because))
 }
 
-// dropFutureTimestamps removes the times that are more than a minute ahead of wall. A node with a wrong
-// clock must not block failovers on the other nodes.
+// dropFutureTimestamps removes the Unix times that are more than a minute later than the current
+// time wall. Otherwise a failover time written by a node with a wrong clock could block failovers
+// on the other nodes.
 func dropFutureTimestamps(times []int64, wall int64) []int64 {
 	return slices.DeleteFunc(slices.Clone(times), func(t int64) bool { return t > wall+60 })
 }
 
-// timesInLastHour returns the times that are less than an hour before wall.
+// timesInLastHour returns the Unix times that are less than an hour before the current time wall.
 func timesInLastHour(times []int64, wall int64) []int64 {
 	return slices.DeleteFunc(dropFutureTimestamps(times, wall), func(t int64) bool { return wall-t >= 3600 })
 }
@@ -301,8 +307,8 @@ func endEpoch(w World, f primaryFailure) Outcome {
 	if n := len(r.Quorums); r.Phase == cluster.PhasePromoting && n > 1 &&
 		r.Quorums[n-1].Epoch == r.Epoch && w.Lease.Epoch != r.Epoch {
 		// The candidate never took the lease, so it never served and no write was acknowledged in
-		// its epoch. Its ack quorum can be dropped. If it has taken the lease meanwhile, the
-		// compare-and-swap fails.
+		// its epoch. So later elections do not need the ack quorum of that epoch. If the candidate
+		// has taken the lease in the meantime, the compare-and-swap of the cluster record fails.
 		next.Quorums = slices.Clone(r.Quorums[:n-1])
 	}
 
@@ -319,8 +325,8 @@ func endEpoch(w World, f primaryFailure) Outcome {
 }
 
 // isFailoverUnfinished reports whether the primary in the cluster record has won an election but
-// has not taken the lease yet. Replacing it continues the same failover, which the failover limits
-// count once.
+// has not taken the lease yet. Replacing that primary continues the same failover, so the failover
+// limits count it only once.
 func (w World) isFailoverUnfinished() bool {
 	r := w.Record
 	elected := !r.Planned && (r.Previous != r.Primary || len(r.Failed) > 0) // false for a switchover and for its rollback
@@ -332,16 +338,16 @@ func isCheckFailing(l cluster.HealthResult) bool {
 	return l.State == cluster.HealthDown || l.State == cluster.HealthSuspect
 }
 
-// isServerUnreachable reports whether an observer has confirmed that it cannot connect to the
-// server.
+// isServerUnreachable reports whether one node's health checks v confirm that this node cannot
+// connect to the checked server.
 func isServerUnreachable(v cluster.NodeView) bool {
 	return v.Server.State == cluster.HealthDown || v.Port.State == cluster.HealthDown
 }
 
-// mayFirewallBlockPathToPrimary reports whether Baton's own firewall gate may block traffic between
-// node n and primary p. There are two cases: n has voted in this epoch and does not replicate from
-// p yet, or p blocks replication to n. In both cases, a failed probe from n does not show that p
-// has failed.
+// mayFirewallBlockPathToPrimary reports whether Baton's own firewall rules may block traffic
+// between node n and the primary. There are two cases: n has voted in this epoch and does not
+// replicate from the primary yet, or the primary blocks replication to n. In both cases, a failed
+// probe from n does not show that the primary has failed.
 func (w World) mayFirewallBlockPathToPrimary(n, p cluster.NodeName) bool {
 	if w.Settings.Service {
 		return false
@@ -384,14 +390,15 @@ func (w World) hasSuitableCandidate(p cluster.NodeName, now cluster.Instant) boo
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool { return w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now) })
 }
 
-// isSuitableAsPrimary reports whether the settings of n's server are suitable for a primary. A running
-// primary is never replaced by an unsuitable node.
+// isSuitableAsPrimary reports whether the settings of n's server are suitable for a primary. Baton
+// never replaces a running primary by a node with unsuitable settings.
 func (w World) isSuitableAsPrimary(n cluster.Node) bool {
 	return w.fact(n.Name).Server.WhyUnfitAsPrimary() == ""
 }
 
-// hasCandidateWithWorkingNetwork reports whether another data node with a working client network could
-// take over. If the network check fails on all nodes, the gateway is at fault.
+// hasCandidateWithWorkingNetwork reports whether another data node with a working client network
+// could take over. If the network check fails on all nodes, the fault is in the gateway, and a
+// failover would not help.
 func (w World) hasCandidateWithWorkingNetwork(p cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		return !isCheckFailing(w.fact(n.Name).Network) && w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now)

@@ -10,13 +10,14 @@ import (
 )
 
 // forceFailoverWithoutVoterQuorum continues a forced failover on a node that reaches an external
-// store but not a majority of the lease voters. The voters can then neither end the old lease nor
-// grant a new one.
+// store but not a majority of the voters (the nodes that grant the lease). The voters can then
+// neither end the old lease nor grant a new one. In any other situation, the result applies is
+// false.
 //
 // The old primary stops serving within Lease.IsolationLimit unless the store or all voters confirm
-// its lease. No such confirmation is possible after this node, which is a voter, has seen the epoch
-// end. So this node waits for that limit, and then moves the lease to the store. The result applies
-// is false in any other situation. See docs/dev/safety.md, rule 5.
+// its lease. This node is a voter, so neither confirmation is possible once this node has seen the
+// epoch end. This node therefore waits for that limit. It then changes the cluster record so that
+// the lease is renewed in the store. See docs/dev/safety.md, rule 5.
 func forceFailoverWithoutVoterQuorum(w World, now cluster.Instant) (o Outcome, applies bool) {
 	r := w.Record
 	unreachable := slices.DeleteFunc(w.UnreachablePeers(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })

@@ -14,7 +14,8 @@ import (
 type FailoverForecast struct {
 	Primary cluster.NodeName // the primary whose loss is simulated
 
-	// MissingQuorums lists the quorums that would be lost. No election can take place without them.
+	// MissingQuorums lists the majorities that would no longer exist, such as that of the store's
+	// members or of the nodes that grant the lease. No election can take place without them.
 	MissingQuorums []cluster.ReadinessReason
 
 	// DeferReason is the reason that would prevent an automatic failover, or NoReason. DeferDetail
@@ -31,21 +32,22 @@ type FailoverForecast struct {
 	// force would not help.
 	ForcedWinner cluster.NodeName
 
-	// Promised are the nodes that would vote in the election.
+	// Promised lists the nodes that would vote (give an election promise) in the election.
 	Promised []cluster.NodeName
-	// Unreplicated holds the transactions that the primary has executed and the winner, or the
-	// forced winner, would lack, according to the newest published states.
+	// Unreplicated holds the transactions that the primary has executed but that the new primary
+	// would lack, according to the newest published states. The new primary is the election's
+	// winner or ForcedWinner.
 	Unreplicated gtid.Set
 	// ProvenLossless is true if the voting nodes would have every acknowledged write.
 	ProvenLossless bool
 	// ToApply is how many transactions the winner would have to apply.
 	ToApply uint64
-	// CriticalNodes are the other nodes whose additional loss would block the election. It is empty
-	// if the election is blocked already.
+	// CriticalNodes lists each node whose loss together with the primary would block the election.
+	// It is empty if the loss of the primary alone blocks the election.
 	CriticalNodes []cluster.NodeName
 
 	survivors  survivingCluster
-	nextRecord cluster.Record // the cluster record with which the winner would start
+	nextRecord cluster.Record // the cluster record that would start the winner's promotion
 }
 
 // ForecastFailover simulates the loss of the primary's host. It returns false if there is no
@@ -106,7 +108,7 @@ func (w World) forecastFailoverWithout(lost []cluster.NodeName, now cluster.Inst
 		o.Unreplicated = w.fact(p).Server.Executed
 		return o
 	}
-	if out.Choice == nil { // the election would rewind the node first
+	if out.Choice == nil { // the election would first undo (rewind) the errant transactions of a node
 		o.ForcedWinner = out.Next.Rejoin.Node
 		o.Unreplicated = w.fact(p).Server.Executed.Subtract(w.fact(o.ForcedWinner).Server.Transactions())
 		return o
@@ -123,8 +125,8 @@ func (w World) forecastFailoverWithout(lost []cluster.NodeName, now cluster.Inst
 	return o
 }
 
-// withoutRejectionsOfNodes removes the nodes whose loss is only simulated from the list of rejected
-// candidates, so that no message reports a healthy node as down.
+// withoutRejectionsOfNodes removes the nodes in lost from the list of rejected candidates. The loss
+// of these nodes is only simulated, and no message should report a healthy node as down.
 func withoutRejectionsOfNodes(c candidate.Choice, lost []cluster.NodeName) candidate.Choice {
 	c.Rejected = slices.DeleteFunc(slices.Clone(c.Rejected), func(r candidate.Rejection) bool { return slices.Contains(lost, r.Node) })
 	return c

@@ -10,9 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// decideInHandoffPhase decides during a switchover, while the primary drains and the candidate catches up
-// with its final position. Any problem before the candidate has that position returns the role to
-// the primary in a new epoch, without losing data or moving endpoints.
+// decideInHandoffPhase makes the decisions during a switchover. In this phase, the primary lets
+// open transactions finish and stops writes, and the candidate catches up with the primary's final
+// GTID position. If a problem occurs before the candidate has reached that position, the old
+// primary continues as primary in a new epoch. That rollback loses no data and moves no endpoints.
 func decideInHandoffPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
@@ -113,8 +114,9 @@ func rollBackHandoff(w World, why cluster.Reason, detail string) Outcome {
 	return replaceRecord(next, why, detail).onlyIfLeaseUnchanged(w)
 }
 
-// appendAckQuorum returns the ack quorums of the cluster record, plus one for a new epoch. Until
-// the new epoch marker is acknowledged, an election must satisfy both the old and the new quorums.
+// appendAckQuorum returns the ack quorums of the cluster record, plus a quorum for a new epoch.
+// Until the new primary's first transaction (the epoch marker) is acknowledged, an election must
+// satisfy both the old and the new quorums.
 func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, members []cluster.NodeName) []cluster.AckQuorum {
 	q := cluster.AckQuorum{Epoch: epoch, Primary: primary, PrimaryIncarnation: w.fact(primary).Server.Incarnation}
 	if w.Settings.Durability == cluster.Lossless {
@@ -143,11 +145,13 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 	return w.adoptOldGTIDHistory(w.endRejoinOfNewPrimary(next))
 }
 
-// initialAckSet returns the ack set of a new epoch: the nodes that have given an election promise,
-// and the live members of the previous set. If the old primary's own promise decided the election,
-// the members' promises may not have arrived yet. Without them the new set would be empty, and only
-// this primary could be elected until they had joined again. A member that does not acknowledge
-// times out and leaves the set.
+// initialAckSet returns the replicas that acknowledge commits at the start of a new epoch. These
+// are the nodes that have voted in the election, and the live members of the previous ack set.
+//
+// The previous members are included because their votes may not have arrived yet if the old
+// primary's own vote decided the election. Without those members, the new set would be empty, and
+// only this primary could be elected until they had joined again. A member that does not
+// acknowledge times out and leaves the set.
 //
 // If commits need an acknowledgement from another site, the set depends on the winner's site
 // instead of the previous set.

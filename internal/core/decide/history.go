@@ -9,8 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// trackGTIDHistory updates the cluster record when the primary's GTID history changes or an
-// outdated node is repaired. See docs/dev/safety.md, "A changed GTID history".
+// trackGTIDHistory updates the cluster record when the primary's GTID history changes, as in a GTID
+// reset, or when a node with the old history is repaired. See docs/dev/safety.md, "A changed GTID
+// history".
 func trackGTIDHistory(w World) Outcome {
 	if out := recordGTIDHistoryReset(w); out.Next != nil {
 		return out
@@ -18,9 +19,10 @@ func trackGTIDHistory(w World) Outcome {
 	return clearRepairedNodes(w)
 }
 
-// recordGTIDHistoryReset adopts the primary's changed GTID history as the cluster's history. It marks
-// all other nodes as outdated and empties the ack set. An acknowledgement or election promise from
-// the old history proves nothing about the new one, so only the primary's data may be elected.
+// recordGTIDHistoryReset adopts the primary's changed GTID history as the cluster's history. It
+// marks all other nodes as outdated and empties the ack set (the semi-sync replicas). An
+// acknowledgement or election vote from the old history proves nothing about the new history. So an
+// election may choose only the primary's data.
 func recordGTIDHistoryReset(w World) Outcome {
 	r, q := w.Record, w.Record.CurrentAckQuorum()
 	p := cmp.Or(r.Primary, q.Primary)
@@ -43,8 +45,8 @@ func recordGTIDHistoryReset(w World) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryChanged, detail)
 }
 
-// withGTIDHistoryReset returns r with a new GTID history. It ends a rejoin in progress, which belongs
-// to the old history.
+// withGTIDHistoryReset returns the cluster record r with a new GTID history. It ends any rejoin in
+// progress, because that rejoin belongs to the old history.
 func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
 	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
 	slices.Sort(reset.Outdated)
@@ -74,8 +76,8 @@ func clearRepairedNodes(w World) Outcome {
 	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", formatNames(reset.Outdated))
 	switch {
 	case len(reset.Outdated) < len(r.Reset.Outdated):
-		// Clear Required: an election after the GTID reset may have set it to a position that no
-		// replica can reach.
+		// Clear the required GTID position. An election after the GTID reset may have set a
+		// position that no replica can reach.
 		next.Reset, next.Required = &reset, gtid.Set{}
 	case len(reset.Outdated) == 0 && r.Rejoin == nil && w.fact(reset.Node).Server.History.ID != reset.ID:
 		next.Reset, detail = nil, "all nodes have the primary's GTID history"
@@ -85,7 +87,8 @@ func clearRepairedNodes(w World) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryRepaired, detail)
 }
 
-// gtidHistoryClass groups nodes whose GTID sets can be compared, in order of preference.
+// gtidHistoryClass says which GTID history a node has. GTID sets are comparable only within one
+// class. The constants are in order of preference for an election.
 type gtidHistoryClass int
 
 const (
@@ -106,9 +109,9 @@ func (w World) gtidHistoryOf(n cluster.NodeName) gtidHistoryClass {
 	return currentHistory
 }
 
-// restrictToOneGTIDHistory returns a copy of w in which only the nodes of one GTID history take
-// part. The other nodes are on hold and their election promises are ignored, regardless of what
-// they last published.
+// restrictToOneGTIDHistory returns a copy of w in which only the nodes of one GTID history can take
+// part in an election. The other nodes count as held (not promotable) and their votes are ignored,
+// regardless of what they last published.
 func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.gtidHistoryOf(n) != currentHistory }) {
 		return w
@@ -126,9 +129,10 @@ func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 	})
 }
 
-// gtidHistoryForElection returns the GTID history whose nodes take part in an election. That is the
-// cluster's history, unless the election is forced. A forced election uses the history of the
-// requested node, or the best history that has a running server.
+// gtidHistoryForElection returns the GTID history that a node must have to take part in an
+// election. Normally that is the cluster's current history. A forced election uses the requested
+// node's history. If no node was requested, it uses the most preferred history that a running
+// server has.
 func (w World) gtidHistoryForElection(now cluster.Instant) gtidHistoryClass {
 	r := w.Record
 	if !r.Force || r.HasPrimary() {

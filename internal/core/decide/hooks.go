@@ -2,18 +2,18 @@ package decide
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// HookState tracks the operator's hooks that run before a switchover starts. The primary's agent
-// runs them, so no other node starts a switchover if hooks are configured. A request that waits for
-// hooks does not delay a failover or a pause.
+// HookState tracks the hooks (the operator's own commands) that run before a switchover starts. The
+// primary's agent runs the hooks. So if hooks are configured, only that agent starts a switchover.
+// A request that waits for hooks does not delay a failover or a pause.
 type HookState struct {
 	Configured bool
-	// Results maps a request ID to the result of its hooks: "" if the switchover may start, or the
-	// reason for refusing it. Only the primary's agent has them.
+	// Results maps a request ID to the result of the request's hooks: "" if the switchover may
+	// start, or the reason for refusing it. Only the primary's agent has these results.
 	Results map[string]string
 }
 
-// SwitchoverAwaitingHooks returns the switchover request that waits only for its hooks, and the
-// cluster record with which it would start.
+// SwitchoverAwaitingHooks returns the switchover request that could start as soon as its hooks have
+// run. It also returns the cluster record with which the switchover would start.
 func SwitchoverAwaitingHooks(w World, now cluster.Instant) (q cluster.Request, next cluster.Record, ok bool) {
 	if !w.Hooks.Configured || w.Self != w.Record.Primary || w.RecordRev == 0 || w.Record.Phase != cluster.PhaseSteady {
 		return q, next, false

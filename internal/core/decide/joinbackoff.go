@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AckSetJoinBackoff tracks, on the primary, the replicas that failed to join an empty ack set. Commits
-// wait for a replica while it joins, which is acceptable only briefly. A replica that does not
-// succeed is dropped (see TrackMissingAcks) and retried with exponential backoff. It is a value
-// type, and the zero value is ready to use.
+// AckSetJoinBackoff tracks, on the primary, the replicas that failed to join an empty ack set (the
+// semi-sync replicas). Commits wait for a replica while it joins, so an attempt must be short.
+// After a failed attempt, the replica is dropped (see TrackMissingAcks) and tries again with
+// exponential backoff. AckSetJoinBackoff is a value type, and the zero value is ready to use.
 type AckSetJoinBackoff struct {
 	epoch    cluster.Epoch
 	joining  cluster.NodeName // the replica that was joining the ack set at the last update

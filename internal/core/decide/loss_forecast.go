@@ -27,7 +27,8 @@ func ForecastLoss(w World, lost []cluster.NodeName, now cluster.Instant) cluster
 	return f
 }
 
-// forecastLossWithPrimary predicts the result of a loss that includes the primary.
+// forecastLossWithPrimary predicts what happens if the given hosts are lost, including the
+// primary's host.
 func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
 	o := w.forecastFailoverWithout(lost, now)
 	r := w.assessForecast(o, now)
@@ -49,10 +50,12 @@ func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Inst
 	return f
 }
 
-// forecastLossWithoutPrimary predicts the result of a loss that the primary survives.
+// forecastLossWithoutPrimary predicts what happens if the given hosts are lost, and the primary's
+// host survives.
 func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
 	p, s := w.Record.Primary, w.withoutHosts(now, lost...)
-	// A primary that reaches the store needs no lease voters: it moves the lease to the store.
+	// A primary that reaches the store does not need the other nodes to grant its lease, because it
+	// can move the lease to the store.
 	if !slices.Contains(s.deciding, p) && len(s.missingQuorums) > 0 {
 		return cluster.LossForecast{Outcome: cluster.LossNeedsOperator, Command: s.recoverCommand(), Reasons: s.missingQuorums}
 	}
@@ -83,8 +86,8 @@ func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.I
 	return f
 }
 
-// whyNoPrimaryCouldCommit returns a reason if commits would block whichever surviving node became
-// the primary. A switchover before the loss would not help then.
+// whyNoPrimaryCouldCommit returns a reason if commits would block on every surviving node that
+// could become the primary. In that case, a switchover before the loss of the hosts would not help.
 func (s survivingCluster) whyNoPrimaryCouldCommit(now cluster.Instant) (reasons []cluster.ReadinessReason) {
 	for _, name := range s.runningServers() {
 		if n, _ := s.Settings.Node(name); n.NeverPromote {
@@ -114,14 +117,14 @@ func (s survivingCluster) runningServers() []cluster.NodeName {
 	})
 }
 
-// offlineNodes returns the lost nodes and those that are down already.
+// offlineNodes returns the nodes whose loss is simulated, and the nodes that are already down.
 func (s survivingCluster) offlineNodes() []cluster.NodeName {
 	return slices.DeleteFunc(s.Settings.NodeNames(), func(n cluster.NodeName) bool { return slices.Contains(s.online, n) })
 }
 
-// recoverCommand returns the command that continues the cluster without a majority of its nodes. It
-// returns "" if a majority remains, so that the store itself needs repair, or if no remaining node
-// could become primary.
+// recoverCommand returns the `baton recover` command that lets the cluster continue without a
+// majority of its nodes. It returns "" if no remaining node could become primary. It also returns
+// "" if a majority remains, because then the store itself needs repair.
 func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
 	promotable := slices.ContainsFunc(s.runningServers(), func(name cluster.NodeName) bool {
 		n, _ := s.Settings.Node(name)
@@ -137,8 +140,9 @@ func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
 	return cluster.OperatorCommand("baton recover --lost " + joinForFlag(gone))
 }
 
-// findFailoverCommand returns the least forceful failover request that would lead to a new primary,
-// and that primary. started is true if the automatic failover would have begun and then be blocked.
+// findFailoverCommand returns the `baton failover` command that would lead to a new primary, and
+// that primary. It adds --to and --force only if they are needed. failoverStarted is true if the
+// automatic failover would have begun and then become blocked.
 func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant) (cluster.NodeName, cluster.OperatorCommand) {
 	w := s.World
 	if started {
@@ -167,8 +171,8 @@ func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant)
 	return "", ""
 }
 
-// unblockCommitsCommand returns the change of settings after which the primary could commit with
-// acknowledgements from the able replicas only.
+// unblockCommitsCommand returns the `baton config set` command that lets the primary commit when
+// only ackReplicas can acknowledge. It returns "" if no change of settings applies.
 func (s survivingCluster) unblockCommitsCommand(primary cluster.NodeName, able []cluster.NodeName) cluster.OperatorCommand {
 	var changes []string
 	isRemote := func(n cluster.NodeName) bool { return !s.Settings.AreAtSameSite(primary, n) }

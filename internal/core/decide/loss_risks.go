@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// electionDataLossRisks lists why the winner of an election may lack acknowledged writes. promised
-// contains the nodes whose election promises are valid.
+// electionDataLossRisks lists why the winner of an election may lack acknowledged writes.
+// votedNodes are the nodes whose votes (election promises) are valid.
 func (w World) electionDataLossRisks(winner cluster.NodeName, promised []cluster.NodeName) []cluster.ReadinessReason {
 	if w.Settings.Service {
 		return nil
@@ -35,8 +35,9 @@ func isSemiSyncRisk(r cluster.ReadinessReason) bool {
 	return r.Reason == cluster.SemiSyncOff || r.Reason == cluster.SemiSyncUnexpectedReplica
 }
 
-// reliesOnRebootedMembers reports whether an ack quorum is satisfied only by rebooted members
-// together with a restarted primary.
+// reliesOnRebootedMembers reports whether the votes satisfy some ack quorum only because the votes
+// of rebooted replicas count together with the vote of a restarted primary (see
+// cluster.AckQuorum.IsSatisfiedBy).
 func (w World) reliesOnRebootedMembers(promised []cluster.NodeName) bool {
 	return slices.ContainsFunc(w.effectiveQuorums(), func(q cluster.AckQuorum) bool {
 		satisfied := q.IsSatisfiedBy(promised)
@@ -45,8 +46,9 @@ func (w World) reliesOnRebootedMembers(promised []cluster.NodeName) bool {
 	})
 }
 
-// switchoverDataLossRisks lists why the candidate of a switchover may lack acknowledged writes. It has
-// applied every transaction, so only its own replication filters matter.
+// switchoverDataLossRisks lists why the candidate of a switchover may lack acknowledged writes. The
+// candidate has applied every transaction, so the only risk is a replication filter on the
+// candidate.
 func (w World) switchoverDataLossRisks(candidate cluster.NodeName) []cluster.ReadinessReason {
 	return slices.DeleteFunc(w.dataLossRisks(candidate), func(r cluster.ReadinessReason) bool {
 		return r.Reason != cluster.ReplicationFilter || r.Node != candidate

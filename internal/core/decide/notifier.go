@@ -6,9 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// NotifyingNode returns the node that sends the cluster's notifications. That is the lease holder
-// or, without one, the first node by name that has reported recently. The result is empty if no
-// node has. Two nodes may briefly disagree, which affects only notifications.
+// NotifyingNode returns the node that sends the cluster's notifications, which is normally the
+// lease holder. Without a live lease holder, it is the first node by name that has reported
+// recently, or "" if there is none. Two nodes may briefly get different results, which affects only
+// notifications.
 func NotifyingNode(w World, now cluster.Instant) cluster.NodeName {
 	if h := w.Lease.Holder; h != "" && !w.Lease.Expired(now, w.Settings) && HasRecentFact(w, h, now) {
 		return h

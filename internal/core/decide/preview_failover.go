@@ -19,7 +19,8 @@ type FailoverPreview struct {
 }
 
 // PreviewFailover simulates a failover request and its election on the current state. Unlike
-// AssessReadiness, it removes no host, so a live primary takes part. to may be empty.
+// AssessReadiness, it does not simulate the loss of a host, so a live primary takes part. The
+// parameter to is the node that the operator requested, or empty.
 func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Instant) FailoverPreview {
 	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
 		return FailoverPreview{Refused: out.Detail}
@@ -42,7 +43,7 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 	case out.Next == nil:
 		p.Blocked = cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
 		return p
-	case out.Choice == nil: // the election rewinds a diverged server first
+	case out.Choice == nil: // the election would first undo a server's errant transactions
 		p.Choice = candidate.Choice{Winner: out.Next.Rejoin.Node, DecidedBy: cluster.OnlyCandidate}
 	}
 

@@ -10,9 +10,9 @@ import (
 )
 
 // AssessReadiness evaluates whether a failover would succeed after the loss of the primary's host.
-// It uses the real decision and election (see ForecastFailover), and adds the risks that they
-// accept. The state FailoverReady is a guarantee that the simulator checks (see
-// docs/dev/safety.md).
+// It runs the real failover decision and election (see ForecastFailover), and also reports risks
+// that would not stop the failover. The result FailoverReady is a guarantee, and the simulator
+// checks it (see docs/dev/safety.md).
 func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	o, ok := ForecastFailover(w, now)
 	if !ok {
@@ -21,7 +21,8 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	return w.assessForecast(o, now)
 }
 
-// assessForecast returns the verdict on a simulated failover.
+// assessForecast rates a simulated failover as ready, at risk or not possible, and gives the
+// reasons.
 func (w World) assessForecast(o FailoverForecast, now cluster.Instant) cluster.Readiness {
 	obstacles := slices.Clone(o.MissingQuorums)
 	var risks []cluster.ReadinessReason
@@ -51,7 +52,7 @@ func (w World) assessForecast(o FailoverForecast, now cluster.Instant) cluster.R
 	return r
 }
 
-// whyNoPrimary returns the readiness reason for a cluster without a primary.
+// whyNoPrimary explains, for the failover readiness report, why the cluster has no primary.
 func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
 		return cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
@@ -94,7 +95,7 @@ func (w World) dataLossRisks(winner cluster.NodeName) []cluster.ReadinessReason 
 	for _, n := range w.Settings.DataNodes() {
 		filters := w.fact(n).Server.Filters
 		switch {
-		case n == q.Primary: // the primary applies nothing, so only binary log filters matter
+		case n == q.Primary: // the primary does not replicate, so only its binary log filters matter
 			filters = slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return !strings.HasPrefix(f, "binlog_") })
 		case n != winner && !slices.Contains(q.Members, n):
 			continue
@@ -139,8 +140,8 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	}
 	for _, n := range o.Promised {
 		all = append(all, w.conditionsOf(n, cluster.ClonedServer)...)
-		// The node's agent takes seconds to confirm errant transactions, and may put the node on
-		// hold during the election.
+		// The node's agent needs several seconds to confirm errant transactions. It may then
+		// exclude the node (put it on hold) in the middle of the election.
 		srv := w.fact(n).Server
 		own := srv.Executed.FilterByServerID(srv.ID).Union(srv.Executed.FilterByServerUUID(srv.UUID))
 		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
@@ -166,7 +167,8 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	return all
 }
 
-// wouldBlockCommits reports whether commits would wait indefinitely with the ack set of q.
+// wouldBlockCommits reports whether commits would wait indefinitely because the ack quorum q has
+// too few semi-sync replicas.
 func (w World) wouldBlockCommits(q cluster.AckQuorum) bool {
 	return len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.WaitsOnEmptyAckSet())
 }
@@ -176,8 +178,8 @@ func blockedCommitsReason(q cluster.AckQuorum) cluster.ReadinessReason {
 		"commits on %s would block: %d replicas would remain, and %d must acknowledge", q.Primary, len(q.Members), q.K)}
 }
 
-// electionWinnerRisks lists why the winner would be a poor primary. The election takes such a node
-// only if there is no better one.
+// electionWinnerRisks lists why the election's winner would be a poor primary. A node with these
+// problems wins only if there is no better node.
 func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason {
 	winner := o.Choice.Winner
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
@@ -190,9 +192,9 @@ func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason
 	return all
 }
 
-// catchUpRisks lists the problems that could delay or prevent the replicas' catch-up. Any member of
-// the ack set may be the only one that receives the last transaction, and the failover then depends
-// on it.
+// catchUpRisks lists the problems that could delay or prevent the replicas from catching up during
+// a failover. Any semi-sync replica may be the only one that receives the last transaction. The
+// failover then depends on that replica.
 func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})

@@ -8,15 +8,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DescribeExcessiveLag explains why a node lags too much even to attempt a switchover, or returns
-// "" if it does not. For a node that is applying, the limit is timing.catch_up. For other nodes the
-// apply rate is a guess, so the lower timing.handoff applies.
+// DescribeExcessiveLag explains why node n lags too much to attempt a switchover, or returns "" if
+// its lag is acceptable. If n is applying transactions, the limit for its estimated apply time is
+// timing.catch_up. Otherwise the apply rate is only a guess, so the lower limit timing.handoff
+// applies.
 func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	left, b := srv.Replica.Received.CountMissingFrom(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.EstimateApplyTime(srv.Replica.Received)
-	// An apply rate that was measured just after a lock wait is far too low. Assume at least the
-	// default rate; the catch-up measures the real rate later.
+	// An apply rate that was measured just after a lock wait is far too low, so assume at least the
+	// default rate. The real rate is measured later, while the switchover waits for the candidate
+	// to catch up.
 	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
 	takes = min(takes, assumed)
 	limit, key := w.Settings.CatchUpTimeout(), "timing.catch_up"
@@ -46,7 +48,8 @@ func describeRejectedTarget(wanted cluster.NodeName, c candidate.Choice) string 
 	return describeRejections(c)
 }
 
-// rejectionRemedy returns advice for the operator on a rejection reason.
+// rejectionRemedy tells the operator what to do about node n, which was rejected as a candidate for
+// the given reason.
 func rejectionRemedy(why cluster.Reason, n cluster.NodeName) string {
 	const other = "name another node, or omit --to"
 	switch why {

@@ -13,8 +13,8 @@ import (
 type RejoinPlan struct {
 	Node   cluster.NodeName     `json:"node"`
 	Method cluster.RejoinMethod `json:"method,omitempty"`
-	// Cause explains why neither replication nor a rewind can repair the node. It is empty if one
-	// of them may.
+	// Cause explains why the node can be repaired neither by replication nor by a rewind (undoing
+	// its errant transactions). It is empty if one of these methods may work.
 	Cause string `json:"cause,omitempty"`
 	// Refused explains why the rejoin would be refused, and what to do instead. It is empty if the
 	// rejoin would start.
@@ -63,7 +63,8 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 	return p
 }
 
-// whyRejoinRefused returns why a node cannot rejoin now by any method, or "" if it can.
+// whyRejoinRefused returns a reason that prevents every method of rejoining the node now, or "" if
+// there is none.
 func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) string {
 	r := w.Record
 	n, ok := w.Settings.Node(q.Node)
@@ -103,7 +104,7 @@ func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) string {
 // server.
 func (w World) configuredRejoinMethod(f cluster.Fact) cluster.RejoinMethod {
 	if f.ErrantReport.NoDataChanged && f.ErrantReport.Undoable {
-		return cluster.RejoinRewind // no data is lost, and there is nothing to review
+		return cluster.RejoinRewind // the errant transactions changed no data, so there is nothing to lose or review
 	}
 	if f.ErrantReport.Unacknowledged {
 		return cmp.Or(w.Settings.Rejoin.Unacknowledged, cluster.RejoinHold)
@@ -138,8 +139,8 @@ func (w World) whyRewindRefused(q cluster.Request, f cluster.Fact) string {
 	return ""
 }
 
-// startAutomaticRejoin starts the rejoin of a diverged node according to the configured policy. A
-// node whose automatic rejoin failed is left to the operator.
+// startAutomaticRejoin starts the rejoin of a diverged node according to the configured policy. If
+// a node's automatic rejoin has failed, the operator must decide what to do with the node.
 func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
@@ -152,7 +153,7 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 			continue // the data of n may be the only good copy: the operator decides
 		}
 		if len(f.Server.Channels) > 0 {
-			continue // a rewind would invalidate the channel's position, and a reclone would remove the channel
+			continue // a rewind would invalidate the position of the server's extra replication channel; a reclone would remove it
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "according to the rejoin policy"
@@ -172,10 +173,11 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 	return Outcome{}
 }
 
-// shouldRewindLastCandidate reports whether every possible candidate has diverged, and the errant
-// transactions of n are direct writes on a replica. Those are saved in a report, and rewinding them
-// lets the cluster survive the loss of its primary. Transactions that clients may have written
-// while n was primary are left for the operator to review.
+// shouldRewindLastCandidate reports whether to undo the errant transactions of n so that the
+// cluster has a failover candidate again. That is the case if every possible candidate has
+// diverged, and the transactions were written directly on n while it was a replica. A report keeps
+// a copy of the transactions. Transactions that clients may have written while n was the primary
+// are left for the operator to review.
 func (w World) shouldRewindLastCandidate(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
@@ -350,8 +352,8 @@ func handleRejoinRequest(w World, q cluster.Request, now cluster.Instant) Outcom
 	return markRequestDone(q, replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.RejoinBegan, next.Rejoin.String()))
 }
 
-// putNodeOnHold puts a node on hold until the operator acts, and cancels its rejoin if one is in
-// progress.
+// putNodeOnHold keeps a node from replicating and from being promoted until the operator acts. It
+// cancels the node's rejoin if one is in progress.
 func putNodeOnHold(next cluster.Record, q cluster.Request) Outcome {
 	detail := fmt.Sprintf("%s is held, requested by %s", q.Node, q.By)
 	if j := next.RejoinOf(q.Node); j != nil {
@@ -366,16 +368,18 @@ func putNodeOnHold(next cluster.Record, q cluster.Request) Outcome {
 	return replaceRecord(next, next.Reason, next.Detail).withReason(cluster.RejoinOnHold, detail)
 }
 
-// isRejoining reports whether the data of n may still be replaced or rewound. Once that is done, n
-// may have to acknowledge in order to recover its own lost transactions.
+// isRejoining reports whether a rejoin may still replace or rewind the data of n. The result is
+// false once that work is done, because n may then need to join the ack set to recover its own lost
+// transactions.
 func (w World) isRejoining(n cluster.NodeName) bool {
 	j := w.Record.RejoinOf(n)
 	return j != nil && !j.IsDoneOnHost(w.fact(n))
 }
 
-// endRejoinOfNewPrimary ends the rejoin of the node that becomes primary. Otherwise the rejoin
-// could resume after the node loses the role again, because a restarted agent does not know that it
-// had finished. It would then undo clients' writes without the operator's approval.
+// endRejoinOfNewPrimary ends the rejoin of the node that becomes primary. A restarted agent does
+// not know that it has finished a rejoin. So if the rejoin stayed in the cluster record, it could
+// run again when the node is no longer the primary. It would then undo clients' writes without the
+// operator's approval.
 func (w World) endRejoinOfNewPrimary(next cluster.Record) cluster.Record {
 	j := next.RejoinOf(next.Primary)
 	if j == nil {
@@ -399,7 +403,8 @@ func finishRejoin(w World, now cluster.Instant) Outcome {
 	res := *w.fact(j.Node).RejoinResult
 	undone := res.Failed == "" && j.Method == cluster.RejoinRewind
 	if errant := w.fact(j.Node).Errant; undone && !errant.IsZero() {
-		// A stopped applier had kept these in the relay log, or someone has written to the server again.
+		// The rewind left errant transactions: a stopped applier had kept them in the relay log, or
+		// a client has written to the server again.
 		res.Failed = fmt.Sprintf("it has further errant transactions (%s). Review them with `baton lost` on %[2]s, then run `baton rejoin %[2]s` again", errant, j.Node)
 	}
 	if res.Failed == "" && !w.isHealthyReplica(j.Node, now) && j.Node != w.Record.Primary {

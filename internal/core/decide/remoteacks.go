@@ -7,12 +7,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RemoteSiteAckState tracks, on the primary, whether replicas at other sites acknowledge commits (see
-// Settings.SelectAckSet). It determines when replicas at the primary's site must acknowledge
-// instead, and when they can stop. It is a value type, and the zero value is ready to use.
+// RemoteSiteAckState tracks, on the primary, whether replicas at other sites acknowledge commits
+// (see Settings.SelectAckSet). It determines when replicas at the primary's site must acknowledge
+// instead, and when those replicas can stop acknowledging. It is a value type, and the zero value
+// is ready to use.
 type RemoteSiteAckState struct {
 	epoch cluster.Epoch
-	// missingSince is the time since which no remote replica acknowledges, or 0 if one does.
+	// missingSince is the time when the last replica at another site stopped acknowledging. It is 0
+	// while such a replica acknowledges.
 	missingSince cluster.Instant
 	// Unavailable is true if remote acknowledgements have been missing for too long, or are not
 	// expected to resume soon.
@@ -22,8 +24,8 @@ type RemoteSiteAckState struct {
 }
 
 // Each outage of a remote site blocks commits for one lease duration, until the outage is detected.
-// So the time for which that site must be healthy before the primary relies on it again doubles
-// with each outage.
+// So after an outage, the site must stay healthy for some time before the primary relies on it
+// again. That time doubles with each outage.
 const (
 	maxRemoteProbation    = 10 * time.Minute
 	outageCountResetAfter = time.Hour
@@ -62,10 +64,11 @@ func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckSt
 }
 
 // RemovableLocalAckMembers returns the ack set members at the primary's site that are no longer
-// needed. That requires that the remote members have passed their probation, and that one of them
-// has caught up, so that commits do not wait for its backlog. A member that is recovering its own
-// lost transactions must keep acknowledging until it has them (see
-// cluster.ServerFact.MissingOwnTransactions). With durability.across_sites: strict, they leave at once.
+// needed. The members at other sites must have been healthy for requiredHealthyDuration, and one of
+// them must have caught up, so that commits do not wait for its backlog. A member that is
+// recovering its own lost transactions must keep acknowledging until it has them (see
+// cluster.ServerFact.MissingOwnTransactions). With durability.across_sites: strict, the local
+// members that this setting forbids are returned at once.
 func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.IsStrictAcrossSites() {
 		return w.Settings.ForbiddenAckMembers(w.Record.CurrentAckQuorum())
@@ -95,8 +98,8 @@ func (a RemoteSiteAckState) requiredHealthyDuration(s cluster.Settings) time.Dur
 	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.outageCount-1, 0), 10), max(maxRemoteProbation, s.AckLeaveTimeout+s.HeartbeatInterval))
 }
 
-// isAcknowledging reports whether ack set member m acknowledges, as far as the primary knows, and
-// is expected to continue.
+// isAcknowledging reports whether, as far as the primary knows, the semi-sync replica m
+// acknowledges commits and is expected to continue.
 func (w World) isAcknowledging(m cluster.NodeName) bool {
 	_, silent := w.AckMissingSince[m]
 	return !silent && !w.isAckMemberUnavailable(m)
@@ -127,7 +130,8 @@ func (w World) remoteAckMembers() []cluster.NodeName {
 		func(m cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, m) })
 }
 
-// dataNodesRemoteFirst returns the data nodes, with those at the primary's site last.
+// dataNodesRemoteFirst returns the data nodes: first the nodes at other sites, then the nodes at
+// the primary's site.
 func (w World) dataNodesRemoteFirst() []cluster.NodeName {
 	data := w.Settings.DataNodes()
 	near := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, n) }
@@ -135,10 +139,11 @@ func (w World) dataNodesRemoteFirst() []cluster.NodeName {
 		slices.DeleteFunc(data, func(n cluster.NodeName) bool { return !near(n) })...)
 }
 
-// ackCandidates returns the nodes that could acknowledge the commits of a new primary. If the old
-// primary has not reported the election's epoch, only nodes that have reported that epoch qualify.
-// Otherwise a node that failed together with the old primary could still appear alive, and commits
-// would wait for it.
+// ackCandidates returns the nodes that could acknowledge the commits of a new primary.
+//
+// A node that failed together with the old primary can still appear alive, and commits would wait
+// for it. So if the old primary has not reported the election's epoch, a node qualifies only if it
+// has reported that epoch itself.
 func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
 	return slices.DeleteFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
@@ -158,16 +163,18 @@ func (w World) hasOtherSameSiteAckReplica(gone cluster.NodeName, now cluster.Ins
 	})
 }
 
-// isAllowedInAckSetBySite reports whether the site of replica n allows it to enter the ack set. At most k-1
-// members may be at the primary's site, unless the remote members are unavailable.
+// isAllowedInAckSetBySite reports whether the site of replica n allows it to enter the ack set (the
+// semi-sync replicas). If a commit needs k acknowledgements, at most k-1 members may be at the
+// primary's site. That limit does not apply while the members at other sites are unavailable.
 func (w World) isAllowedInAckSetBySite(n cluster.NodeName) bool {
 	members := w.Record.CurrentAckQuorum().Members
 	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.RemoteAcks.Unavailable ||
 		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
 }
 
-// isForbiddenInAckSet reports whether durability.across_sites: strict keeps replica n out of the ack
-// set, because the primary's site could then confirm a commit by itself.
+// isForbiddenInAckSet reports whether the setting durability.across_sites: strict keeps replica n
+// out of the ack set. It does so if, with n as a member, a commit could complete without an
+// acknowledgement from another site.
 func (w World) isForbiddenInAckSet(n cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	q.Members = append(slices.Clone(q.Members), n)

@@ -12,14 +12,14 @@ import (
 type StoreMembers struct {
 	Total        int
 	Responding   int  // number of members that respond
-	IncludesNode bool // the node to be removed is a member
-	NodeResponds bool // the store member on the node to be removed responds
+	IncludesNode bool // true if the node to be removed is a store member
+	NodeResponds bool // true if the store member on the node to be removed responds
 }
 
 // RemovalPlan describes the effect of removing a node from the cluster.
 type RemovalPlan struct {
 	Refused    string   // why the removal is impossible, even with force
-	Objections []string // risks that the operator must override
+	Objections []string // risks that block the removal unless the operator forces it
 	Effects    []string
 }
 

@@ -10,7 +10,8 @@ import (
 )
 
 // receiverReconnectTime is how long a switchover request waits for a candidate's replication
-// receiver to connect. A replica restarts its receiver when it joins or leaves the ack set.
+// receiver (I/O thread) to connect. A replica restarts that thread when it joins or leaves the ack
+// set.
 const receiverReconnectTime = time.Second
 
 // handleNextRequest handles the oldest pending request, if there is one. Requests are handled one
@@ -102,8 +103,9 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 	return markRequestDone(q, replaceRecord(next, r.Reason, r.Detail).withReason(why, fmt.Sprintf("%s, %s", q.Node, describeRequester(q))))
 }
 
-// isUnexpectedEntry reports whether a request must not change the pause or maintenance entry that
-// was made at the given time, because its requester has neither seen nor made that entry.
+// isUnexpectedEntry reports whether the requester has neither seen nor made the pause or
+// maintenance entry that was made at entryTime. The request must then not change that entry. The
+// result is false if Request.Expect is empty.
 func isUnexpectedEntry(q cluster.Request, at string) bool {
 	return q.Expect != "" && q.Expect != at && q.At != at
 }
@@ -180,9 +182,11 @@ func refuseForLackOfCandidate(w World, q cluster.Request, choice candidate.Choic
 	return out
 }
 
-// handleFailoverRequest starts a failover at the operator's request. If a failover is already in
-// progress, a forced request lets its election be decided with the votes that have arrived, and an
-// unforced request can name a node of a manual site as its candidate.
+// handleFailoverRequest starts a failover at the operator's request.
+//
+// If a failover is already in progress, two kinds of request are accepted. A forced request decides
+// the election with the votes that have arrived. An unforced request can name a candidate at a
+// manual site, where nodes are promoted only on request.
 func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	r := w.Record
 	switch {

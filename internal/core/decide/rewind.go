@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// rewindForForcedElection starts the rewind of a diverged server during a forced election that no
-// other node can win. With its errant transactions, the server could neither apply its relay log
-// nor be a source. The election first waits for nodes that have not diverged. Why is NoReason if no
-// node can be rewound.
+// rewindForForcedElection starts the rewind of a server with errant transactions during a forced
+// election that no other node can win. With those transactions, the server could neither apply its
+// relay log nor be a source. The election first waits for nodes without errant transactions. The
+// outcome's reason is NoReason if no node can be rewound.
 func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
 	if !r.Force || slices.ContainsFunc(promised, func(n cluster.NodeName) bool { return w.fact(n).Errant.IsZero() }) {
@@ -48,8 +48,8 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 	return startRewindDuringElection(w, best, "because no other node can take over")
 }
 
-// rewindNoOpTransactions starts the rewind of a node whose vote the election needs, if its errant
-// transactions changed no data. Such a rewind needs no approval from the operator.
+// rewindNoOpTransactions starts to undo (rewind) a node's errant transactions if they changed no
+// data and the election needs the node's vote. This rewind needs no approval from the operator.
 func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
 	if r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)) {

@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// CheckHistory records since when this node has seen the health checks of a service in their
-// current state. The zero value is an empty history.
+// CheckHistory records, for the health checks of a service, when this node first saw each check in
+// its current state. The zero value is an empty history.
 type CheckHistory struct {
 	healthySince map[cluster.NodeName]cluster.Instant // since when each node's service has passed its checks
 	failedSince  map[nodeCheck]cluster.Instant        // since when each check has been suspect or failing
@@ -41,7 +41,7 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 }
 
 // detectServiceFailure checks whether the active node of a service must be replaced although it
-// holds the lease. If it has a problem but keeps the VIP, the Outcome explains why.
+// holds the lease. If the active node has a problem but keeps the VIP, the Outcome explains why.
 func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	p := w.Record.Primary
 	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
@@ -58,8 +58,8 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 		case c.Failures == 0:
 			held = noChange(cluster.AwaitingChecks, fmt.Sprintf("%s passes its check %s again, but not often enough yet", p, c.Name))
 		case now >= at:
-			// The election compares the health checks again. It keeps the current active node if
-			// the checks of all other nodes fail by then.
+			// The election compares the health checks again. If by then the checks fail on all
+			// other nodes, the current active node stays active.
 			return primaryFailure{why: cluster.CheckFailed, detail: failure, notAtFault: true}, Outcome{}
 		case w.fact(target).Service.IsFlapping():
 			return primaryFailure{}, noChange(cluster.CheckFlapping, fmt.Sprintf(
@@ -73,8 +73,8 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 	return primaryFailure{}, held
 }
 
-// hasHealthyStandby reports whether a node with a working network and healthy checks could take
-// over. Without one, an election would choose an unreachable active node again.
+// hasHealthyStandby reports whether a standby node with a working network and passing health checks
+// could take over. Without such a node, an election would choose the unreachable active node again.
 func (w World) hasHealthyStandby(now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		f := w.fact(n.Name)
@@ -82,13 +82,13 @@ func (w World) hasHealthyStandby(now cluster.Instant) bool {
 	})
 }
 
-// earliestTakeover returns the healthy node that may first take over from an active node whose
-// health check c fails, and the time from which it may do so. It returns "" if no node is healthy.
+// earliestTakeover returns the healthy node that may take over soonest from an active node on which
+// failingCheck fails, and the earliest time for that takeover. It returns "" if no node is healthy.
 //
-// The nodes run their checks at different moments, so they detect the start and end of a common
-// failure up to one check period apart. The check must therefore fail on the active node and pass
-// on the other node for longer than one period plus the time to publish a result. A flapping node
-// takes over only after the active node has failed for ServiceFact.FlapHold. See
+// The nodes run their checks at different moments. If a failure affects all nodes, they detect its
+// start and its end up to one check period apart. So the check must fail on the active node and
+// pass on the other node for longer than one period plus the time to publish a result. A flapping
+// node takes over only after the active node has failed for ServiceFact.FlapHold. See
 // docs/dev/design.md, "Services".
 func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (target cluster.NodeName, earliest cluster.Instant) {
 	p := w.Record.Primary
@@ -108,14 +108,15 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 	return target, earliest
 }
 
-// maxCheckDelayBetweenNodes returns the longest time between the reports of two nodes about the same
-// change of check c.
+// maxCheckDelayBetweenNodes returns how far apart in time two nodes may report the same state
+// change of health check c.
 func (w World) maxCheckDelayBetweenNodes(c cluster.CheckResult) time.Duration {
 	return c.Period + w.Settings.PollInterval()
 }
 
-// DescribeNoHealthyNode returns why the VIP of a service stays on an active node that fails its
-// checks, if no other node passes them. Otherwise it returns "".
+// DescribeNoHealthyNode handles a service whose active node fails its health checks while no other
+// node passes them. It explains why the VIP stays on the active node. In any other state it returns
+// "".
 func DescribeNoHealthyNode(w World, now cluster.Instant) string {
 	if _, held := detectServiceFailure(w, now); held.Why == cluster.NoHealthyNode {
 		return held.Detail

@@ -8,9 +8,9 @@ import (
 )
 
 // bootstrapService decides the first cluster record of a service. It waits until every node has
-// reported, because a missing node could have the VIP. A node that has the VIP, for example from
-// keepalived, is adopted whatever its health, so that clients notice nothing. Otherwise an election
-// chooses the active node.
+// reported, because a node that has not reported could have the VIP. A node that has the VIP, for
+// example from keepalived, becomes the active node even if it is unhealthy, so that clients notice
+// nothing. If no node has the VIP, an election chooses the active node.
 func bootstrapService(w World, now cluster.Instant) Outcome {
 	var missing, observing []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
@@ -54,23 +54,24 @@ func (w World) nodesAnsweringOnVIP() []cluster.NodeName {
 	})
 }
 
-// hasVIPWithoutFirewallGate reports whether n is a node of a service that has a VIP from another program
-// and no firewall gate yet. The expiry of a lease does not stop such a node.
+// hasVIPWithoutFirewallGate reports whether service node n has a VIP that another program bound,
+// and does not have Baton's firewall rules (the gate) yet. Such a node keeps serving clients when a
+// lease expires.
 func (w World) hasVIPWithoutFirewallGate(n cluster.NodeName) bool {
 	f := w.fact(n)
 	return w.Settings.Service && len(f.Addresses) > 0 && f.ServingEpoch == 0 && (f.Gate == "" || f.Gate == cluster.NoGate)
 }
 
-// awaitBestServiceNode makes the election of a service wait for the vote of the node that would win
-// if every live node had voted. No other vote matters, because the nodes hold no data. The
-// outcome's reason is NoReason if the election need not wait.
+// awaitBestServiceNode makes the election of a service wait for one vote: the vote of the best
+// node, which would win if every live node had voted. No other vote matters, because the nodes hold
+// no data. The outcome's reason is NoReason if the election need not wait.
 func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
 		return Outcome{}
 	}
-	// A lost host still looks alive in its last published state. So expect a promise from the old
-	// active node only if it has reported that it is fenced.
+	// A lost host still looks alive in its last published state. So expect a vote from the old
+	// active node only if that node has reported that it is fenced.
 	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedBeingFenced(n) })
 	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(promised, best.Winner) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeupTime(until)

@@ -22,8 +22,7 @@ type survivingCluster struct {
 	missingQuorums []cluster.ReadinessReason
 }
 
-// expiredAge is longer than any lease and than any time for which a node's published state stays
-// valid.
+// expiredAge is an age at which every lease and every node's published state has expired.
 const expiredAge = 100 * time.Hour
 
 // withoutHosts simulates the loss of the given hosts, including their agents, servers, store
@@ -83,9 +82,9 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 	return s
 }
 
-// storeMembers returns the store's voting members. Every node takes them from the same node's
-// published state. If no node lists them, all nodes count as members of an embedded store, and the
-// members of an external store are unknown.
+// storeMembers returns the store's voting members. Every node reads the list from the published
+// state of the same node. If no node publishes the list, the result is all nodes for an embedded
+// store, and nil (unknown) for an external store.
 func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	for _, n := range w.Settings.NodeNames() {
 		if members := w.fact(n).Store.Members; len(members) > 0 && w.isFactFresh(n, now, w.maxFactAge()) {
@@ -98,8 +97,8 @@ func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	return w.Settings.NodeNames()
 }
 
-// countReachableMembers counts the store members that n would reach. An embedded member stops with
-// its agent.
+// countReachableMembers counts the store members that node n would reach. A member of the embedded
+// store counts as stopped if its agent is not online.
 func (w World) countReachableMembers(n cluster.NodeName, members, online, gone []cluster.NodeName) (count int) {
 	for _, m := range members {
 		_, isNode := w.Settings.Node(m)
@@ -127,8 +126,8 @@ func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeNam
 }
 
 // withEqualizedPositions gives the same GTID position to all replicas that keep up with a live
-// primary. Their positions were read at different times. So under load the most recently read
-// replica would win, and each node would predict a different winner.
+// primary. Their positions were read at different times. Without this adjustment, the most recently
+// read replica would win under load, and each node would predict a different winner.
 func (w World) withEqualizedPositions(now cluster.Instant) World {
 	p, recent := w.Record.Primary, w.PrimaryPositions.Recently
 	if recent.IsZero() || !w.isAlive(p, now) {
@@ -209,8 +208,9 @@ func (s survivingCluster) recordAfterLeaseExpiry() cluster.Record {
 	return *endEpoch(s.World, primaryFailure{why: cluster.LeaseExpired, cannotServe: true}).Next
 }
 
-// simulateElectionForRecord returns the result of the election for the cluster record r. A replica with a
-// broken applier would be tried and would fail, so it counts as failed from the start.
+// simulateElectionForRecord returns the result of the election for the cluster record r. A real
+// failover would try to promote a replica with a broken applier (SQL thread) and would fail. So the
+// simulation counts such a replica as failed from the start.
 func (s survivingCluster) simulateElectionForRecord(r cluster.Record, now cluster.Instant) *Outcome {
 	for _, n := range s.deciding {
 		if s.fact(n).Server.Replica.Broken {
@@ -220,8 +220,8 @@ func (s survivingCluster) simulateElectionForRecord(r cluster.Record, now cluste
 	return s.simulateElection(r, now)
 }
 
-// whyCannotDecide returns why this node cannot make any decision. The outcome's reason is NoReason
-// if it can.
+// whyCannotDecide returns the reason why this node cannot make any decision, such as an unavailable
+// store. The outcome's reason is NoReason if the node can decide.
 func (w World) whyCannotDecide(now cluster.Instant) Outcome {
 	if w.StoreUnavailable || w.StoreRollback != "" || w.DecodeError != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return Next(w, now)

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// isNetworkStableLongEnough reports whether the connectivity between the nodes has stayed the same
-// for long enough to change the lease voters. Such changes should be rare, because each is a store
-// write that all nodes must see.
+// isNetworkStableLongEnough reports whether the connectivity between the nodes has been stable for
+// long enough to change the lease voters (the nodes that grant the lease). The voters should change
+// rarely, because each change is a store write that all nodes must see.
 func (w World) isNetworkStableLongEnough(since, now cluster.Instant) bool {
 	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
@@ -56,8 +56,8 @@ func (w World) withInitialVoters(o Outcome) Outcome {
 	return o
 }
 
-// LeaseVoterDeadline returns the deadline by which the voters must renew this node's lease before
-// they count as unresponsive. It returns 0 if this node holds no lease from voters. Renewals
+// LeaseVoterDeadline returns the time at which the voters count as unresponsive if they have not
+// renewed this node's lease. It returns 0 if this node holds no lease from voters. Renewals
 // normally happen much sooner, so a missed deadline means that no majority responds.
 func (w World) LeaseVoterDeadline() cluster.Instant {
 	if len(w.Record.Voters) == 0 || w.LeaseHeldUntil == 0 {
@@ -66,11 +66,12 @@ func (w World) LeaseVoterDeadline() cluster.Instant {
 	return w.LeaseHeldUntil.Add(-w.Settings.Lease * 5 / 8)
 }
 
-// LeaseFallbackToStoreAt returns when the primary falls back to a lease in the store, because the store
-// responds and the voters do not. It returns 0 in any other situation. After a short network
-// outage, the store may recover just before the voters and be slow to complete a compare-and-swap.
-// The voters alone cannot renew the lease during that write, so they get a short time to recover
-// first.
+// LeaseFallbackToStoreAt returns the time at which the primary moves its lease to the store, if the
+// store responds and the voters do not. Otherwise it returns 0.
+//
+// The voters first get a short time to recover. After a short network outage, the store may recover
+// just before the voters, and may be slow to complete the compare-and-swap that moves the lease.
+// During that write, the voters alone cannot renew the lease.
 func (w World) LeaseFallbackToStoreAt() cluster.Instant {
 	if w.VotersMissingSince == 0 {
 		return 0
@@ -87,8 +88,9 @@ func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 }
 
 // IsFullyConnected reports whether all live nodes reach each other directly, according to their
-// published states, and are enough to grant a lease. With an external store, all nodes must be
-// alive; see chooseLeaseVoters. A pair always keeps its lease in the store.
+// published states, and whether they are enough to grant a lease. With an external store, all nodes
+// must be alive (see chooseLeaseVoters). The result is false for a two-node service, which always
+// keeps its lease in the store.
 func (w World) IsFullyConnected(now cluster.Instant) bool {
 	if w.Settings.IsTwoNodeService() {
 		return false
@@ -113,7 +115,8 @@ func (w World) IsFullyConnected(now cluster.Instant) bool {
 	return true
 }
 
-// IsolatedNodes returns the live data nodes that reach too few voters to hold a lease.
+// IsolatedNodes returns the live data nodes that could not hold the lease, because they do not
+// reach a majority of the voters.
 func (w World) IsolatedNodes(now cluster.Instant) (names []cluster.NodeName) {
 	for _, n := range w.Settings.DataNodes() {
 		if w.isFactFresh(n, now, w.maxFactAge()) && len(w.fact(n).Links)+1 < lease.Majority(w.Record.Voters) {

@@ -1,10 +1,11 @@
 // Package decide computes the next state of the cluster record.
 //
 // Every node runs Next on the same published node states and tries to write the result with
-// compare-and-swap; exactly one node succeeds. Next reads no clock and has no side effects. A
-// record that ends an epoch must always be returned with a guard on the lease key's revision
-// (Outcome.LeaseRev), so that a renewal that this node has not seen makes the write fail. See
-// docs/dev/design.md, "Lease and gate".
+// compare-and-swap; exactly one node succeeds. Next reads no clock and has no side effects.
+//
+// A record that ends an epoch must always be returned with the expected revision of the lease key
+// (Outcome.LeaseRev). The write then fails if the lease was renewed and this node has not seen the
+// renewal. See docs/dev/design.md, "Lease and gate".
 package decide
 
 import (
@@ -18,34 +19,37 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// ObservedValue is a shared value with its revision and the time when this node received it.
+// ObservedValue is a value that the nodes share, with its store revision and the time when this
+// node received it.
 type ObservedValue[T any] struct {
 	Value T
 	Rev   cluster.Revision
 	At    cluster.Instant // when this node last saw the value change
-	// ProgressAt is the time when this node last saw Fact.Progress change. It is set only if the
-	// value is a node fact.
+	// ProgressAt is the time when this node last saw Fact.Progress change. It is set only if Value
+	// is a cluster.Fact (a node's published state).
 	ProgressAt cluster.Instant
 	// AgeUnknown is true for the first state of a node that this agent read from the store. The
 	// agent cannot know how long ago that state was written.
 	AgeUnknown bool
 }
 
-// World holds all inputs of one node's decision.
+// World is everything that one node knows about the cluster when it makes a decision.
 type World struct {
 	Self       cluster.NodeName
 	ConfigHash string // hash of this node's settings
 	RulesHash  string // hash of the settings on which elections and the lease depend
-	// CompatibleRules are the values of RulesHash for the settings versions directly before and
-	// after this node's version, if they differ only in timing. See docs/dev/safety.md, rule 5.
+	// CompatibleRules are other values of RulesHash that this node accepts. They belong to the
+	// settings versions directly before and after this node's version, if those versions differ
+	// only in timing. See docs/dev/safety.md, rule 5.
 	CompatibleRules []string
 	Settings        cluster.Settings
 	Sites           []string // the configured sites, in order of preference
 
 	Record    cluster.Record
 	RecordRev cluster.Revision // store revision of the cluster record; 0 if there is none
-	// StoreRollback is set, with a description, if the store has a cluster record with an older
-	// epoch than this node has seen. The field Record does not hold that older record.
+	// StoreRollback is empty unless the store has gone back to an epoch older than one that this
+	// node has seen. It then describes the problem. The field Record does not hold the store's
+	// older cluster record.
 	StoreRollback string
 	// DecodeError explains why this build cannot read the stored cluster record or lease, or is
 	// empty. If it is set, Record and Lease hold the last readable values.
@@ -68,19 +72,20 @@ type World struct {
 	// LeaseHeldUntil is the expiry of this node's lease for the current epoch, or 0 if it holds no
 	// lease.
 	LeaseHeldUntil cluster.Instant
-	// ConnectedSince is the time since which all nodes reach each other directly. IsolatedSince is
-	// the time since which a node that could become primary reaches too few nodes to hold a lease.
-	// Each is 0 if its condition is false.
+	// ConnectedSince is the time since which all nodes have reached each other directly.
+	// IsolatedSince is the time since which some promotable node has reached too few nodes to hold
+	// a lease. Each is 0 while its condition is false.
 	ConnectedSince, IsolatedSince cluster.Instant
-	// VotersMissingSince is the time since which this primary reaches the store but no majority of
-	// the voters, or 0.
+	// VotersMissingSince is the time since which this primary has been able to reach the store, but
+	// not a majority of the lease voters. It is 0 in any other state.
 	VotersMissingSince cluster.Instant
 	// ExternalStore is true if the store is not embedded, and so may survive the loss of most
 	// nodes.
 	ExternalStore bool
 
-	// AwaitsOtherSite is true if the restart rule forbids an election: this node's site is a majority
-	// by itself, and no live node has evidence that the cluster was not recovered at another site.
+	// AwaitsOtherSite is true if an election must wait for contact with another site. That is the
+	// case if this node's site alone has a majority of the nodes, and no live node can rule out
+	// that the cluster was recovered at another site.
 	AwaitsOtherSite bool
 
 	// StoreUnavailable is true if the store currently does not respond to this node.
@@ -92,8 +97,8 @@ type World struct {
 	// AckMissingSince maps each ack set member that does not acknowledge to the time when it
 	// stopped (see TrackMissingAcks). It is set only on the primary.
 	AckMissingSince map[cluster.NodeName]cluster.Instant
-	// Checkpoint is the position that a replica must have before an election may rely on it. It is
-	// set only on the primary.
+	// Checkpoint is the GTID position that a replica must reach before an election may rely on that
+	// replica. It is set only on the primary.
 	Checkpoint GTIDCheckpoint
 	// Lags has the lag of every replica for which it is known.
 	Lags map[cluster.NodeName]cluster.Lag
@@ -103,7 +108,7 @@ type World struct {
 	// RemoteAcks tracks the acknowledgements of replicas at other sites. It is set only on the
 	// primary.
 	RemoteAcks RemoteSiteAckState
-	// CheckHistory tracks how long the health checks of a service have had their state.
+	// CheckHistory tracks how long each health check of a service has been in its current state.
 	CheckHistory CheckHistory
 	// WallTime is the wall-clock time that most nodes agree on, in Unix seconds. Only the cool-down
 	// and the hourly failover limit use it.
@@ -111,7 +116,8 @@ type World struct {
 
 	// Only failover forecasts use the following fields.
 
-	// NodesWithoutStore are the nodes that report directly that they cannot reach the store.
+	// NodesWithoutStore are the nodes that have told this node, in a direct message, that they
+	// cannot reach the store.
 	NodesWithoutStore []cluster.NodeName
 	// PrimaryPositions.Recently is the primary's GTID position from about two heartbeats ago, or
 	// zero if unknown. A replica that has reached this position counts as caught up.
@@ -125,14 +131,15 @@ type Outcome struct {
 	Next *cluster.Record
 	// LeaseRev, if not nil, is the revision the lease key must still have.
 	LeaseRev *cluster.Revision
-	// ChangesVoters is true if the write changes the lease voters of a serving primary. The lease
-	// holder must agree (see node.LeaseHolder.PrepareVoterChange), and the same transaction also
-	// writes the lease key.
+	// ChangesVoters is true if the write changes which nodes grant the lease of a serving primary.
+	// The lease holder must agree (see node.LeaseHolder.PrepareVoterChange), and the same store
+	// transaction also writes the lease key.
 	ChangesVoters bool
 	// DoneRequests lists the IDs of the requests that this outcome fulfills. They are deleted when
 	// the cluster record is written.
 	DoneRequests []string
-	// Refused lists the requests to write back with their refusal reason.
+	// Refused lists the refused requests. They are written back to the store with the reason for
+	// the refusal.
 	Refused []cluster.Request
 	// Why is the reason for the new cluster record or, if the record stays unchanged, the reason
 	// for taking no action.
@@ -221,17 +228,18 @@ func (w World) nodesWithDifferentConfig(now cluster.Instant) []cluster.NodeName 
 	return names
 }
 
-// isFencedLostNode reports whether n is no longer a node, and has fenced itself because the cluster
-// was recovered without it. Such a node decides nothing, but still publishes its state in an external
-// store. Only its local cluster record has the start epoch of a generation.
+// isFencedLostNode reports whether n is no longer a cluster member, and has fenced itself because
+// `baton recover` continued the cluster without it. A fenced lost node decides nothing, but still
+// publishes its state in an external store. It is recognized by its epoch: only such a node reports
+// the start epoch of a generation (see cluster.Generation).
 func (w World) isFencedLostNode(n cluster.NodeName) bool {
 	_, isMember := w.Settings.Node(n)
 	epoch := w.fact(n).Epoch
 	return !isMember && epoch != 0 && epoch == epoch.Generation().StartEpoch()
 }
 
-// nodesWithIncompatibleSettings returns the nodes whose settings differ so much from this node's that
-// they must not decide about the same lease.
+// nodesWithIncompatibleSettings returns the nodes whose settings for elections and the lease are
+// incompatible with this node's. Those nodes and this node must not decide about the same lease.
 func (w World) nodesWithIncompatibleSettings(now cluster.Instant) []cluster.NodeName {
 	return slices.DeleteFunc(w.nodesWithDifferentConfig(now), func(n cluster.NodeName) bool {
 		rules := w.fact(n).RulesHash
@@ -239,7 +247,8 @@ func (w World) nodesWithIncompatibleSettings(now cluster.Instant) []cluster.Node
 	})
 }
 
-// nodesWithPromise returns the nodes that have given an election promise for the current epoch.
+// nodesWithPromise returns the nodes that have voted (given an election promise) in the current
+// epoch.
 func (w World) nodesWithPromise() []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
