@@ -9,13 +9,15 @@ import (
 )
 
 const (
-	// maxCheckDetail is the maximum length of a check's evidence, in bytes.
+	// maxCheckDetail is the maximum length of the detail text in a health check's result, in bytes.
 	maxCheckDetail = 256
-	// evidenceRefresh is how often the evidence of a check is updated while its state stays the
-	// same. Every update is a write to the store, and a command's output may differ in every run.
+	// evidenceRefresh is how often a check's detail text is updated while the check's state stays
+	// the same. The rate is limited because every update is a write to the store, and a command's
+	// output may differ in every run.
 	evidenceRefresh = 10 * time.Second
-	// intermittentRecoveries is how often a check must recover from the suspect state within 32
-	// runs to count as intermittent. It is stable again when those runs have at most one recovery.
+	// intermittentRecoveries is how many times a check must recover from the suspect state within
+	// its last 32 runs to count as intermittent. The check is stable again when its last 32 runs
+	// contain at most one recovery.
 	intermittentRecoveries = 5
 )
 
@@ -80,9 +82,10 @@ func (t CheckTracker) Observe(outcome cluster.CheckState, detail string, now clu
 // Result returns the state of the check.
 func (t CheckTracker) Result() cluster.CheckResult { return t.result }
 
-// Health checks that start to fail flapFailures times count as flapping. The count is reset after
-// the checks have passed for flapMemory. The time that they must pass to count as stable starts at
-// minFlapHold and doubles with every further failure.
+// Health checks count as flapping after they have changed from passing to failing flapFailures
+// times. That count is reset after the checks have passed for flapMemory. Flapping checks must pass
+// for some time to count as stable again. That time starts at minFlapHold and doubles with every
+// further failure.
 const (
 	flapFailures = 3
 	flapMemory   = 10 * time.Minute

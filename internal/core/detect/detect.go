@@ -1,9 +1,9 @@
 // Package detect evaluates health checks. From a series of probe results, it decides whether a
 // host, port or server is up, suspect or down, and gives the evidence.
 //
-// It runs no probes and reads no clock: the caller reports when each probe started and how it
-// ended. Only a probe without a response is evidence. Time in which no probe ran, or in which the
-// observer itself was paused, never counts against a server.
+// The package runs no probes and reads no clock: the caller (the observer) reports when each probe
+// started and how it ended. Only a probe without a response is evidence of a failure. Time in which
+// no probe ran, or in which the observer itself was paused, never counts against a server.
 package detect
 
 import (
@@ -18,9 +18,9 @@ type ProbeKind string
 
 // The kinds of probe, from the network level up.
 const (
-	HostProbe     ProbeKind = "host"     // ICMP echo
-	PortProbe     ProbeKind = "port"     // TCP connect
-	ServerProbe   ProbeKind = "server"   // handshake and SELECT 1
+	HostProbe     ProbeKind = "host"     // sends an ICMP echo request (ping)
+	PortProbe     ProbeKind = "port"     // opens a TCP connection
+	ServerProbe   ProbeKind = "server"   // completes the handshake and runs SELECT 1
 	BusinessProbe ProbeKind = "business" // the user-defined SQL check
 )
 
@@ -50,7 +50,7 @@ type ProbeResult struct {
 	Sent         cluster.Instant // when the probe started
 	ProbeOutcome ProbeOutcome
 	Latency      time.Duration // time until the response
-	Error        string        // error text for operators; must be stable for the same cause
+	Error        string        // error text for operators; the same cause must always give the same text
 }
 
 // HealthTracker holds the state of one health check of one node. It is a value type: its methods
@@ -73,15 +73,16 @@ type HealthTracker struct {
 	recoveries      int // consecutive responses while recovering from down
 	hung            bool
 
-	clockStarted bool            // the tracker has been given a time at least once
+	clockStarted bool            // true once the caller has passed a time to the tracker
 	lastCallAt   cluster.Instant // the latest time that the caller passed
 	nextCallBy   cluster.Instant // when the observer is expected to call again
 	resumedAt    cluster.Instant // when the observer last resumed after a pause
 
-	// The send times of the latest probes, used to order their results.
+	// successSentAt and failureSentAt are the send times of the latest successful probe and the
+	// latest failed probe. They are used to order results that arrive out of order.
 	successSentAt, failureSentAt cluster.Instant
 
-	// The following times are shifted forward by any pause of the observer.
+	// If the caller was paused, the following times are moved forward by the length of the pause.
 	everResponded                           bool
 	respondedAt, awaitingSince, failedSince cluster.Instant
 	awaitingResponse                        bool // no probe has had a response since awaitingSince
@@ -95,11 +96,13 @@ func NewHealthTracker(layer ProbeKind, limits Limits) HealthTracker {
 	return HealthTracker{probeKind: layer, limits: limits.withDefaults()}
 }
 
-// Tick records that the observer is running at now.
+// Tick records that the caller is running, not paused, at now. It detects a hang if a probe is in
+// flight.
 func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advanceAndDetectHang(now) }
 
-// ProbeStarted records that a probe starts at now. away is how long the caller may take to call
-// again: the probe's timeout if it blocks, or 0 if it calls Tick meanwhile.
+// ProbeStarted records that a probe starts at now. nextCallWithin is the longest expected time
+// until the caller's next call. Pass the probe's timeout if the caller blocks during the probe, or
+// 0 if it calls Tick meanwhile.
 func (t HealthTracker) ProbeStarted(now cluster.Instant, away time.Duration) HealthTracker {
 	t = t.advanceAndDetectHang(now)
 	if t.probesInFlight == 0 {
@@ -190,8 +193,8 @@ func (t HealthTracker) markAwaitingResponse(since cluster.Instant) HealthTracker
 	return t
 }
 
-// advanceAndDetectHang moves the tracker to now, and detects a hang while a probe is in flight. It detects no
-// hang if no probe is in flight or the probe has only just started.
+// advanceAndDetectHang advances the tracker's clock to now, and checks whether the probe in flight
+// indicates a hang. It detects no hang if no probe is in flight or the probe has only just started.
 func (t HealthTracker) advanceAndDetectHang(now cluster.Instant) HealthTracker {
 	t = t.advanceClock(now)
 	if t.isSlow() {
@@ -238,8 +241,8 @@ func (t HealthTracker) markIfHung() HealthTracker {
 	return t
 }
 
-// unresponsiveFor returns the time since the last response to a probe. The idle time between that
-// response and the first failed probe counts for at most a quarter of the hang timeout.
+// unresponsiveFor returns the time since the last response to a probe. Of the idle time between
+// that response and the first failed probe, at most a quarter of the hang timeout is counted.
 func (t HealthTracker) unresponsiveFor() time.Duration {
 	if !t.awaitingResponse {
 		return 0

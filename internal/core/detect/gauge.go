@@ -8,13 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Threshold defines the limit of a resource check, and how long it must be exceeded to count as a
-// breach.
+// Threshold defines the limit for a resource check, such as the use of connections. The check
+// reports a breach when a value stays beyond the limit for the duration For.
 type Threshold struct {
 	Name         string  // the name of the check
-	Description  string  // unit and meaning, for operators: "% of the connections are in use"
-	Limit        float64 // 0 disables the check
-	IsLowerBound bool    // values below the limit are a breach
+	Description  string  // text shown after the value, such as "% of the connections are in use"
+	Limit        float64 // a limit of 0 disables the check
+	IsLowerBound bool    // if true, values below the limit are a breach, instead of values above it
 	For          time.Duration
 }
 
@@ -26,8 +26,8 @@ func (t Threshold) isBreachedBy(v float64) bool {
 	return v > t.Limit
 }
 
-// isClearedBy reports whether v is at least 10 % on the good side of the limit, so that a breach
-// may end. Values in between do not change the state.
+// isClearedBy reports whether v is within the limit by a margin of at least 10 %, so that a breach
+// may end. A value inside that margin neither starts nor ends a breach.
 func (t Threshold) isClearedBy(v float64) bool {
 	margin := t.Limit / 10
 	if t.IsLowerBound {
@@ -36,17 +36,18 @@ func (t Threshold) isClearedBy(v float64) bool {
 	return v <= t.Limit-margin
 }
 
-// ThresholdTracker evaluates repeated measurements against a Threshold. It is a value type: Observe returns
-// the updated gauge. The zero value is ready to use.
+// ThresholdTracker evaluates repeated measurements against a Threshold. It is a value type: Observe
+// returns the updated tracker. The zero value is ready to use.
 type ThresholdTracker struct {
-	breachedSince  cluster.Instant // since when the limit is exceeded; 0 if it is not
-	recoveredSince cluster.Instant // since when the value is good again during a breach; 0 if it is not
+	breachedSince  cluster.Instant // when the value went beyond the limit; 0 while it is within the limit
+	recoveredSince cluster.Instant // when the value became good again during a breach; otherwise 0
 	breached       bool
 	detail         string
 }
 
 // Observe records a value measured at now. A breach starts when the value has exceeded the limit
-// continuously for t.Duration. It ends when the value has been good for a quarter of that time.
+// continuously for t.For. The breach ends when the value has been good (see isClearedBy) for a
+// quarter of that time.
 func (g ThresholdTracker) Observe(v float64, now cluster.Instant, t Threshold) ThresholdTracker {
 	switch {
 	case t.Limit == 0:
@@ -79,8 +80,8 @@ func (g ThresholdTracker) Observe(v float64, now cluster.Instant, t Threshold) T
 	return g
 }
 
-// Breach returns the current breach, or nil if there is no breach. Its text stays the same while
-// the breach lasts.
+// Breach returns the current breach of the threshold, or nil if there is none. The detail text
+// stays the same while the breach lasts.
 func (g ThresholdTracker) Breach(t Threshold) *cluster.CheckBreach {
 	if !g.breached {
 		return nil

@@ -8,29 +8,30 @@ import (
 
 // Limits holds the intervals and thresholds of a health check. A zero field means its default.
 type Limits struct {
-	// Normal, Suspect and Critical are the probe intervals. Normal applies while the check passes
-	// (default 1s), and Suspect after the first failure (250ms). Critical applies after the second
-	// failure, while down and while recovering (100ms).
+	// Normal, Suspect and Critical are the probe intervals. Normal (default 1s) applies while the
+	// check passes. Suspect (default 250ms) applies after the first failure. Critical (default
+	// 100ms) applies after the second failure, while the state is down, and during recovery.
 	Normal, Suspect, Critical time.Duration
 	// Failures is the number of consecutive failures that set the state to down (default 3). For
-	// server and user-defined checks only refusals count; HangTimeout applies to timeouts.
+	// server checks and user-defined checks, only refused probes count as such failures. For their
+	// timeouts, HangTimeout applies instead.
 	Failures int
 	// RecoverAfter is the number of consecutive responses that change the state from down to up
-	// (default 2). One failure among them sets it to down again.
+	// (default 2). A single failure during this recovery sets the state to down again.
 	RecoverAfter int
-	// HangTimeout is how long a probed server may not respond, counted from its last response,
-	// before the state is down (default 3s).
+	// HangTimeout is how long a probed server may go without responding before the state is down
+	// (default 3s). The time is counted from the server's last response.
 	HangTimeout time.Duration
 	// SlowAfter is how long a probe may be in flight before the state is suspect. The default is
 	// the smaller of Suspect and HangTimeout.
 	SlowAfter time.Duration
-	// MaxObserverDelay is how late the observer's own loop may be. The default is a quarter of
-	// HangTimeout. A longer delay counts as a pause of the observer, and is not evidence against
-	// the server.
+	// MaxObserverDelay is how late the loop that runs the probes (the observer) may be. The default
+	// is a quarter of HangTimeout. A longer delay counts as a pause of the observer, and is not
+	// evidence against the server.
 	MaxObserverDelay time.Duration
 }
 
-// The defaults that are not derived from other limits.
+// The fixed default values of Limits. The other defaults are derived from other fields.
 const (
 	defaultNormalInterval   = time.Second
 	defaultSuspectInterval  = 250 * time.Millisecond

@@ -10,26 +10,27 @@ import (
 // ThreadTask is a kind of work in a database server thread that can delay commits or fencing.
 type ThreadTask uint8
 
-// The kinds of thread task. Activity of other threads, such as queries and background flushing,
-// never counts as progress, because it continues in a server whose commits are deadlocked.
+// The kinds of thread task. The activity of threads with other tasks, such as queries and
+// background flushing, never counts as progress. That activity continues even when the server's
+// commits are deadlocked.
 const (
 	NoTask     ThreadTask = iota
 	SyncLog               // the thread waits in fsync of a binary log
 	WriteLog              // the thread waits in a write to a binary log or the redo log
 	RemoveFile            // the thread waits while the kernel removes or truncates a file
-	RunCommit             // the thread's session commits, or removes a table or logs
+	RunCommit             // the thread's session is committing, or is removing a table or logs
 	EndSession            // the thread's session was killed and has not ended yet
 )
 
 // ThreadSample is one sample of a server thread.
 type ThreadSample struct {
 	Task            ThreadTask
-	Blocked         bool // the thread is in an uninterruptible wait, as for a disk
+	Blocked         bool // the thread is in uninterruptible sleep, for example waiting for a disk
 	Runnable        bool
 	CPU             time.Duration
 	ContextSwitches uint64 // number of voluntary context switches of the thread
-	// DiskWritten counts the bytes written or discarded by the disk that the thread waits for. It
-	// is 0 if unknown.
+	// DiskWritten is the number of bytes written or discarded on the disk that the thread is
+	// waiting for. It is 0 if unknown.
 	DiskWritten uint64
 }
 
@@ -37,7 +38,7 @@ type ThreadSample struct {
 type InnoDBSample struct {
 	At        cluster.Instant   // when the sample was taken; 0 if there is no sample
 	Rows      map[string]uint64 // rows changed by each of the largest open transactions
-	RedoFull  bool              // writers may have to wait for a checkpoint
+	RedoFull  bool              // the redo log is so full that writers may have to wait for a checkpoint
 	Flushed   uint64            // a counter that grows when InnoDB writes pages
 	FreeWaits uint64            // number of waits for a free page in the buffer pool
 }
@@ -45,8 +46,9 @@ type InnoDBSample struct {
 // ActivitySample describes the activity of a server at one time.
 type ActivitySample struct {
 	At cluster.Instant
-	// LogWritten and LogSent are true if the binary log was written or sent since the previous
-	// sample. LogSent is set only while commits wait for an acknowledgement.
+	// LogWritten is true if the server has written to its binary log since the previous sample.
+	// LogSent is true if it has sent binary log data since then, and is set only while commits wait
+	// for an acknowledgement.
 	LogWritten, LogSent bool
 	// ServesOtherClients is true if the server responds to clients while the agent's SELECT 1 is
 	// queued.
@@ -55,14 +57,14 @@ type ActivitySample struct {
 	InnoDBSample       InnoDBSample
 }
 
-// ProgressEvidence is the latest evidence of one kind of progress. The zero value means no
-// evidence.
+// ProgressEvidence records when a server last showed one kind of progress, and what it was doing.
+// The zero value means that there is no evidence.
 type ProgressEvidence struct {
 	At   cluster.Instant
 	What string
 }
 
-// IsYoungerThan reports whether there is evidence that is younger than limit.
+// IsYoungerThan reports whether progress was seen less than limit before now.
 func (e ProgressEvidence) IsYoungerThan(now cluster.Instant, limit time.Duration) bool {
 	return e.At != 0 && now.Sub(e.At) < limit
 }
@@ -77,15 +79,15 @@ func newestProgressEvidence(all ...ProgressEvidence) (e ProgressEvidence) {
 }
 
 const (
-	// maxActivityHangFactor limits how long mere activity counts as progress of commits, as a
-	// multiple of timing.hang. Activity such as CPU time does not prove that the work will end: it
-	// could be an endless loop.
+	// maxActivityHangFactor limits how long server activity alone, such as CPU use, counts as
+	// progress of commits. The limit is this factor times timing.hang. Such activity does not prove
+	// that the work will end: it could be an endless loop.
 	maxActivityHangFactor = 20
 	// cleanupLimit is how long the cleanup of a killed session counts as progress during fencing.
-	// It is longer than the limit for commits, because no client waits for it.
+	// It is longer than the limit for commits, because no client waits for the cleanup.
 	cleanupLimit = 30 * time.Minute
-	// minimumCPU is the CPU time between two samples that counts as work. A thread that waits for a
-	// lock uses less.
+	// minimumCPU is the least CPU time that a thread must use between two samples to count as
+	// working. A thread that waits for a lock uses less.
 	minimumCPU = 15 * time.Millisecond
 	// minimumDiskRate is the write rate, in bytes per second, at which a disk counts as busy
 	// instead of hung.
@@ -103,7 +105,7 @@ type ProgressTracker struct {
 	otherActivity, sessionCleanup                 ProgressEvidence // evidence of activity that could be endless
 }
 
-// Observe returns the tracker after one more sample.
+// Observe records one more sample of the server's activity, and returns the updated tracker.
 func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressTracker {
 	last := p.lastSample
 	p.lastSample = s
@@ -182,7 +184,7 @@ func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) str
 	}
 	works := t.CPU-was.CPU >= minimumCPU || t.Runnable && was.Runnable || blocked && t.Task != WriteLog
 	switch {
-	case !works || t.Task == WriteLog && was.Task == WriteLog: // the redo log is also written in the background
+	case !works || t.Task == WriteLog && was.Task == WriteLog: // redo log writes prove nothing: they also happen in the background
 		return ""
 	case t.Task == RemoveFile:
 		return "removing a large file"
@@ -192,28 +194,28 @@ func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) str
 	return "running a commit or DDL statement"
 }
 
-// ProgressExplainingSlowCommit returns the latest evidence that the server is busy, not hung, while
-// a write does not complete.
+// ProgressExplainingSlowCommit returns the latest evidence that a server whose write does not
+// complete is busy rather than hung.
 func (p ProgressTracker) ProgressExplainingSlowCommit() ProgressEvidence {
 	return newestProgressEvidence(p.binlogWrite, p.binlogSync, p.otherActivity)
 }
 
-// ProgressExplainingSlowStatus returns the latest evidence that the server is busy, not hung, while
-// a status query gets no response. That query can be queued behind a commit that waits for its
-// acknowledgement.
+// ProgressExplainingSlowStatus returns the latest evidence that a server that does not answer a
+// status query is busy rather than hung. The query can be queued behind a commit that waits for a
+// semi-sync acknowledgement.
 func (p ProgressTracker) ProgressExplainingSlowStatus() ProgressEvidence {
 	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.binlogSend)
 }
 
-// ProgressExplainingSlowFence returns the latest evidence that the server is busy, not hung, while
-// it fails to become read-only.
+// ProgressExplainingSlowFence returns the latest evidence that a server that is slow to become
+// read-only is busy rather than hung.
 func (p ProgressTracker) ProgressExplainingSlowFence() ProgressEvidence {
 	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.rollback, p.sessionCleanup)
 }
 
-// ProgressExplainingSlowPromotion returns the latest evidence that a candidate is busy with work
-// other than applying transactions, such as a binary log sync or a rollback. Such work uses no CPU,
-// or does not change the GTID position.
+// ProgressExplainingSlowPromotion returns the latest evidence that the server being promoted is
+// busy with work other than applying transactions, such as a binary log sync or a rollback. Such
+// work is easy to mistake for a hang: it uses no CPU, or does not change the GTID position.
 func (p ProgressTracker) ProgressExplainingSlowPromotion() ProgressEvidence {
 	return newestProgressEvidence(p.binlogSync, p.rollback, p.otherActivity)
 }

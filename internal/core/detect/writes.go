@@ -16,20 +16,22 @@ type Disk struct {
 }
 
 const (
-	// minFreeToWrite is the free space below which a disk counts as full. A server writes in larger
-	// units than the file system allocates.
+	// minFreeToWrite is the free space, in bytes, below which a disk counts as full. It is above
+	// zero because a server writes in larger units than the file system allocates.
 	minFreeToWrite = 1 << 20
-	// minFreeToStart is the free space that a server needs to start. A server that starts on a full
-	// disk opens a new binary log and waits. If it is killed then, it loses the information about
-	// which transactions to keep (observed with MariaDB 10.11).
+	// minFreeToStart is the free space, in bytes, that a server needs to start. A server that
+	// starts on a full disk opens a new binary log and waits. If the server is killed during that
+	// wait, it loses the information about which transactions to keep (observed with MariaDB
+	// 10.11).
 	minFreeToStart = 16 << 20
 )
 
-// WriteProblem returns why a server cannot write to the disk. It returns "" if it can, or if the
-// disk's state is unknown.
+// WriteProblem returns why a server cannot write to the disk. It returns "" if the server can
+// write, or if the disk's state is unknown.
 func (d Disk) WriteProblem() string { return d.describeProblem(minFreeToWrite) }
 
-// WhyServerCannotStart returns why a server must not be started on the disk, or "" if it may.
+// WhyServerCannotStart returns the disk problem that forbids starting the server, or "" if there is
+// none.
 func (d Disk) WhyServerCannotStart() string { return d.describeProblem(minFreeToStart) }
 
 func (d Disk) describeProblem(room uint64) string {
@@ -57,11 +59,11 @@ const (
 	WriteExpectedError
 	// WriteLocked means that another session holds a lock that the write would have to wait for.
 	WriteLocked
-	// WriteNoConnection means that no connection was available for the probe. It is no evidence
-	// about writes.
+	// WriteNoConnection means that no connection was available for the probe. This outcome says
+	// nothing about whether writes work.
 	WriteNoConnection
-	// WriteRefused means that the server responded but refused the account or the statement. That
-	// would happen on every host, because accounts and tables are replicated.
+	// WriteRefused means that the server responded but refused the account or the statement. Every
+	// other server would refuse the probe too, because accounts and tables are replicated.
 	WriteRefused
 	// WriteDiskFull and WriteDiskReadOnly mean that the server itself reported a full or read-only
 	// disk.
@@ -69,8 +71,8 @@ const (
 	WriteDiskReadOnly
 	// WriteFailed means any other error.
 	WriteFailed
-	// WriteAwaitsAck means that the server works, and the commit waits for a replica's
-	// acknowledgement, as clients' commits do.
+	// WriteAwaitsAck means that the server works, but the probe's commit is waiting for a replica's
+	// acknowledgement. Clients' commits wait in the same way.
 	WriteAwaitsAck
 )
 
@@ -78,7 +80,7 @@ const (
 type WriteAttempt struct {
 	StartedAt, EndedAt cluster.Instant
 	Outcome            WriteOutcome
-	Message            string // the server's error, or where the write is stuck; for operators
+	Message            string // text for operators: the server's error, or where the write is stuck
 	Disk               Disk   // state of the data disk; zero if it was not checked
 	BlockedThreads     []int  // the server's threads that wait for a disk
 }
@@ -89,18 +91,20 @@ type WriteProbeTracker struct {
 	// HasSucceeded is true if a write probe has succeeded in this epoch.
 	HasSucceeded bool
 
-	failingSince   cluster.Instant // start of the current run of failures; 0 if the last probe did not fail
+	failingSince   cluster.Instant // when the consecutive failures began; 0 if the last probe did not fail
 	lastAttempt    WriteAttempt
 	blockedThreads []int // threads that waited for a disk during every recent failed probe
 	// lockedSince is the time since which every write probe has been blocked by a lock, or 0.
 	lockedSince cluster.Instant
-	// refusalMessage is the server's message if it refused the last write probe.
+	// refusalMessage is the server's error message if the server refused the last write probe.
 	refusalMessage string
 }
 
-// Observe returns the tracker after one more probe. A failure counts from the start of its probe. A
-// lock is not a failure unless the disk is full or read-only. In that case the lock holder is
-// waiting for the disk, or the lock hides the disk's failure.
+// Observe records the result of one more probe, and returns the updated tracker. A failure is
+// counted from the time when its probe started.
+//
+// A probe that is blocked by a lock counts as failed only if the disk is full or read-only. In that
+// case the lock holder is waiting for the disk, or the lock hides the disk's failure.
 func (w WriteProbeTracker) Observe(a WriteAttempt) WriteProbeTracker {
 	if a.Outcome != WriteLocked {
 		w.lockedSince = 0
@@ -126,8 +130,9 @@ func (w WriteProbeTracker) Observe(a WriteAttempt) WriteProbeTracker {
 	return w
 }
 
-// WithServerProgress records that the server made progress at the given time. If the last probe timed
-// out, it was queued behind that work, so the failures count only from then.
+// WithServerProgress records that the server made progress at the given time. If the last probe
+// timed out, the probe was queued behind the server's other work. So the failure duration is then
+// counted only from the given time.
 func (w WriteProbeTracker) WithServerProgress(at cluster.Instant) WriteProbeTracker {
 	if w.LastProbeTimedOut() {
 		w.failingSince = max(w.failingSince, at)
@@ -140,11 +145,12 @@ func (w WriteProbeTracker) LastFailure() (message string, failing bool) {
 	return w.lastAttempt.Message, w.failingSince != 0
 }
 
-// LastRefusal returns the server's message if it refused the last probe, and otherwise "".
+// LastRefusal returns the server's error message if the server refused the last probe, and
+// otherwise "".
 func (w WriteProbeTracker) LastRefusal() string { return w.refusalMessage }
 
-// LastProbeTimedOut reports whether the last probe failed without any response. Any statement that has
-// to wait for commits would then hang too.
+// LastProbeTimedOut reports whether the last probe failed without any response. If so, any
+// statement that has to wait for commits would hang too.
 func (w WriteProbeTracker) LastProbeTimedOut() bool {
 	return w.failingSince != 0 && w.lastAttempt.Outcome == WriteTimedOut
 }
@@ -158,8 +164,8 @@ func (w WriteProbeTracker) NextTimeout(now cluster.Instant, limit time.Duration)
 	return min(limit, max(w.failingSince.Add(limit).Sub(now), limit/5))
 }
 
-// FailureReason returns the reason and detail if writes have failed for at least limit. Otherwise
-// the reason is cluster.NoReason.
+// FailureReason returns the reason and detail if writes have been failing for at least minDuration.
+// Otherwise the reason is cluster.NoReason.
 func (w WriteProbeTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
 	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < limit {
 		return cluster.NoReason, ""
