@@ -7,7 +7,8 @@ import (
 	"unicode"
 )
 
-// renamedIn lists the changes with which MySQL replaced its names.
+// renamedIn identifies a group of names that MySQL replaced together, in one release or in one
+// plugin.
 type renamedIn int
 
 const (
@@ -22,8 +23,9 @@ type renaming struct {
 	current, old string
 }
 
-// renamings returns the table of MySQL's current and old names. Baton's code uses the current names, and
-// Names translates them. Each name matches at the start of a word, and the first match wins.
+// renamings returns the table of the keywords and names that MySQL has renamed. Baton's code uses
+// the current names, and the type Names translates them for older servers. An entry matches at the
+// start of a word, and the first matching entry wins.
 func renamings() []renaming {
 	return []renaming{
 		{sourcePlugin, "rpl_semi_sync_source_wait_for_replica_count", "rpl_semi_sync_master_wait_for_slave_count"},
@@ -35,7 +37,7 @@ func renamings() []renaming {
 		{replicaPlugin, "Rpl_semi_sync_replica", "Rpl_semi_sync_slave"},
 		{replicaPlugin, "semisync_replica.so", "semisync_slave.so"},
 
-		// Statements.
+		// SQL statements and their keywords.
 		{mysql8026, "CHANGE REPLICATION SOURCE", "CHANGE MASTER"},
 		{mysql8026, "SOURCE_", "MASTER_"},
 		{mysql8026, "GET_SOURCE_PUBLIC_KEY", "GET_MASTER_PUBLIC_KEY"},
@@ -65,22 +67,22 @@ func renamings() []renaming {
 	}
 }
 
-// Names translates MySQL's current names into those that one server accepts. The zero value
-// changes nothing.
+// Names translates MySQL's current keywords and variable names (such as REPLICA) into the ones that
+// a given server accepts (such as SLAVE). The zero value changes nothing.
 type Names struct {
 	usesOld [replicaPlugin + 1]bool
 }
 
-// NamesOfVersion returns the names of a server of the given version, with the semi-sync plugins
-// that this version would install.
+// NamesOfVersion returns the translator for a server of the given version. It assumes the semi-sync
+// plugins that this version would install.
 func NamesOfVersion(version string) Names {
 	old := IsMySQLBefore8026(version)
 	return Names{[...]bool{mysql80: IsMySQL57(version), mysql8026: old, sourcePlugin: old, replicaPlugin: old}}
 }
 
-// NamesOf returns the names of a running MySQL server. variables must contain its version and the
-// variables that enable semi-sync. If the server has only one of the old plugins, the other plugin
-// is the old one too.
+// NamesOf returns the translator for a running MySQL server. variables must contain the server's
+// version and the variables that enable semi-sync. If only one semi-sync plugin is installed and it
+// is an old one, the missing plugin is assumed to be old too.
 func NamesOf(variables map[string]string) Names {
 	has := func(role string) bool {
 		_, exists := variables["rpl_semi_sync_"+role+"_enabled"]
@@ -93,14 +95,15 @@ func NamesOf(variables map[string]string) Names {
 	return n
 }
 
-// WithOldPlugins returns the names of the same server with the old semi-sync plugins.
+// WithOldPlugins returns a copy of the translator that uses the names of the old semi-sync plugins
+// (master and slave).
 func (n Names) WithOldPlugins() Names {
 	n.usesOld[sourcePlugin], n.usesOld[replicaPlugin] = true, true
 	return n
 }
 
-// Translate replaces the current names in a statement, or a single name. It does not change quoted
-// text, such as a password.
+// Translate returns text with MySQL's current names replaced by the names that the server accepts.
+// text is a statement or a single name. Quoted text, such as a password, is not changed.
 func (n Names) Translate(text string) string {
 	if n == (Names{}) {
 		return text
@@ -112,7 +115,7 @@ func (n Names) Translate(text string) string {
 		if i := slices.IndexFunc(table, func(r renaming) bool { return strings.HasPrefix(text, r.current) }); i >= 0 && n.usesOld[table[i].in] {
 			translated.WriteString(table[i].old)
 			text = text[len(table[i].current):]
-			length = wordLength(text) // the rest of the word, as in SOURCE_HOST
+			length = wordLength(text) // keep the rest of the word, such as HOST in SOURCE_HOST
 		}
 		translated.WriteString(text[:length])
 		text = text[length:]
@@ -120,8 +123,8 @@ func (n Names) Translate(text string) string {
 	return translated.String()
 }
 
-// tokenLength returns the length of the string literal, quoted identifier, word or other byte at the
-// start of a text that is not empty.
+// tokenLength returns the length of the first token of text, which must not be empty. A token is a
+// string literal, a quoted identifier, a word, or any other single byte.
 func tokenLength(text string) int {
 	quote := text[0]
 	if quote != '\'' && quote != '`' {
@@ -143,8 +146,9 @@ func wordLength(text string) int {
 	return len(text) - len(rest)
 }
 
-// WithCurrentNames returns a copy of a MySQL server's variables or of a row of its replication
-// status, in which each value with an old name also has its current name.
+// WithCurrentNames returns a copy of values in which each value with an old MySQL name is also
+// listed under its current name. values holds a server's variables, or a row of its replication
+// status.
 func WithCurrentNames(values map[string]string) map[string]string {
 	all, table := maps.Clone(values), renamings()
 	for name, value := range values {

@@ -1,10 +1,11 @@
 package flavor
 
-// CodeHostBlocked is the error code of a server that has counted max_connect_errors aborted
-// handshakes from the client's host.
+// CodeHostBlocked is the error code with which a server rejects a client's host after
+// max_connect_errors aborted handshakes from that host.
 const CodeHostBlocked = 1129
 
-// `baton init` writes the statements that create the accounts to accounts.sql.
+// remedyRecreateAccounts refers to accounts.sql, the file in which `baton init` saves the
+// statements that create the accounts.
 const remedyRecreateAccounts = "run accounts.sql of `baton init` on the primary again"
 
 const (
@@ -15,8 +16,9 @@ const (
 	remedyAuthPlugin      = "let the account log in with a password again (ALTER USER … IDENTIFIED BY '…'), or load its authentication plugin"
 )
 
-// RemedyForAccountError returns the operator's remedy for an error with which a server permanently
-// refuses an account or one of its statements. It returns false for all other errors.
+// RemedyForAccountError tells the operator how to fix the server error with the given code, if that
+// error permanently refuses an account or one of its statements. It returns false for all other
+// errors.
 //
 // The codes are from "MariaDB Error Codes" in the MariaDB Knowledge Base and the MySQL Error
 // Message Reference. Codes from 3000 to 3999 exist only in MySQL, and higher ones only in MariaDB.

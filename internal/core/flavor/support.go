@@ -21,8 +21,8 @@ const (
 	MySQL   = "mysql"
 )
 
-// IdentifyQuery returns the variables that CheckSupported needs, as rows of Variable_name and
-// Value.
+// IdentifyQuery is the SQL query that reads the variables that CheckSupported needs. Its result has
+// the columns Variable_name and Value.
 const IdentifyQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'gtid_strict_mode',
 	'wsrep_on', 'wsrep_provider', 'group_replication_group_name', 'binlog_storage_engine')`
 
@@ -55,19 +55,19 @@ func minimumVersionOf(flavor string) minimumVersion {
 	return minimumVersion{"MySQL", serverVersion{5, 7, 20}, "lossless semi-sync replication (before 5.7) or later fixes to replication"}
 }
 
-// firstSupportedMySQL8 returns the oldest release after 5.7 on which Baton is tested. The privileges,
-// options and clone plugin that Baton uses on 8.0 arrived between 8.0.14 and 8.0.17.
+// firstSupportedMySQL8 returns the oldest MySQL 8 release on which Baton is tested. The privileges,
+// options and clone plugin that Baton uses on 8.0 were added between 8.0.14 and 8.0.17.
 func firstSupportedMySQL8() serverVersion { return serverVersion{8, 0, 19} }
 
 // incompatibleProducts returns the products that use the MySQL protocol and report a MySQL version,
-// but have their own replication.
+// but use their own replication mechanism.
 func incompatibleProducts() []incompatibleProduct {
 	return []incompatibleProduct{{"tidb", "TiDB"}, {"oceanbase", "OceanBase"}, {"vitess", "Vitess"},
 		{"-cluster", "MySQL NDB Cluster"}}
 }
 
-// incompatibleProduct is a MySQL-compatible product that Baton does not support. A substring of its
-// version identifies it.
+// incompatibleProduct is a product that uses the MySQL protocol but that Baton does not support. It
+// is recognized by a substring of its version string.
 type incompatibleProduct struct{ versionMarker, name string }
 
 // FlavorOf returns a server's flavor from the result of IdentifyQuery.
@@ -117,8 +117,8 @@ func CheckSupported(variables map[string]string) error {
 	return nil
 }
 
-// parseVersion parses the number at the start of a version string, such as 10.11.6-MariaDB-log.
-// Some servers add the prefix 5.5.5- for old replicas.
+// parseVersion parses the number at the start of a version string, such as 10.11.6-MariaDB-log. It
+// skips the prefix 5.5.5-, which some servers add for compatibility with old replicas.
 func parseVersion(version string) (r serverVersion) {
 	if rest, old := strings.CutPrefix(version, "5.5.5-"); old {
 		version = rest

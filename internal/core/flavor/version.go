@@ -2,19 +2,20 @@ package flavor
 
 import "strings"
 
-// IsVersionAtLeast reports whether a server's version, such as 11.8.3-MariaDB-log, is the given
-// version or a newer one. Numbers that minimum omits count as 0.
+// IsVersionAtLeast reports whether a server's version, such as 11.8.3-MariaDB-log, is equal to or
+// newer than minimum. Missing parts of minimum count as 0, so 11.4 means 11.4.0.
 func IsVersionAtLeast(version, minimum string) bool {
 	return !isOlder(parseVersion(version), parseVersion(minimum))
 }
 
-// IsMySQL57 reports whether a server's version is one of MySQL 5.7.
+// IsMySQL57 reports whether version is a MySQL 5.7 release.
 func IsMySQL57(version string) bool { return strings.HasPrefix(version, "5.7.") }
 
-// IsMySQLBefore8026 reports whether a server's version is one of MySQL 5.7, or of 8.0 before 8.0.26.
+// IsMySQLBefore8026 reports whether version is a MySQL 5.7 release, or a MySQL 8.0 release before
+// 8.0.26.
 func IsMySQLBefore8026(version string) bool { return IsMySQL57(version) || IsEarlyMySQL80(version) }
 
-// IsEarlyMySQL80 reports whether a server's version is one of MySQL 8.0 before 8.0.26.
+// IsEarlyMySQL80 reports whether version is a MySQL 8.0 release before 8.0.26.
 func IsEarlyMySQL80(version string) bool {
 	return strings.HasPrefix(version, "8.0.") && !IsVersionAtLeast(version, "8.0.26")
 }
