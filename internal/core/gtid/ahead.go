@@ -1,17 +1,19 @@
 package gtid
 
-// SequenceGap is the number of sequence numbers that a MariaDB server skips if it may have lost
-// transactions, so that no number is used twice. It exceeds any possible loss, and is small enough
-// that a domain's 2^64 numbers do not run out.
+// SequenceGap is how many GTID sequence numbers a MariaDB server skips if it may have lost
+// transactions, so that no number is used twice. The gap is larger than any possible loss, but
+// small enough that a domain's 2^64 numbers do not run out.
 const SequenceGap = 1_000_000_000
 
-// CountMissingFrom returns the number of transactions that s has and o lacks, for display and for
-// estimating apply time.
+// CountMissingFrom returns the number of transactions that s has and other lacks, for display and
+// for estimating apply time.
 //
-// In a MariaDB domain, sequence numbers increase regardless of the server that writes. So a range
-// that extends beyond the highest number of o counts only from that number. Each number counts
-// once, and skipped numbers (see SequenceGap) do not count. Missing ranges below the highest number
-// of o count in full.
+// In a MariaDB domain, all servers share one increasing sequence. So these rules apply, where H is
+// the highest sequence number that other has in the domain:
+//   - If a missing range ends above H, only its numbers above H count.
+//   - Any other missing range counts in full.
+//   - Each number counts only once.
+//   - Skipped numbers (see SequenceGap) do not count.
 func (s Set) CountMissingFrom(o Set) uint64 {
 	var n uint64
 	beyond := map[uint32]seqRanges{}

@@ -55,15 +55,16 @@ type sourceEntry struct {
 // IsZero reports whether the GTID set is empty. The JSON option omitzero uses it.
 func (s Set) IsZero() bool { return len(s.entries) == 0 }
 
-// Equal reports whether both sets have the same representation.
+// Equal reports whether both sets list exactly the same ranges, including MariaDB wildcard ranges
+// such as 0-*-100.
 func (s Set) Equal(o Set) bool {
 	return slices.EqualFunc(s.entries, o.entries, func(a, b sourceEntry) bool {
 		return a.from == b.from && slices.Equal(a.ranges, b.ranges)
 	})
 }
 
-// Contains reports whether s has every transaction that o lists explicitly. A range that o knows
-// only as a MariaDB position, such as 0-*-100, is ignored.
+// Contains reports whether s has every transaction that o lists explicitly. It ignores the wildcard
+// ranges of o, such as 0-*-100, which come from a MariaDB position.
 func (s Set) Contains(o Set) bool {
 	for _, e := range o.entries {
 		if e.from.matchesAnyServer() {
@@ -76,8 +77,8 @@ func (s Set) Contains(o Set) bool {
 	return true
 }
 
-// Union returns the transactions of both sets, including the ranges that a MariaDB position only
-// implies.
+// Union returns the transactions that are in either set. It keeps MariaDB wildcard ranges such as
+// 0-*-100.
 func (s Set) Union(o Set) Set {
 	switch {
 	case s.IsZero():
@@ -117,10 +118,10 @@ func (s Set) Subtract(o Set) Set {
 	return Set{left}
 }
 
-// Count returns the number of transactions that the set names, capped at the maximum uint64. It is
-// exact for MySQL and an upper bound for MariaDB, where 0-1-100 may mean fewer than 100
-// transactions and 0-*-100 counts as zero. Use it for display and for ordering by size, never to
-// compare the data of two servers.
+// Count returns the number of transactions that the set lists explicitly, capped at the maximum
+// uint64. The count is exact for MySQL. For MariaDB it is an upper bound, because 0-1-100 may mean
+// fewer than 100 transactions; a wildcard range such as 0-*-100 counts as zero. Use the count for
+// display and for ordering by size, never to compare the data of two servers.
 func (s Set) Count() uint64 {
 	var n uint64
 	for _, e := range s.entries {
@@ -138,8 +139,8 @@ func (s Set) Count() uint64 {
 	return n
 }
 
-// missingRanges returns the sequence numbers in e that s has neither explicitly nor in a wildcard
-// range.
+// missingRanges returns the sequence numbers of e that s lacks. A number in a wildcard range of s,
+// such as 0-*-100, is not missing.
 func (s Set) missingRanges(e sourceEntry) seqRanges {
 	left := e.ranges.subtract(s.rangesOf(e.from))
 	if e.from.flavorKind == kindMariaDB && len(left) > 0 {

@@ -10,10 +10,11 @@ import (
 // ParseExecuted returns the transactions that a MariaDB server has applied, from its
 // gtid_binlog_state and gtid_slave_pos.
 //
-// oldestLogged may hold the first GTID of each domain in the server's oldest binary log. The binary
-// log state names all later transactions. The position then covers only the earlier range, so a
-// later errant transaction is detected. Without oldestLogged, the position covers its whole domain
-// up to itself.
+// slavePos adds a wildcard range, such as 0-*-100, in which errant transactions cannot be detected.
+// The optional oldestLogged keeps that range small. It holds the first GTID of each domain in the
+// server's oldest binary log. The wildcard range then ends before that GTID, because the binary log
+// state lists all later transactions. Without oldestLogged, the wildcard range extends up to
+// slavePos.
 func ParseExecuted(binlogState, slavePos, oldestLogged string) (Set, error) {
 	state, err := Parse(binlogState)
 	if err != nil {
@@ -42,9 +43,10 @@ func ParseExecuted(binlogState, slavePos, oldestLogged string) (Set, error) {
 }
 
 // ExtendToReceivedPosition returns s plus all transactions that a replica has received up to
-// position. For MariaDB, position is Gtid_IO_Pos, and s is the executed set when the receiver
-// started. For MySQL, position is Retrieved_Gtid_Set. In each MariaDB domain, only sequence numbers
-// after s are added, so that an errant transaction with a lower number is still detected.
+// position. For MySQL, position is Retrieved_Gtid_Set. For MariaDB, position is Gtid_IO_Pos, and s
+// is the executed set from when the replica's I/O thread started. In each MariaDB domain, the added
+// wildcard range starts above the highest sequence number of s. So an errant transaction with a
+// lower number is still detected.
 func (s Set) ExtendToReceivedPosition(position string) (Set, error) {
 	received, err := s.parseReceiverPosition(position)
 	if err != nil {
@@ -66,17 +68,17 @@ func (s Set) WithoutUnknownOrigin() Set {
 }
 
 // HasSameLastGTIDs reports whether both sets have the same last sequence number for each server and
-// domain. A binary log state gives no more information than that: it may list 0-2-34 although none
-// of 0-2-1..33 exists, because other servers used those numbers.
+// domain. A MariaDB binary log state contains only these last numbers. For example, it may list
+// 0-2-34 although none of 0-2-1..33 exists, because other servers used those numbers.
 func (s Set) HasSameLastGTIDs(o Set) bool {
 	return slices.EqualFunc(s.entries, o.entries, func(a, b sourceEntry) bool {
 		return a.from == b.from && a.ranges[len(a.ranges)-1].last == b.ranges[len(b.ranges)-1].last
 	})
 }
 
-// HasUnknownOriginBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the highest
-// sequence number in the given set. Such transactions exist, but their originating server is not
-// known yet.
+// HasUnknownOriginBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the
+// highest sequence number that other has in the same domain. The transactions above that number
+// exist, but the server that wrote them is not known yet.
 func (s Set) HasUnknownOriginBeyond(by Set) bool {
 	for _, e := range s.entries {
 		if e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last > by.highestSequence(e.from.domain) {
@@ -86,18 +88,19 @@ func (s Set) HasUnknownOriginBeyond(by Set) bool {
 	return false
 }
 
-// HasSkippedAnyOf reports whether a replica at MariaDB position s has already passed the last
-// missing transaction of some server. A source sends only transactions after the replica's
-// position, so the replica can never fetch that transaction.
+// HasSkippedAnyOf reports whether a MariaDB replica at position s can never fetch some of the
+// missing transactions. That is the case if the position has already passed the last missing
+// transaction of some server ID. A source sends only transactions that come after the replica's
+// position.
 func (s Set) HasSkippedAnyOf(lacks Set) bool {
 	return slices.ContainsFunc(lacks.entries, func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && !e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last <= s.highestSequence(e.from.domain)
 	})
 }
 
-// WithUnknownOriginUpTo returns s plus a wildcard range, such as 0-*-100, for each MariaDB domain
-// in the set past, up to its highest sequence number there. The caller must know that past contains
-// no errant transactions.
+// WithUnknownOriginUpTo returns s plus one wildcard range, such as 0-*-100, for each MariaDB domain
+// in history. Each range ends at the highest sequence number that history has in that domain. The
+// caller must know that history contains no errant transactions.
 func (s Set) WithUnknownOriginUpTo(past Set) Set {
 	b := setBuilder{}
 	for _, e := range past.entries {
@@ -108,9 +111,9 @@ func (s Set) WithUnknownOriginUpTo(past Set) Set {
 	return s.Union(b.build())
 }
 
-// parseReceiverPosition parses the position of a replica's receiver, and adds a wildcard range for the
-// sequence numbers after s. As in a binary log state, a GTID in the position includes all earlier
-// transactions of its server.
+// parseReceiverPosition parses the position up to which a replica has received transactions. For
+// MariaDB, it adds a wildcard range for the sequence numbers above those in s. As in a binary log
+// state, a GTID in the position includes all earlier transactions of the same server.
 func (s Set) parseReceiverPosition(position string) (Set, error) {
 	if !isMariaDB(position) {
 		return Parse(position)
@@ -141,8 +144,8 @@ func (s Set) highestSequence(domain uint32) uint64 {
 }
 
 // ParseTransaction parses the GTID of one transaction, as found in a binary log event, and returns
-// a set with only that transaction. Here 0-1-100 means one transaction, whereas in a binary log
-// state it means many.
+// a set with only that transaction. Here 0-1-100 means only transaction 100. In a binary log state,
+// it would include all earlier transactions of that server.
 func ParseTransaction(text string) (Set, error) {
 	at, id := trimWithOffset(0, text)
 	b := setBuilder{text: text}
@@ -174,8 +177,8 @@ type mariadbGTID struct {
 	seq  uint64
 }
 
-// parsePosition parses a position with one GTID for each domain. It omits sequence number 0, which
-// means that there is no transaction yet.
+// parsePosition parses a MariaDB position, which has one GTID for each domain. It omits a domain
+// with sequence number 0, which means that the domain has no transaction yet.
 func parsePosition(text string) (map[uint32]mariadbGTID, error) {
 	b := setBuilder{text: text}
 	reached, seen := map[uint32]mariadbGTID{}, map[uint32]bool{}
@@ -201,7 +204,7 @@ func parsePosition(text string) (map[uint32]mariadbGTID, error) {
 func isMariaDB(text string) bool { return !strings.Contains(text, ":") && strings.Contains(text, "-") }
 
 // parseMariaDBElement parses one element of a MariaDB set: 0-1-100 or, in this package's notation,
-// 0-1-101..105 or 0-*-100. The caller has checked that s has two hyphens.
+// 0-1-101..105 or 0-*-100. The caller has checked that the element has two hyphens.
 func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 	fields := strings.Split(s, "-")
 	everyone := fields[1] == "*"
@@ -242,8 +245,8 @@ func (b *setBuilder) parseGTID(at int, s string) (mariadbGTID, error) {
 	return g, nil
 }
 
-// parseGTIDFields parses the domain, server ID and sequence number. On failure, want describes the
-// expected input.
+// parseGTIDFields parses the domain, server ID and sequence number of a MariaDB GTID. On failure,
+// expectedInput describes what a valid field looks like.
 func parseGTIDFields(fields []string) (g mariadbGTID, want string) {
 	if len(fields) != 3 {
 		return g, "a MariaDB GTID such as 0-1-100 (domain, server, sequence number)"

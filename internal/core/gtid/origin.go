@@ -16,7 +16,8 @@ func (s Set) FilterByServerUUID(uuid string) Set {
 	return of
 }
 
-// FilterByDomainsOf returns s without the MariaDB domains that do not occur in o.
+// FilterByDomainsOf returns s, keeping only those MariaDB domains that also occur in o. MySQL
+// transactions are always kept.
 func (s Set) FilterByDomainsOf(o Set) Set {
 	return Set{slices.DeleteFunc(slices.Clone(s.entries), func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && o.highestSequence(e.from.domain) == 0

@@ -38,7 +38,8 @@ func quoteTruncated(s string) string {
 // the servers, it accepts white space, line breaks, upper case and empty elements. Any error is a
 // *SyntaxError.
 //
-// A MariaDB position has a different meaning; parse it with Set.ExtendToReceivedPosition or ParseExecuted.
+// Do not use Parse for a MariaDB position, such as gtid_slave_pos, which has a different meaning.
+// Use Set.ExtendToReceivedPosition or ParseExecuted instead.
 func Parse(text string) (Set, error) {
 	b := setBuilder{text: text}
 	for at, element := range splitElements(text) {
@@ -73,7 +74,8 @@ func splitElements(text string) func(yield func(int, string) bool) {
 	}
 }
 
-// trimWithOffset trims white space from s and adjusts its offset accordingly.
+// trimWithOffset trims white space from s, which starts at the given offset in a longer text. It
+// returns the new offset and the trimmed string.
 func trimWithOffset(at int, s string) (int, string) {
 	left := strings.TrimLeft(s, " \t\r\n")
 	return at + len(s) - len(left), strings.TrimRight(left, " \t\r\n")

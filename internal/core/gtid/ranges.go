@@ -11,7 +11,7 @@ type seqRange struct{ first, last uint64 }
 // size returns the length of the range. It cannot overflow, because sequence numbers start at 1.
 func (r seqRange) size() uint64 { return r.last - r.first + 1 }
 
-// seqRanges is a sorted list of sequence number ranges that neither overlap nor touch.
+// seqRanges is a sorted list of sequence number ranges that neither overlap nor are adjacent.
 type seqRanges []seqRange
 
 // normalizeRanges sorts and merges ranges of sequence numbers. It may reorder its argument.
@@ -27,8 +27,8 @@ func normalizeRanges(spans []seqRange) seqRanges {
 	return slices.Clip(out)
 }
 
-// appendRange appends a range that does not start before the last one, and merges the two if they
-// touch.
+// appendRange appends r, and merges r with the last range in the list if they overlap or are
+// adjacent. r must not start before that last range.
 func (a seqRanges) appendRange(r seqRange) seqRanges {
 	if n := len(a); n > 0 && r.first-1 <= a[n-1].last {
 		a[n-1].last = max(a[n-1].last, r.last)
@@ -84,9 +84,9 @@ func (a seqRanges) subtract(b seqRanges) seqRanges {
 	return out
 }
 
-// searchRanges returns the index of the first range that does not end before n. It uses exponential
-// search: the result is usually near the start, but a small set may have to skip most of a large
-// one.
+// searchRanges returns the index of the first range that ends at or after n. It uses exponential
+// search for two reasons: the result is usually near the start, but subtracting a large set from a
+// small one may have to skip most ranges.
 func searchRanges(a seqRanges, n uint64) int {
 	near := 1
 	for near < len(a) && a[near-1].last < n {

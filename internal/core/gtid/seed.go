@@ -8,12 +8,12 @@ import (
 
 // BinlogStateAt returns the gtid_binlog_state that a MariaDB server had when position was the last
 // transaction in its binary log. A copy of the server must be initialized with this state, because
-// the copy does not include the binary log. The arguments before and after are the states read
-// before and after the copy.
+// the copy does not include the binary log. stateBeforeCopy and stateAfterCopy are the server's
+// gtid_binlog_state before and after the copy was made.
 //
-// For each server ID, the result takes the sequence number from the later state if that number does
-// not exceed the position, and otherwise from the earlier state. The server ID of the position
-// comes last in its domain, as MariaDB requires.
+// For each server ID, the result takes the sequence number from stateAfterCopy. If that number is
+// beyond the position, it takes the number from stateBeforeCopy instead. The position's own server
+// ID is listed last in its domain, as MariaDB requires.
 func BinlogStateAt(before, after, position string) (string, error) {
 	point, err := parsePosition(position)
 	if err != nil {
@@ -60,8 +60,8 @@ func BinlogStateAt(before, after, position string) (string, error) {
 	return strings.Join(append(state, last...), ","), nil
 }
 
-// parseBinlogState parses a binary log state. It returns the last sequence number for each server
-// and domain, and the list of those sources.
+// parseBinlogState parses a value of gtid_binlog_state. It returns the last sequence number for
+// each pair of domain and server ID, and the list of those pairs in input order.
 func parseBinlogState(text string) (map[source]uint64, []source, error) {
 	b := setBuilder{text: text}
 	seqs := map[source]uint64{}

@@ -55,8 +55,8 @@ func (f source) compare(o source) int {
 	return 1
 }
 
-// String formats the set as the servers do, in canonical order and without white space. For ranges
-// that a server cannot express, it uses the notation of the package comment.
+// String formats the set as the servers do, in canonical order and without white space. For MariaDB
+// ranges that a server cannot express, it uses this package's notation: 0-1-101..105 or 0-*-100.
 func (s Set) String() string {
 	var b []byte
 	for i, e := range s.entries {
