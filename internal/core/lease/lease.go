@@ -1,9 +1,10 @@
 // Package lease computes how long the primary may serve, for both the lease holder and the other
-// nodes. The holder must never overestimate the lease, and an observer must never underestimate it.
+// nodes. The holder must never overestimate the remaining time, and another node must never
+// underestimate it.
 //
 // The package compares only instants from the same node's monotonic clock. The holder must count
-// from before it sent a renewal, and an observer from after it saw the renewal. See
-// docs/dev/design.md, "Lease and gate".
+// the lease from a time before it sent a renewal. Another node must count from a time after it saw
+// the renewal. See docs/dev/design.md, "Lease and gate".
 package lease
 
 import (
@@ -16,8 +17,8 @@ import (
 type Lease struct {
 	Epoch     cluster.Epoch   // the epoch for which the lease is held
 	ExpiresAt cluster.Instant // the holder must have stopped serving by this time
-	// RevokedEpoch is the highest epoch in which this agent has fenced itself or resigned. No
-	// response from the store lets it serve in that epoch again.
+	// RevokedEpoch is the highest epoch in which this agent has fenced itself or given up the
+	// primary role. The agent never serves in that epoch again, whatever the store responds.
 	RevokedEpoch cluster.Epoch
 }
 
@@ -34,10 +35,10 @@ func (h Lease) Remaining(epoch cluster.Epoch, now cluster.Instant) time.Duration
 	return h.ExpiresAt.Sub(now)
 }
 
-// Renewed returns the lease extended to the time until, for a grant that is processed at now. It
-// ignores the grant if the epoch was revoked, if the grant would shorten the lease, or if the grant
-// has already expired. If the lease has expired in the meantime, the epoch is revoked: the holder
-// has stopped serving and needs a new epoch.
+// Renewed returns the lease after a renewal that is valid until the given time and is processed at
+// now. The renewal is ignored if the epoch was revoked, if it would shorten the lease, or if it has
+// already expired. If the lease expired before the renewal arrived, the epoch is revoked: the
+// holder has stopped serving and needs a new epoch.
 func (h Lease) Renewed(epoch cluster.Epoch, until, now cluster.Instant) Lease {
 	switch {
 	case epoch <= h.RevokedEpoch, epoch < h.Epoch, until <= h.ExpiresAt, now >= until:
@@ -63,8 +64,9 @@ func (h Lease) IsLost(epoch cluster.Epoch, now cluster.Instant) bool {
 	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.ExpiresAt)
 }
 
-// maxLeaseLength caps the length read from a lease key. A corrupt length must not overflow and make
-// the lease look long expired. The holder's next renewal repairs the key.
+// maxLeaseLength caps the lease duration that is read from the lease key. Without the cap, a
+// corrupt duration could overflow and make the lease appear to have expired long ago. The holder's
+// next renewal repairs the key.
 const maxLeaseLength = 24 * time.Hour
 
 // Observation is what a node has observed of the lease key in the store.
@@ -75,7 +77,8 @@ type Observation struct {
 	Agent  string
 	// Length is the lease duration that the holder wrote, or zero if it wrote none.
 	Length time.Duration
-	// PreviousLength is the length of earlier leases, as long as one of them may still be valid.
+	// PreviousLength is the duration of earlier leases. It is set only while one of those leases
+	// may still be valid.
 	PreviousLength time.Duration
 	// IsolationLimit is how long the lease holder may keep serving without a confirmation of its
 	// lease from the store or from all voters. 0 means no limit.
@@ -86,14 +89,14 @@ type Observation struct {
 	// StoreRecoveredAt is when the store last responded to this node after an outage, or zero if
 	// there was no outage.
 	StoreRecoveredAt cluster.Instant
-	// Votes counts the voters for which the lease has expired. It is the zero value if the lease is
-	// renewed in the store.
+	// Votes counts the voters (the nodes that grant the lease) that consider the lease expired. It
+	// is the zero value if the lease is renewed in the store instead.
 	Votes ExpiryVotes
 }
 
-// AdjustedForClusterRecord returns the lease observation adjusted for the cluster record r. It
-// clears PreviousLength once the holder's epoch is in the steady phase: a majority has granted the
-// new lease by then, so all earlier leases have ended.
+// AdjustedForClusterRecord returns the observation with PreviousLength cleared if the cluster
+// record r shows that the holder's epoch is in the steady phase. By then a majority has granted the
+// new lease, so all earlier leases have ended.
 func (w Observation) AdjustedForClusterRecord(r cluster.Record) Observation {
 	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
 		w.PreviousLength = 0
@@ -104,17 +107,18 @@ func (w Observation) AdjustedForClusterRecord(r cluster.Record) Observation {
 // LongestLeaseDuration returns the length of the longest lease that may still be valid.
 func (w Observation) LongestLeaseDuration() time.Duration { return max(w.Length, w.PreviousLength) }
 
-// ExpiresAt returns when this node may conclude that the holder has stopped, if the lease key does
-// not change before then.
+// ExpiresAt returns when this node may conclude that the holder has stopped serving, if the lease
+// key does not change before then.
 //
-// Safety depends only on SeenAt: the holder sent its last renewal before this node saw it.
-// StoreRecoveredAt only prevents an unnecessary failover. After the store recovers, a live holder
-// renews within a quarter of the lease plus one call, so it gets that much time.
+// Safety depends only on SeenAt: the holder sent its last renewal before this node saw that
+// renewal. StoreRecoveredAt only prevents an unnecessary failover. After the store recovers, a live
+// holder needs up to a quarter of the lease plus one store call to renew, so it gets that much
+// time.
 //
-// The holder may use different settings than this node, and its published state may be too old to
-// show that. So the longer of the two lease lengths applies.
+// The holder may use a different lease duration than this node, and its published state may be too
+// old to show that. So the longer of the two durations applies.
 //
-// If voters grant the lease, the result is the time to check the votes again.
+// If voters grant the lease, the result is instead the time to check the votes again.
 func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
 		return w.Votes.NextCheck
@@ -128,7 +132,7 @@ func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 }
 
 // Expired reports whether the lease has certainly expired at now. A compare-and-swap that relies on
-// this must also compare Rev, so that a renewal in flight makes it fail.
+// this result must also compare Rev, so that the write fails if a renewal was in flight.
 func (w Observation) Expired(now cluster.Instant, s cluster.Settings) bool {
 	if w.Votes.Needed > 0 {
 		return w.Votes.Expired >= w.Votes.Needed
@@ -136,9 +140,9 @@ func (w Observation) Expired(now cluster.Instant, s cluster.Settings) bool {
 	return now >= w.ExpiresAt(s)
 }
 
-// SafeExpiryWait returns how long other nodes must wait for a lease of the given length, from the time
-// when they learned of it. The holder counts from before its request, so it has certainly stopped
-// by then.
+// SafeExpiryWait returns how long a node must wait, after it learns of a lease of the given length,
+// until the holder has certainly stopped serving. The wait is safe because the holder counts its
+// lease from a time before it sent its request.
 func SafeExpiryWait(length time.Duration, s cluster.Settings) time.Duration {
 	return time.Duration(float64(min(length, maxLeaseLength))*(1+s.Drift)) + s.Margin
 }

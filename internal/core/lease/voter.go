@@ -8,12 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// VoteRequest is the request that the lease holder sends repeatedly to every voter. It asks the
-// voter not to grant the lease to any other node for Length.
+// VoteRequest is the request that the lease holder sends repeatedly to every voter (a node that
+// grants the lease). It asks the voter not to grant the lease to any other node for the duration
+// Length.
 type VoteRequest struct {
 	Epoch       cluster.Epoch          `json:"epoch"`
 	Holder      cluster.NodeName       `json:"holder"`
-	Token       cluster.Revision       `json:"token"` // the revision of the lease key with which the holder took the lease
+	Token       cluster.Revision       `json:"token"` // the revision of the lease key at which the holder took the lease
 	Length      time.Duration          `json:"length"`
 	Released    *cluster.ReleasedLease `json:"over,omitempty"`  // leases that ended early, copied from the cluster record
 	StoreOutage time.Duration          `json:"blind,omitempty"` // how long the store has not responded to the holder
@@ -25,16 +26,17 @@ type VoteResponse struct {
 	Why     string `json:"why,omitempty"`
 }
 
-// Voter is one node's state in the voting on the lease. A voter grants the lease to one host at a
+// Voter is one node's state in the voting on the lease. A voter grants the lease to one node at a
 // time, and any two majorities share a voter. So two nodes never hold the lease at the same time,
-// even if a failure is detected wrongly.
+// even after a false failure detection.
 //
 // The state is kept only in memory. An agent that has just started grants nothing until it has read
-// the store (see NewVoter). It then honors any grant that the previous agent may have made.
+// the store (see NewVoter). It then honors any grant that the previous agent process on this host
+// may have made.
 type Voter struct {
-	// Epoch and Token are the newest epoch and lease key revision that the voter has seen. The
-	// voter refuses a request with older values, even if it also refused the newer request.
-	// Otherwise an old lease holder could serve again after a newer one has served.
+	// Epoch and Token are the newest epoch and lease key revision that the voter has seen, even in
+	// a request that it refused. The voter refuses any request with older values. Otherwise an old
+	// lease holder could serve again after a newer one has served.
 	Epoch cluster.Epoch
 	Token cluster.Revision
 
@@ -51,12 +53,12 @@ type Voter struct {
 }
 
 // NewVoter returns the lease voter of an agent that started at the given time. The agent must have
-// read the cluster record and the lease key from a quorum of the store. The grants of the previous
-// agent process are unknown, but they last no longer than the longest lease duration in the lease
-// key.
+// read the cluster record and the lease key from a quorum of the store. The grants that the
+// previous agent process made are unknown, but they last no longer than the longest lease duration
+// in the lease key.
 //
-// In an established epoch, the primary has held a majority more recently than any earlier holder,
-// so only its lease can still be valid.
+// In the phases steady and handoff, the primary has had a majority of the voters more recently than
+// any earlier holder. So only the primary's lease can still be valid.
 func NewVoter(started cluster.Instant, r cluster.Record, key Observation, s cluster.Settings) Voter {
 	v := Voter{initialized: true}
 	if key.Rev == 0 {
@@ -86,9 +88,9 @@ func (v Voter) cancelGrantIfLeaseReleased(over *cluster.ReleasedLease) Voter {
 	return v
 }
 
-// MaxTimeWithoutStore returns how long a primary may serve without the store while the store responds to
-// other nodes. Such a primary can serve, but it could not remove an unresponsive replica from the
-// ack set, so commits would block.
+// MaxTimeWithoutStore returns how long a primary may serve while it cannot reach the store but
+// other nodes can. The time is limited because such a primary cannot remove an unresponsive replica
+// from the ack set (the semi-sync replicas), so commits would block.
 func MaxTimeWithoutStore(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
 
 // HandleRequest processes a holder's vote request, and returns the updated voter and the response.
@@ -123,8 +125,8 @@ func holderName(n cluster.NodeName) string {
 	return string(n)
 }
 
-// GrantedToOtherUntil returns the end of this voter's grant to a node other than self, or 0 if
-// there is no such grant.
+// GrantedToOtherUntil returns the time until which this voter has granted the lease to a node other
+// than self, or 0 if there is no such grant.
 func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
 	if v.GrantedTo == self {
 		return 0
@@ -132,10 +134,10 @@ func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
 	return v.GrantedUntil
 }
 
-// LeaseExpiresAt returns when the lease in key expires for this voter, unless the voter grants the
-// lease again. The holder may not have sent a vote request yet. If the voter had to refuse the
-// holder, for example after a restart during a promotion, the result includes time for the holder
-// to send another request.
+// LeaseExpiresAt returns when this voter considers the lease in leaseKey expired, unless it grants
+// the lease again before then. It also works if the holder has not sent a vote request yet. The
+// voter may have had to refuse the holder, for example after a restart during a promotion. In that
+// case the result includes time for the holder to send another request.
 func (v Voter) LeaseExpiresAt(key Observation, s cluster.Settings) cluster.Instant {
 	if v.GrantedTo == key.Holder && v.GrantedToken >= key.Rev {
 		return v.GrantedUntil
@@ -156,11 +158,11 @@ func (v Voter) LastContact(key Observation) cluster.Instant {
 	return key.SeenAt
 }
 
-// ExpiryVotes counts the voters for which a lease has expired.
+// ExpiryVotes counts the voters that consider a lease expired.
 type ExpiryVotes struct {
-	Needed    int             // the lease is over once it has expired for this many voters
-	Expired   int             // the number of voters for which the lease has expired
-	NextCheck cluster.Instant // when the lease may expire for one more voter
+	Needed    int             // how many voters must consider the lease expired before it ends
+	Expired   int             // how many voters consider the lease expired
+	NextCheck cluster.Instant // the earliest time at which one more voter may consider it expired
 }
 
 // Majority returns the smallest number of voters that is more than half of them.
