@@ -12,21 +12,23 @@ const (
 	minRateInterval = 200 * time.Millisecond
 	// rateSmoothing is the time over which apply rates are averaged.
 	rateSmoothing = 2 * time.Second
-	// applierBlockedAfter is how long an applier with a backlog may commit nothing before it counts
-	// as blocked, unless the server status shows progress within a transaction.
+	// applierBlockedAfter is how long a replica's applier (SQL thread) may have a backlog and
+	// commit nothing before it counts as blocked. It does not count as blocked if the server status
+	// shows progress within a transaction.
 	applierBlockedAfter = 1500 * time.Millisecond
 )
 
 // applyRateMeter measures a replica's apply rates from successive status queries of its server.
 type applyRateMeter struct {
-	incarnation   string // identifies the server process
+	incarnation   string // identifies the server process, and changes when the server restarts
 	intervalStart cluster.Instant
 	executed      gtid.Set // the executed GTID set at the start of the interval
 	appliedTo     cluster.LogPosition
 	received      gtid.Set // the received GTID set at the last measurement
 
-	// saturated is true if the applier was busy throughout the last interval, so that the measured
-	// rates are its maximum throughput. Otherwise they are the rates at which transactions arrived.
+	// saturated is true if the applier was busy throughout the last interval. The measured rates
+	// are then the applier's maximum throughput. Otherwise they are only the rates at which
+	// transactions arrived.
 	saturated                 bool
 	byteRate, transactionRate float64
 
@@ -34,10 +36,11 @@ type applyRateMeter struct {
 	stalledSince    cluster.Instant // when the applier stalled at stalledPosition; 0 if it has no backlog
 }
 
-// measure adds the apply rates and the applier state to the backlog in a server's status.
+// measure computes the replica's apply rates and the state of its applier, and writes them to
+// s.Replica.Backlog.
 func (m *applyRateMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b := &s.Replica.Backlog
-	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
+	b.RelayPosition = cluster.LogPosition{} // clear the position, so that an idle replica's backlog is the zero value
 	if s.Incarnation != m.incarnation || s.Replica.Received.IsZero() {
 		*m = applyRateMeter{incarnation: s.Incarnation}
 	}
@@ -99,8 +102,9 @@ func (m *applyRateMeter) updateRates(s *cluster.ServerFact, applied uint64, inte
 	m.saturated = saturated
 }
 
-// rateIfAboveAssumed returns the rate at which transactions arrived if it exceeds the assumed apply
-// rate, and otherwise 0. A higher rate shows that the applier is faster than assumed.
+// rateIfAboveAssumed returns rate if it exceeds the assumed apply rate, and otherwise 0. rate is
+// the rate at which transactions arrived while the applier kept up. So a higher rate shows that the
+// applier is faster than assumed.
 func rateIfAboveAssumed(rate, assumed float64) float64 {
 	if rate > assumed {
 		return rate

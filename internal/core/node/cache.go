@@ -29,15 +29,17 @@ type ClusterCache struct {
 	Facts    map[cluster.NodeName]decide.ObservedValue[cluster.Fact]
 	Views    map[cluster.NodeName]decide.ObservedValue[cluster.View]
 	Requests map[string]decide.ObservedValue[cluster.Request]
-	// Announcement names the latest epoch whose primary reported directly that it accepts clients.
+	// Announcement is the newest direct message in which a primary reported that it accepts
+	// clients.
 	Announcement decide.PrimaryAnnouncement
 
-	// WallOffsets holds each node's wall clock, in Unix seconds, minus this node's monotonic clock.
-	// It uses only node facts that were written while this agent was running.
+	// WallOffsets holds, for each node, that node's wall clock minus this node's monotonic clock,
+	// in seconds. The offsets are computed only from node states that were published while this
+	// agent was running.
 	WallOffsets map[cluster.NodeName]int64
 
-	// StoreRollback is set, with a description, if the stored cluster record has an older epoch
-	// than NewestEpoch.
+	// StoreRollback is empty unless the cluster record in the store has an older epoch than
+	// NewestEpoch. It then describes the problem.
 	StoreRollback string
 
 	// DecodeErrors maps each key that this build cannot decode to its error. No decision is made
@@ -63,16 +65,16 @@ func NewClusterCache() ClusterCache {
 	}
 }
 
-// SetPrimaryAnnouncement stores a primary's direct announcement, unless one with the same or a newer epoch
-// is known.
+// SetPrimaryAnnouncement stores the direct message in which a primary reports that it accepts
+// clients. The message is ignored if the cache has one with the same or a newer epoch.
 func (b *ClusterCache) SetPrimaryAnnouncement(w decide.PrimaryAnnouncement) {
 	if w.Epoch > b.Announcement.Epoch {
 		b.Announcement = w
 	}
 }
 
-// UpdateRecord stores a version of the cluster record and reports whether it is new. It ignores a
-// record with an older epoch than any seen before.
+// UpdateRecord caches a version of the cluster record and reports whether that version is new. It
+// ignores a record whose epoch is older than the newest epoch seen so far.
 func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) bool {
 	if rev <= b.RecordRev || r.Epoch < b.NewestEpoch {
 		return false
@@ -102,8 +104,8 @@ func (b *ClusterCache) UpdateLease(l cluster.Lease, rev cluster.Revision, now cl
 }
 
 // SetDecodeError records that a key's value cannot be decoded, and keeps the previous value. A
-// corrupt lease still counts as a renewal: its expiry is counted from now, and a compare-and-swap
-// that relies on the expiry must check this revision.
+// corrupt value of the lease key still counts as a renewal of the lease. The lease's expiry is then
+// counted from now, and a compare-and-swap that relies on the expiry must check this revision.
 func (b *ClusterCache) SetDecodeError(key string, why error, rev cluster.Revision, now cluster.Instant) {
 	b.DecodeErrors[key] = why
 	if key == LeaseKey && !errors.Is(why, cluster.ErrNewerSchema) && rev > b.Lease.Rev {

@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// trackCatchUp checks whether a requested switchover waits for its candidate to catch up, and
-// passes that to package reconcile.
+// trackCatchUp checks whether a requested switchover is waiting for its candidate to catch up, and
+// records the answer in the input for package reconcile.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	awaited, ok := decide.SwitchoverAwaitingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
@@ -17,8 +17,8 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
-// finishCatchUp records whether the candidate of a switchover has caught up, unless a different
-// switchover is pending by now.
+// finishCatchUp records whether the candidate of a switchover has caught up. It ignores the result
+// if a different switchover is pending by now.
 func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
 	if c := &n.CatchUp; c.Request == s.RequestID && c.Candidate == s.Node {
 		c.Done, c.Refusal = true, refusal
@@ -26,8 +26,8 @@ func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
 }
 
 // catchUpProgress returns the progress of a switchover candidate that is catching up with the
-// primary. It returns nil if the candidate catches up immediately, so that this node need not write
-// the progress to the store.
+// primary. It returns nil if the candidate catches up immediately, which saves a write to the
+// store.
 func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {
 		return nil
@@ -35,8 +35,9 @@ func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	return &cluster.CatchUpProgress{Request: n.CatchUp.Request, Detail: n.Progress}
 }
 
-// MayDelayCommits reports whether a switchover that may delay commits on this node is in progress.
-// Whenever it is false, the agent restores the server's own commit delay.
+// MayDelayCommits reports whether a switchover is in progress that is allowed to slow down commits
+// on this primary (--slow-writers). Whenever the result is false, the agent restores the server's
+// original group commit delay.
 func (n *Node) MayDelayCommits(storeSilent bool) bool {
 	c, r := n.CatchUp, n.Cache.Record
 	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeSilent {

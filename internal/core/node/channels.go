@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// classifyDefaultChannel moves the default replication channel from s.Replica to s.Channels if the
-// operator manages it instead of Baton. That is the case if the channel replicates from outside the
-// cluster, and did so while this server was the writable primary. On any other server, Baton
-// manages the default channel, whatever its source is.
+// classifyDefaultChannel decides whether Baton or the operator manages the default replication
+// channel. The operator manages the channel if it replicates from outside the cluster, and already
+// did so while this server was the writable primary. The channel is then moved from s.Replica to
+// s.Channels. In all other cases Baton manages the default channel, whatever its source is.
 func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
 	rep, primary, unmanaged := s.Replica, n.Cache.Record.Primary == n.Self, n.Cache.NewestEpoch == 0
 	if s.Incarnation == "" {
@@ -36,7 +36,8 @@ func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
 		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.ExternalSource), ", ")}
 }
 
-// updateChannelConditions sets the conditions for replication channels from outside the cluster.
+// updateChannelConditions sets the conditions (reported problems) about replication channels whose
+// source is outside the cluster.
 func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 	var misplaced, leftBehind []string
 	primary := n.Cache.Record.Primary

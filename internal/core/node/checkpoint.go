@@ -7,11 +7,12 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// checkpointTracker maintains decide.GTIDCheckpoint on the primary: the GTID position that was read
-// after the last change of the ack set, the semi-sync settings or a server process.
+// checkpointTracker maintains the checkpoint (decide.GTIDCheckpoint) on the primary. The checkpoint
+// is the primary's GTID position, read after the last change of the ack set or the semi-sync
+// settings, or the last server restart.
 type checkpointTracker struct {
 	decide.GTIDCheckpoint
-	state string          // everything that determines which servers hold an acknowledged commit
+	state string          // a summary of everything that decides which servers have an acknowledged commit
 	since cluster.Instant // when the ack set, semi-sync settings or a server process last changed
 }
 

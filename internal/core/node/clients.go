@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// RecordStoreContact records when the store last sent valid data, which could be decoded and was
-// not rolled back. sinceContact is the time since the store's last response.
+// RecordStoreContact records when the store last sent valid data. Data is valid if it can be
+// decoded and the store has not gone back to an older epoch. sinceContact is the time since the
+// store's last response.
 func (n *Node) RecordStoreContact(in reconcile.Input, w decide.World, sinceContact time.Duration) {
 	if in.Rev != 0 && w.DecodeError == "" && w.StoreRollback == "" { // unreadable or rolled-back data does not count
 		n.StoreContactAt = in.Now.Add(-sinceContact)
@@ -26,8 +27,9 @@ func (n *Node) latestFactOf(of cluster.NodeName, in reconcile.Input) (f cluster.
 }
 
 // DNSTarget returns the node that the primary's DNS name should resolve to. That is the serving
-// primary or, during a failover or switchover, the previous one until the new one serves. Clients
-// retry a refused connection, whereas they cache a name without an address.
+// primary. During a failover or switchover, it is the previous primary until the new one serves.
+// The name keeps an address because clients retry a refused connection, but cache a DNS answer
+// without an address.
 func (n *Node) DNSTarget(in reconcile.Input) cluster.NodeName {
 	r := in.Record
 	switch r.Phase {
@@ -41,21 +43,21 @@ func (n *Node) DNSTarget(in reconcile.Input) cluster.NodeName {
 	return r.Previous
 }
 
-// maxMissedHeartbeatsForReads is the number of heartbeat intervals that a node may miss, while the
-// store responds, before reads are no longer routed to it.
+// maxMissedHeartbeatsForReads is how many heartbeats a node may miss before reads are no longer
+// routed to it. Only time in which the store responds is counted.
 const maxMissedHeartbeatsForReads = 4
 
-// CanServeReads reports whether reads may be routed to a node, and returns its lag. A replica that
-// receives nothing qualifies while its lag is within maxLag, because no replica receives anything
-// when the primary fails.
+// CanServeReads reports whether reads may be routed to a node, and returns its replication lag. A
+// replica that currently receives no transactions still qualifies while its lag is within maxLag.
+// Otherwise a failure of the primary would disqualify all replicas.
 func (n *Node) CanServeReads(of cluster.NodeName, in reconcile.Input, maxLag time.Duration) (behind time.Duration, ok bool) {
 	f, at, ok := n.latestFactOf(of, in)
 	if !ok || n.StoreContactAt.Sub(at) > maxMissedHeartbeatsForReads*n.Settings.HeartbeatInterval ||
 		reconcile.WhyNotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}
-	// This node knows the primary's GTID position only up to its last contact with the store, so it
-	// measures the lag at that time at the latest.
+	// This node knows the primary's GTID position only up to its last contact with the store. So it
+	// does not measure the lag for any time after that contact.
 	behind, known := n.LagForReadRouting(of, f.Server.Executed, min(at, n.StoreContactAt))
 	return behind, known && behind <= maxLag
 }

@@ -6,13 +6,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// While clients wait for a new primary, many things change on every host that no other node waits
-// for. Writing each change costs all hosts an fsync and delays the critical writes. So for a short
-// time, such changes are published only together with critical ones. To the other nodes this looks
-// like a slow store.
+// During a failover, clients wait for a new primary while each host's state changes in many ways
+// that no other node needs yet. Writing each change to the store costs all hosts an fsync and
+// delays the critical writes. So for a short time, non-critical changes are published only together
+// with critical changes. To the other nodes, the delay looks like a slow store.
 
-// coalesceWindow is the maximum time for which non-critical changes are delayed, from the start of
-// a phase.
+// coalesceWindow is the longest time for which a node delays publishing non-critical changes of its
+// state. It is counted from the start of a phase, such as the election.
 const coalesceWindow = 75 * time.Millisecond
 
 // publishDelayDeadline returns the time until which this node delays publishing non-critical
@@ -21,18 +21,20 @@ func (n *Node) publishDelayDeadline(now cluster.Instant) cluster.Instant {
 	r, end := n.Cache.Record, n.Cache.PhaseStartedAt.Add(min(coalesceWindow, n.Settings.PollInterval()))
 	waiting := r.Phase == cluster.PhaseElecting ||
 		r.Phase == cluster.PhasePromoting && n.Cache.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
-	// With an empty ack set, do not delay publishing during an election. The state that a replica
-	// publishes before its election promise may be the only information that the other nodes ever
-	// receive from it.
+	// If the ack set is empty, do not delay publishing during an election. The state that a replica
+	// publishes before it votes may be the only information that the other nodes ever receive from
+	// it.
 	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.CurrentAckQuorum().Members) == 0 {
 		return 0
 	}
 	return end
 }
 
-// failoverCriticalFields returns the fields of a node fact that a normal failover or switchover waits for.
-// The old primary releases its clients once the new one serves and has the VIPs. The VIPs follow a
-// moment later, so both are published in one write.
+// failoverCriticalFields returns f with only the fields that a normal failover or switchover waits
+// for.
+//
+// The old primary releases its clients once the new primary both serves and has the VIPs. The VIPs
+// are bound a moment after serving starts, so both changes are published in one write.
 func (n *Node) failoverCriticalFields(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0

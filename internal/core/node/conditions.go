@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// UpdateConditions sets or clears the conditions that follow from this host's state.
+// UpdateConditions sets or clears the conditions (reported problems) that follow from this host's
+// state.
 func (n *Node) UpdateConditions(f cluster.Fact) {
 	r, setIf := n.Cache.Record, n.Conditions.setIf
 	serving := f.ServingEpoch == r.Epoch && r.Primary == n.Self
@@ -32,7 +33,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 		n.updateDatabaseConditions(f, self, serving)
 	}
 	if n.Mode == cluster.ModeObserve {
-		return // the remaining conditions concern the firewall gate and the lease, which observe mode lacks
+		return // the other conditions concern the firewall gate and lease, which observe mode does not use
 	}
 
 	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
@@ -87,7 +88,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	n.updateChannelConditions(srv, serving)
 }
 
-// sameSiteAckMembersIfEnough returns the ack set members at this primary's site if their
+// sameSiteAckMembersIfEnough returns the semi-sync replicas at this primary's site if their
 // acknowledgements alone are enough for a commit. It returns nil if every commit also needs an
 // acknowledgement from another site.
 func (n *Node) sameSiteAckMembersIfEnough() []cluster.NodeName {
@@ -108,9 +109,10 @@ func withCause(why string) string {
 	return ": " + why
 }
 
-// endpointProblems describes the endpoints managed by this node that do not point to the primary,
-// and those whose target could not be observed for a long time. A serving primary reports all
-// endpoints; other nodes report only their host-local ones.
+// endpointProblems describes two kinds of problem with the endpoints that this node manages:
+// endpoints that do not point to the primary, and endpoints whose target could not be read for a
+// long time. A serving primary reports on all endpoints. Any other node reports only on the
+// endpoints on its own host.
 func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	var wrong, unseen []string
 	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.ARPSilenced) {
@@ -118,7 +120,7 @@ func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 			n.Host.AddressCount, withCause(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {
-		first := l.TargetUnknown && l.Because == "" // the first endpoint update is still running, and has a timeout
+		first := l.TargetUnknown && l.Because == "" // not a problem yet: the first endpoint update is still running, and has a timeout
 		switch {
 		case !serving && l.On == "":
 		case !l.Settled && !l.Unverifiable && !first:
@@ -139,7 +141,8 @@ func (n *Node) activeVIPCount() int {
 	return n.Host.BoundCount
 }
 
-// whyMisconfigured returns why this server could not be a replication source, or "".
+// whyMisconfigured returns the setting problem that prevents this server from being a replication
+// source, or "" if there is none.
 func (n *Node) whyMisconfigured(srv cluster.ServerFact) string {
 	switch {
 	case !srv.BinLog:

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// stepEffect is a change that a step made to the server, with the time when it completed. A status
-// query that started earlier may not show it.
+// stepEffect is a change that a step (one action of the agent) made to the server, with the time
+// when the change completed. A status query that started before that time may not show the change.
 type stepEffect struct {
 	at   cluster.Instant
 	step reconcile.Step

@@ -12,12 +12,13 @@ type leaseExpiryReport struct {
 }
 
 // ExpiryQuery asks the other voters whether they consider a lease expired. A node sends the query
-// once it considers the lease expired itself.
+// once the lease has expired by its own clock.
 type ExpiryQuery struct {
 	Token cluster.Revision `json:"token"`
 }
 
-// RecordLeaseExpiry records that the lease with the given token has expired for another voter.
+// RecordLeaseExpiry records another voter's report that it considers a lease expired. leaseRev is
+// the revision of the lease key that identifies the lease.
 func (n *Node) RecordLeaseExpiry(by cluster.NodeName, token cluster.Revision, now cluster.Instant) {
 	if n.links.expiryReports == nil {
 		n.links.expiryReports = map[cluster.NodeName]leaseExpiryReport{}
@@ -25,8 +26,8 @@ func (n *Node) RecordLeaseExpiry(by cluster.NodeName, token cluster.Revision, no
 	n.links.expiryReports[by] = leaseExpiryReport{token, now}
 }
 
-// countLeaseExpiryVotes counts the voters for which the current lease has expired. Reports of other
-// voters are valid only briefly, because those voters may have granted the lease again.
+// countLeaseExpiryVotes counts the voters that consider the current lease expired. Another voter's
+// report counts only briefly, because that voter may since have granted the lease again.
 func (n *Node) countLeaseExpiryVotes(v lease.Voter, now cluster.Instant) lease.ExpiryVotes {
 	voters, key := n.Cache.Record.Voters, n.Cache.Lease
 	if len(voters) == 0 {
@@ -47,8 +48,8 @@ func (n *Node) countLeaseExpiryVotes(v lease.Voter, now cluster.Instant) lease.E
 }
 
 // nextLeaseExpiryQuery returns the lease expiry query to send to the other voters now, if any, and
-// the time of the next check. The longer the lease has been expired without a new epoch, the longer
-// the interval between queries.
+// the time of the next check. The interval between queries grows while the lease stays expired and
+// no new epoch begins.
 func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
 	r, ends := n.Cache.Record, v.LeaseExpiresAt(n.Cache.Lease, n.Settings)
 	switch {
@@ -67,9 +68,10 @@ func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *Expi
 	return &ExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
 }
 
-// voteGrantedUntil returns the time before which this node must not stop replication for an
-// election. Until then, the old primary may still serve on this node's lease vote. It returns 0 if
-// the lease is kept in the store, because the election starts only after that lease has ended.
+// voteGrantedUntil returns the end of this node's lease grant to another node. Until then, the old
+// primary may still serve because of that grant, so this node must not stop replication for an
+// election. The result is 0 if the lease is kept in the store, because the election then starts
+// only after the lease has ended.
 func (n *Node) voteGrantedUntil(s TickInput) cluster.Instant {
 	if len(n.Cache.Record.Voters) == 0 {
 		return 0

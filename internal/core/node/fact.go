@@ -13,8 +13,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// LocalFact returns the state that this node publishes, without the fields that depend on the
-// reconcile input.
+// LocalFact returns the state that this node publishes about itself. It omits the fields that
+// depend on reconcile.Input; buildFullFact adds those.
 func (n *Node) LocalFact() cluster.Fact {
 	return cluster.Fact{
 		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
@@ -35,9 +35,9 @@ func (n *Node) currentHoldReason() string {
 	return cmp.Or(n.Host.UnfinishedReclone, n.Host.UnfinishedRewind, n.Cache.Record.GTIDHistoryMismatchReason(n.Self, n.Server), n.Divergence.HoldReason())
 }
 
-// currentErrantSummary returns the summary of the errant transaction report only if it covers
-// exactly the current errant GTID set. The summary determines what happens to those transactions,
-// so a stale one must not be used.
+// currentErrantSummary returns the summary of the errant transaction report. The result is empty
+// unless the report covers exactly the current errant GTID set. A stale summary must not be used,
+// because the summary determines what happens to those transactions.
 func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 	if n.Divergence.Errant.IsZero() || !n.Divergence.Errant.Equal(n.AuditedErrant) {
 		return cluster.ErrantSummary{}
@@ -45,8 +45,9 @@ func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 	return n.ErrantReport
 }
 
-// displayedGateMode returns the firewall gate mode that operators see. On a host without a
-// firewall, the gate only records the requested mode, so it is shown as missing.
+// displayedGateMode returns the mode of the firewall gate (Baton's firewall rules) as shown to
+// operators. On a host without a firewall, the requested mode is recorded but has no effect, so the
+// gate is shown as missing.
 func (n *Node) displayedGateMode() string {
 	if n.Host.NoFirewall {
 		return string(reconcile.GateMissing)
@@ -64,7 +65,7 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store, f.Unconfirmed = n.Store, n.isUnconfirmed(in.Now)
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
-	if n.Settings.Service { // a service has nothing to catch up with, and writes no epoch marker
+	if n.Settings.Service { // a service has no data to catch up on, and writes no epoch marker transaction
 		f.RunsCatchUp, f.MarkerAckedEpoch = false, f.ServingEpoch
 	}
 	f.Network, f.BlockedBy = n.Network, n.serversBlockingThisHost()
@@ -81,9 +82,10 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	return f
 }
 
-// updateUnprotectedEpoch updates and returns cluster.Fact.UnprotectedEpoch, the epoch in which this
-// primary may confirm commits that the ack set lacks. The value changes only while this node
-// serves, because the conditions that it is based on are cleared when the primary stops serving.
+// updateUnprotectedEpoch updates and returns cluster.Fact.UnprotectedEpoch. That is the epoch in
+// which this primary may have confirmed commits that no replica in the ack set has received. The
+// value is based on conditions that are cleared when the primary stops serving, so it is updated
+// only while this node serves.
 func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 	if f.ServingEpoch == 0 || f.Server.State != cluster.ServerUp {
 		return n.unprotectedEpoch
@@ -97,9 +99,9 @@ func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 	return n.unprotectedEpoch
 }
 
-// factToPublish returns the node fact to write to the store, or nil. It returns the fact if a
-// relevant field has changed or the rewrite interval has passed. In a steady epoch, a new GTID
-// position alone does not cause a write.
+// factToPublish returns this node's state if it must be written to the store now, and otherwise
+// nil. A write is needed if a relevant field has changed, or if republishInterval has passed. In
+// the steady phase, a new GTID position alone does not cause a write.
 func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 	if n.publishDelayDeadline(now) != 0 && reflect.DeepEqual(n.failoverCriticalFields(n.publishedFact), n.failoverCriticalFields(f)) {
 		return nil
@@ -110,8 +112,8 @@ func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact 
 	// node waits for its state.
 	quiescent := n.Cache.Record.Phase == cluster.PhaseSteady || n.Cache.RecordRev == 0 && n.Mode == cluster.ModeObserve
 	if !quiescent || n.Cache.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
-		// Publish once per poll interval. While commits are stuck, each update makes a replica
-		// resend its lost semi-sync acknowledgement.
+		// Publish once per poll interval. If commits are stuck because a semi-sync acknowledgement
+		// was lost, each published update makes a replica send the acknowledgement again.
 		interval = n.Settings.PollInterval()
 	}
 	// Once the new primary is chosen, no node waits for GTID positions, so a changed position alone
@@ -119,9 +121,9 @@ func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact 
 	positions := !quiescent && n.Cache.Record.Phase != cluster.PhasePromoting
 	was, is := withoutVolatileFields(n.publishedFact, positions), withoutVolatileFields(f, positions)
 	if now.Sub(n.publishedAt) < n.Settings.PollInterval() {
-		// No node waits to learn which revision of the cluster record this node has seen, so
-		// publish it only with the next other change. During a failover or switchover, every write
-		// to the store delays all hosts while clients wait.
+		// No node waits to learn which revision of the cluster record this node has seen. So
+		// publish that revision only together with another change. During a failover or switchover,
+		// every write to the store delays all hosts while clients wait.
 		was.RecordRev = is.RecordRev
 	}
 	if now.Sub(n.publishedAt) < interval && reflect.DeepEqual(was, is) {
@@ -132,9 +134,10 @@ func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact 
 	return &f
 }
 
-// republishInterval returns how often this node publishes its state and probe results if they are
-// unchanged. The interval is long if heartbeats can tell the other nodes that nothing has changed.
-// That works only after this agent process has written its state to the store.
+// republishInterval returns how often this node writes its state and probe results to the store
+// again if they are unchanged. The interval is long if direct heartbeats can tell the other nodes
+// that nothing has changed. Heartbeats can do so only after this agent process has written its
+// state to the store once.
 func (n *Node) republishInterval() time.Duration {
 	if n.links.allReachable && n.Cache.Facts[n.Self].Value.Agent == n.Agent && len(n.Cache.DecodeErrors) == 0 {
 		return heartbeatsPerRewrite * n.Settings.HeartbeatInterval
@@ -143,7 +146,7 @@ func (n *Node) republishInterval() time.Duration {
 }
 
 // withoutVolatileFields returns the node state f without the fields that change constantly. GTID
-// positions change with every commit, so they are kept only if the argument positions is true.
+// positions change with every commit, so they are kept only if keepPositions is true.
 func withoutVolatileFields(f cluster.Fact, positions bool) cluster.Fact {
 	f.Seq, f.WallTime, f.Server.ReadCount, f.Connections = 0, 0, 0, nil
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// FailoverForecastInput returns a copy of w for the failover readiness check and for dry runs. It adds data
-// that no decision depends on: this node's unpublished state, an earlier position of the primary,
-// and the nodes that report that they cannot reach the store.
+// FailoverForecastInput returns a copy of w for the failover readiness check and for dry runs. The
+// copy has extra data that real decisions do not use: this node's unpublished state, an earlier
+// GTID position of the primary, and the nodes that report having no contact with the store.
 func (n *Node) FailoverForecastInput(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
 	w.Facts, w.Views = maps.Clone(w.Facts), maps.Clone(w.Views)
 	if seen, published := w.Facts[n.Self]; published && own.Node != "" {
@@ -18,7 +18,8 @@ func (n *Node) FailoverForecastInput(w decide.World, own cluster.Fact, now clust
 		w.Facts[n.Self] = seen
 	}
 
-	// A position of the primary or a replica can be one heartbeat plus one poll interval old.
+	// A reported GTID position, of the primary or of a replica, can be as old as one heartbeat
+	// interval plus one poll interval.
 	w.PrimaryPositions.Recently, _ = n.PrimaryHistory.PositionAt(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
 
 	for from, beat := range n.links.heartbeats {

@@ -30,8 +30,8 @@ func (n *Node) updateUnmanagedAckConditions(srv cluster.ServerFact, serving bool
 	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)
 }
 
-// describeUnmanagedReplicas names the semi-sync replicas outside the cluster, their effect and the
-// remedy.
+// describeUnmanagedReplicas returns a message about the semi-sync replicas outside the cluster. The
+// message names the replicas, the given effect and the remedy.
 func (n *Node) describeUnmanagedReplicas(srv cluster.ServerFact, effect string) string {
 	statements := "SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD"
 	if srv.Flavor == "mysql" {

@@ -5,8 +5,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// switchoverStartPosition captures the primary's GTID position from the first status query after a switchover
-// started.
+// switchoverStartPosition holds the primary's GTID position, as read by the first status query
+// after a switchover started.
 type switchoverStartPosition struct {
 	epoch            cluster.Epoch // the epoch of the switchover; 0 if none is in progress
 	readCountAtStart uint64        // the number of status queries when the switchover started

@@ -9,8 +9,8 @@ import (
 )
 
 // heartbeatsPerRewrite is the number of heartbeats after which a node writes its unchanged state to
-// the store again, if all nodes reach each other directly. Each write costs an fsync on every host
-// of the store.
+// the store again, if all nodes reach each other directly. The number is high because each write
+// costs an fsync on every host of the store.
 const heartbeatsPerRewrite = 60
 
 // Heartbeat is the periodic message that an agent sends directly to its peers. It shows that the
@@ -36,16 +36,17 @@ type Heartbeat struct {
 	ReadingAge time.Duration   `json:"reading_age,omitempty"`
 	readAt     cluster.Instant // when the GTID positions were read, by the sender's clock
 	arrivedAt  cluster.Instant // when the heartbeat arrived, by the receiver's clock
-	// Lags are the non-zero replication lags that the sender has measured, for agents that started
-	// too recently to measure them.
+	// Lags are the non-zero replication lags that the sender has measured. Agents that started too
+	// recently to measure the lag themselves use these values.
 	Lags map[cluster.NodeName]time.Duration `json:"lags,omitempty"`
 
-	// StoreUnavailable is true while the store does not respond to this node. The node cannot
-	// report that through the store.
+	// StoreUnavailable is true while the store does not respond to the sender. It is part of the
+	// heartbeat because the sender cannot report this through the store.
 	StoreUnavailable bool `json:"store_silent,omitempty"`
 }
 
-// SentAt returns the heartbeat with ReadingAge set for sending at now.
+// SentAt returns a copy of the heartbeat for sending at now. It sets ReadingAge to the age that the
+// GTID positions have at that time.
 func (b Heartbeat) SentAt(now cluster.Instant) Heartbeat {
 	if b.readAt != 0 {
 		b.ReadingAge = max(now.Sub(b.readAt), 1)
@@ -63,8 +64,8 @@ func (n *Node) buildHeartbeat(f cluster.Fact) Heartbeat {
 		Backlog: s.Replica.Backlog, Connections: f.Connections}
 }
 
-// ReceiveHeartbeat processes a heartbeat from a node. It updates that node's cached state and probe
-// results only if the heartbeat names exactly the cached versions.
+// ReceiveHeartbeat processes a heartbeat from another node. It refreshes that node's cached state
+// and probe results only if the heartbeat's agent and sequence numbers match the cached versions.
 func (n *Node) ReceiveHeartbeat(from cluster.NodeName, beat Heartbeat, now cluster.Instant) {
 	b := &n.Cache
 	if before := n.links.heartbeats[from]; before.Agent == beat.Agent && beat.Count <= before.Count {

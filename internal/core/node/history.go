@@ -37,9 +37,9 @@ func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) string {
 	return ""
 }
 
-// describePurgedLogs names the disconnected replicas that need binary logs which the primary has
-// purged. It skips connected replicas: their published position may be outdated, and the server
-// does not purge a file that it is sending.
+// describePurgedLogs names the disconnected replicas that need binary logs that the primary has
+// purged. It skips connected replicas for two reasons: their published position may be outdated,
+// and the server does not purge a file that it is sending.
 func (n *Node) describePurgedLogs(srv cluster.ServerFact, now cluster.Instant) string {
 	r := n.Cache.Record
 	if r.Primary != n.Self || r.Phase != cluster.PhaseSteady || r.Reset != nil || srv.Purged.IsZero() {

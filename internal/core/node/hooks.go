@@ -1,7 +1,7 @@
 package node
 
-// SetHookResult records the result of the hooks that ran for an operator's request. The argument
-// why is the reason for refusing the request, or "" if it may start. Results of requests that no
+// SetHookResult records the result of the hooks that ran for an operator's request. refusal is the
+// reason for refusing the request, or "" if the request may start. Results of requests that no
 // longer exist are dropped.
 func (n *Node) SetHookResult(request, why string) {
 	results := map[string]string{} // use a new map, because API handlers may be reading the old one

@@ -10,10 +10,10 @@ import (
 
 const noDeadline = cluster.Instant(math.MaxInt64)
 
-// maxTimeWithoutConfirmation returns how long a lease that voters grant may last without a
-// confirmation by the store or by all voters. 0 means no limit. The limit applies only with an
-// external store, which can survive the loss of most nodes. It lets a surviving node conclude that
-// the primary has stopped.
+// maxTimeWithoutConfirmation returns how long a lease granted by voters may continue while neither
+// the store nor all voters confirm it. 0 means no limit. The limit applies only with an external
+// store, which can survive the loss of most nodes. After such a loss, the limit lets a surviving
+// node conclude that the primary has stopped serving.
 func (k *LeaseHolder) maxTimeWithoutConfirmation(voters []cluster.NodeName) time.Duration {
 	if !k.ExternalStore || len(voters) == 0 {
 		return 0
@@ -21,8 +21,8 @@ func (k *LeaseHolder) maxTimeWithoutConfirmation(voters []cluster.NodeName) time
 	return lease.MaxTimeWithoutStore(k.Settings)
 }
 
-// confirmationDeadlines returns when the holder must rewrite the lease key to have the store
-// confirm its lease, and when the lease ends without that confirmation.
+// confirmationDeadlines returns two times. At rewriteAt, the holder must rewrite the lease key so
+// that the store confirms its lease. At expiresAt, the lease ends if it has not been confirmed.
 func (k *LeaseHolder) confirmationDeadlines() (confirm, end cluster.Instant) {
 	limit := k.maxTimeWithoutConfirmation(k.voters)
 	if limit == 0 {
@@ -36,8 +36,8 @@ func (k *LeaseHolder) confirmationDeadlines() (confirm, end cluster.Instant) {
 	return confirmed.Add(limit / 2), confirmed.Add(limit)
 }
 
-// canSkipLeaseWrite reports whether the lease key needs no write now, because voters grant the
-// lease and it was confirmed recently.
+// canSkipLeaseWrite reports whether the lease key needs no write now. That is the case if voters
+// grant the lease and no confirmation by the store is due yet.
 func (k *LeaseHolder) canSkipLeaseWrite(now cluster.Instant) bool {
 	confirm, _ := k.confirmationDeadlines()
 	return k.UsesVoters() && k.token != 0 && now < confirm

@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// lagResolution controls the thinning of old samples: two adjacent samples are at most
-// 1/lagResolution of their age apart. A day of continuous writes needs about 400 samples.
+// lagResolution controls how old position samples are downsampled. The gap between two adjacent
+// samples is at most their age divided by lagResolution. A day of continuous writes needs about 400
+// samples.
 const lagResolution = 32
 
 // PositionHistory records the primary's GTID positions over time, by this node's monotonic clock.
@@ -28,8 +29,8 @@ func (l *PositionHistory) Add(at cluster.Instant, executed gtid.Set) {
 	l.addWithTimeRange(at, at, executed)
 }
 
-// addWithTimeRange records a GTID position that the primary had at some time between the instants
-// at and latest.
+// addWithTimeRange records a GTID position that the primary had at some time between earliestAt and
+// latestAt.
 func (l *PositionHistory) addWithTimeRange(at, latest cluster.Instant, executed gtid.Set) {
 	if executed.IsZero() || len(l.samples) > 0 && l.samples[len(l.samples)-1].at >= at {
 		return
@@ -51,8 +52,8 @@ func (l *PositionHistory) addWithTimeRange(at, latest cluster.Instant, executed 
 	l.samples = thinner
 }
 
-// PositionAt returns the last position that the primary was seen to have by the given instant, or
-// false if it is unknown.
+// PositionAt returns the last GTID position that the primary was seen to have at or before the
+// given instant. It returns false if no such position is known.
 func (l *PositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
 	for _, s := range slices.Backward(l.samples) {
 		if s.since <= by {
@@ -62,8 +63,8 @@ func (l *PositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
 	return gtid.Set{}, false
 }
 
-// CaughtUpAt returns the latest instant at which the given GTID set contained all of the primary's
-// transactions, or false if that instant is unknown.
+// CaughtUpAt returns the latest instant at which the primary had no transactions beyond the GTID
+// set executed. It returns false if that instant is unknown.
 func (l *PositionHistory) CaughtUpAt(executed gtid.Set) (cluster.Instant, bool) {
 	for _, s := range slices.Backward(l.samples) {
 		if executed.Contains(s.executed) {

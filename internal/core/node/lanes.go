@@ -15,9 +15,10 @@ const (
 	maxRetryDelay = 2 * time.Second
 )
 
-// StepScheduler runs steps, one at a time in each step queue (lane). The caller repeatedly passes
-// the desired steps. A running step that is still desired continues, and any other is canceled. The
-// zero value runs nothing.
+// StepScheduler decides which steps (actions of the agent) to start and cancel. Each step queue
+// (lane) runs one step at a time. The caller repeatedly passes the desired steps. A running step
+// that is still desired continues, and any other running step is canceled. The zero value has no
+// running steps.
 type StepScheduler struct {
 	running map[reconcile.Lane]reconcile.Step
 	retries map[string]retryState
@@ -37,8 +38,8 @@ type ScheduleChanges struct {
 	WakeAt cluster.Instant
 }
 
-// Schedule starts the first desired step of every idle step queue, and cancels running steps that
-// are no longer desired.
+// Schedule returns the steps to start and to cancel. It starts the first desired step of every idle
+// step queue, and cancels running steps that are no longer desired.
 func (l *StepScheduler) Schedule(steps []reconcile.Step, now cluster.Instant) ScheduleChanges {
 	var turn ScheduleChanges
 	var first []reconcile.Step

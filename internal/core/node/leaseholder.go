@@ -11,15 +11,15 @@ import (
 // LeaseHolder is the primary's state machine for its lease. It tracks the desired epoch, the
 // current lease, and whether renewals keep the firewall gate open. It sends nothing itself.
 //
-// The cluster record determines who grants the lease. If the store does, the holder renews the
-// lease there (see NextRenewal). If voters do, the holder takes the lease once in the store and
-// then sends them repeated requests (see NextVoteRequest).
+// The cluster record determines who grants the lease. If the store grants it, the holder renews the
+// lease in the store (see NextRenewal). If the nodes grant it as voters, the holder writes the
+// lease to the store once, and then sends repeated requests to the voters (see NextVoteRequest).
 type LeaseHolder struct {
 	Settings      cluster.Settings
 	Self          cluster.NodeName
 	Agent         string // identifies this agent process
 	InitialRecord InitialRecord
-	ExternalStore bool // the store does not run on the nodes
+	ExternalStore bool // true if the store is not embedded in the agents
 
 	Current      lease.Lease
 	GateOpen     bool // the firewall gate is open for this lease, so renewals extend its timeout
@@ -27,7 +27,7 @@ type LeaseHolder struct {
 
 	requiredUntil     cluster.Instant  // every requested lease must last at least until this time
 	epoch             cluster.Epoch    // the desired epoch; 0 if no lease is wanted
-	recordRev         cluster.Revision // writes of the lease key require this revision of the cluster record
+	recordRev         cluster.Revision // a lease write succeeds only if the cluster record has this revision
 	keyRev            cluster.Revision // the newest revision of the lease key seen, from any writer
 	longestKnownLease time.Duration    // the longest lease duration in the lease key
 	token             cluster.Revision // the newest lease key revision that this agent wrote in this epoch; 0 if none
@@ -43,12 +43,12 @@ type LeaseHolder struct {
 	voters             []cluster.NodeName // the nodes that grant the lease; empty if the store grants it
 	votes              voteTally
 	pendingVoterChange *voterChange
-	changeBackoffUntil cluster.Instant // after a failed change of the lease voters, no retry before this time
+	changeBackoffUntil cluster.Instant // a failed change of the lease voters is not retried before this time
 }
 
-// SetDesiredLease sets the epoch whose lease to hold, the revision of the cluster record that lease
-// writes require, and the voters. Without voters, the lease is renewed in the store. It reports
-// whether the epoch or revision is new.
+// SetDesiredLease sets the epoch for which to hold the lease, and the voters that grant it. Without
+// voters, the lease is renewed in the store. A lease write succeeds only while the cluster record
+// has revision recordRev. The result is true if the epoch or the revision is new.
 func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
 	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != record)
 	if k.epoch != epoch {
@@ -79,19 +79,21 @@ func (k *LeaseHolder) Revoke(epoch cluster.Epoch) {
 	}
 }
 
-// RequireLeaseUntil makes all further lease requests last at least until the given time. If voters
-// grant the lease, the lease key is rewritten, because a restarted voter reads there how long its
-// earlier grants may last.
+// RequireLeaseUntil makes every further lease request ask for a lease that lasts at least until the
+// given time. If voters grant the lease, the lease key is also rewritten. A restarted voter reads
+// from that key how long its earlier grants may last.
 func (k *LeaseHolder) RequireLeaseUntil(until cluster.Instant) {
 	if until > k.requiredUntil {
 		k.requiredUntil, k.token = until, 0
 	}
 }
 
-// ObserveLeaseKey processes an observation of the lease key. The previous agent may have left the
-// firewall gate open for longer than this agent's lease, because it had other settings or extended
-// the lease for a restart. The other nodes must wait until that time too. Otherwise they would
-// conclude from this agent's shorter leases that the gate is closed.
+// ObserveLeaseKey processes a version of the lease key that was read from the store.
+//
+// The previous agent on this host may have left the firewall gate open for longer than this agent's
+// lease. That happens if it had other settings, or extended the lease for a restart. This agent
+// then requests leases that last until that gate closes. Otherwise the other nodes would conclude
+// from the shorter leases that the gate is already closed.
 func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
 	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLeaseDuration()
 	switch {
@@ -103,8 +105,8 @@ func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
 	}
 }
 
-// leaseDurationToRequest returns the lease length to request at now. It is never shorter than the time for
-// which the firewall gate is already open.
+// leaseDurationToRequest returns the lease duration to request at now. The requested lease never
+// ends before the time until which the firewall gate is already open.
 func (k *LeaseHolder) leaseDurationToRequest(l time.Duration, now cluster.Instant) time.Duration {
 	return max(l, k.requiredUntil.Sub(now))
 }
@@ -114,13 +116,13 @@ type Renewal struct {
 	Epoch  cluster.Epoch
 	Record cluster.Revision // the write succeeds only if the cluster record still has this revision
 	// Key is the revision that the lease key must still have for the write to succeed, or nil if
-	// any revision is accepted. A killed agent may have a write in flight, which must not overwrite
+	// any revision is accepted. The check prevents a killed agent's delayed write from overwriting
 	// the lease of the next agent.
 	Key   *cluster.Revision
 	Lease cluster.Lease
 	// RewriteRecord, if not nil, is the cluster record to write again, unchanged, in the same
-	// transaction. Its new revision makes the store refuse renewals from earlier agents, which may
-	// specify a shorter lease.
+	// transaction. The record then has a new revision, so the store refuses renewals from earlier
+	// agent processes. Those renewals could specify a shorter lease.
 	RewriteRecord *cluster.Record
 }
 
@@ -162,11 +164,16 @@ func (k *LeaseHolder) normalLeaseDuration(voters []cluster.NodeName) time.Durati
 
 // TimeToNextWrite returns the time from now until the next write of the lease key is due.
 //
-// Other nodes expect one write per RenewInterval. The holder sends twice as many, because a fresher
-// lease survives a longer network outage. Until the store accepts a write, another is sent every
-// RetryInterval, because the network may recover at any moment while the lease runs. The same
-// applies to a newly started agent, which races the previous agent's lease. After two leases,
-// retries slow down. A lease that voters keep needs no more writes once it is taken.
+// Other nodes expect one write per RenewInterval. The holder writes twice as often, because a
+// fresher lease survives a longer network outage.
+//
+// Until the store accepts a write, the holder sends another one every RetryInterval, because the
+// network may recover at any moment before the lease expires. A newly started agent does the same,
+// because it must renew before the previous agent's lease expires. After two lease durations
+// without success, the retries slow down.
+//
+// If voters grant the lease, only the first write is needed, apart from confirmations (see
+// confirmationDeadlines).
 func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 	if k.canSkipLeaseWrite(now) {
 		confirm, _ := k.confirmationDeadlines()
@@ -180,28 +187,30 @@ func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 	return due.Sub(now)
 }
 
-// RetryInterval returns how long to wait for the response to a write before sending the next one.
+// RetryInterval returns how long to wait for the store's response to a lease write before sending
+// the next write.
 func (k *LeaseHolder) RetryInterval() time.Duration { return k.Settings.StoreTimeout / 2 }
 
-// RenewResult is the effect of a response from the store or a voter.
+// RenewResult tells the caller what to do after the store or a voter has responded to a lease
+// renewal.
 type RenewResult struct {
-	// ExtendGate is true if the kernel's copies of the lease must be extended to
-	// LeaseHolder.GateDeadline.
+	// ExtendGate is true if the timeouts in the kernel that enforce the lease, such as the firewall
+	// gate's, must be extended to LeaseHolder.GateDeadline.
 	ExtendGate bool
-	// LateInterval is the time since the previous renewal if that was too long, and otherwise 0.
+	// LateInterval is the time since the previous renewal if this renewal was late, and otherwise
+	// 0.
 	LateInterval time.Duration
-	LeaseLength  time.Duration // the length of the lease
+	LeaseLength  time.Duration // the lease duration, reported together with LateInterval
 	// Changed is true if the node should re-evaluate its state, because the lease was taken or the
 	// response did not extend it.
 	Changed bool
 	// RenewNow is true if the next lease renewal must be sent immediately. That happens when the
-	// store has just taken over granting the lease from the voters, and has seen few renewals so
-	// far.
+	// lease has just moved from the voters to the store, which has seen few renewals so far.
 	RenewNow bool
 }
 
-// RecordRenewal processes a write for epoch that was sent at sent, and that the store accepted at
-// revision rev. now is the time of processing.
+// RecordRenewal records that the store has accepted a lease write for epoch at revision rev. sentAt
+// is when the write was sent, and now is the time of processing.
 func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Instant, rev cluster.Revision) RenewResult {
 	k.lastWriteAt, k.keyRev = max(k.lastWriteAt, sent), max(k.keyRev, rev)
 	if epoch != k.epoch {
@@ -242,8 +251,8 @@ func (k *LeaseHolder) extendLeaseToGrantedTime(now cluster.Instant) RenewResult 
 	return result
 }
 
-// MinTimeLeftAtRenewal returns the shortest remaining lease time at a renewal in the last one to two
-// minutes, or 0 if there was no renewal.
+// MinTimeLeftAtRenewal returns the least time that was left on the lease at any renewal in the last
+// one to two minutes. It returns 0 if there was no renewal in that period.
 func (k *LeaseHolder) MinTimeLeftAtRenewal(now cluster.Instant) time.Duration {
 	if now.Sub(k.minRemaining.startedAt) > 2*remainingWindowLength {
 		return 0
@@ -288,9 +297,10 @@ func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 	return lease.MajorityGrantedUntil(voters, k.votes.grantedUntil)
 }
 
-// ExtendTo extends the lease to until. The store must have accepted a renewal for epoch that covers
-// this time, and must no longer accept a shorter one. It reports whether the lease was still held
-// at now. If voters grant the lease, RequireLeaseUntil is enough.
+// ExtendTo extends the lease to the time until, and reports whether the lease was still held at
+// now. Before the call, the store must have accepted a renewal for epoch that lasts until that
+// time, and must no longer accept a shorter renewal. If voters grant the lease, call only
+// RequireLeaseUntil instead.
 func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
 	if !k.Current.IsValid(epoch, now) || k.requiredUntil < until {
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// peerLinks holds this node's state of the direct connections between the agents.
+// peerLinks holds what this node knows about the direct connections between the agents.
 type peerLinks struct {
 	lastResponse   map[cluster.NodeName]cluster.Instant // when each peer last responded
 	allReachable   bool                                 // all peers have responded recently
@@ -52,8 +52,9 @@ func (n *Node) reachablePeers(now cluster.Instant) (all []cluster.NodeName) {
 	return all
 }
 
-// update records when each of three connectivity states began: all nodes reach each other, a node
-// is isolated, or only the store responds. It copies these times to w.
+// update records when each of three connectivity states began, and copies these times to w. The
+// states are: all nodes reach each other; some node is isolated; the store responds but the lease
+// voters do not.
 func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	if !slices.Equal(l.lastVoters, w.Record.Voters) {
 		l.lastVoters, l.connectedSince, l.isolatedSince = w.Record.Voters, 0, 0 // the voters have just changed, so restart the timers
@@ -72,8 +73,9 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// updateLinkConditions sets the conditions for two cases: a serving primary cannot reach the store,
-// or the store grants its lease because some agents cannot reach each other.
+// updateLinkConditions sets two conditions about connectivity. One reports a serving primary that
+// cannot reach the store. The other reports that the store grants the lease because some agents
+// cannot reach each other.
 func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
 	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {

@@ -6,9 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// StoreLiveness tracks whether the store responds to this node. A store without a leader must not
-// be mistaken for a primary that does not renew its lease. So a node that cannot reach the store
-// draws no conclusions from missing updates.
+// StoreLiveness tracks whether the store responds to this node. When the store has no leader, lease
+// renewals stop arriving, just as when the primary has failed. So a node that cannot reach the
+// store draws no conclusions from missing updates.
 type StoreLiveness struct {
 	// PollInterval is how often the store is polled while it sends no updates. CallTimeout is the
 	// timeout of each poll.
@@ -19,9 +19,9 @@ type StoreLiveness struct {
 	readFailed   bool            // a read has failed since the last response
 }
 
-// StorePollInterval returns how often to poll the store while it sends no updates. If the store
-// keeps the lease, that is as often as a live primary renews it. Otherwise it is the heartbeat
-// interval.
+// StorePollInterval returns how often to poll the store while the store sends no updates. If the
+// lease is renewed in the store, the result is the interval at which a live primary renews it.
+// Otherwise the result is the heartbeat interval.
 func StorePollInterval(r cluster.Record, s cluster.Settings) time.Duration {
 	if len(r.Voters) > 0 {
 		return s.HeartbeatInterval
@@ -32,8 +32,9 @@ func StorePollInterval(r cluster.Record, s cluster.Settings) time.Duration {
 // outageThreshold returns how long the store may send nothing before it counts as unavailable.
 func (h *StoreLiveness) outageThreshold() time.Duration { return 2*h.PollInterval + 2*h.CallTimeout }
 
-// RecordResponse records that the store responded or sent an update at now. A gap above the outage
-// threshold counts as an outage even if no read failed, because this process may have been frozen.
+// RecordResponse records that the store responded or sent an update at now. If the time since the
+// previous response exceeds outageThreshold, it counts as an outage even if no read failed, because
+// this process may have been frozen.
 func (h *StoreLiveness) RecordResponse(now cluster.Instant) {
 	if now < h.lastResponse {
 		return
@@ -60,11 +61,11 @@ func (h *StoreLiveness) SinceLastResponse(now cluster.Instant) time.Duration {
 	return now.Sub(h.lastResponse)
 }
 
-// Overdue returns how long a response from the store is overdue. A negative value is the time until
-// one is due.
+// Overdue returns how late the expected response from the store is. If the response is not due yet,
+// the result is negative and gives the time that is left.
 func (h *StoreLiveness) Overdue(now cluster.Instant) time.Duration {
 	if h.readFailed {
 		return h.SinceLastResponse(now)
 	}
-	return h.SinceLastResponse(now) - 3*h.PollInterval/2 // the poll timer is checked twice per interval
+	return h.SinceLastResponse(now) - 3*h.PollInterval/2 // allow 1.5 intervals, because the poll timer is checked only twice per interval
 }

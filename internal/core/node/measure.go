@@ -16,9 +16,9 @@ type serverStatus struct {
 	ageKnown   bool // false if it is unknown how old the status is
 }
 
-// lastServerStatus returns the newest status of a node's server. It prefers a heartbeat to the
-// stored node fact, because only a heartbeat gives the age of its position, and it arrives even
-// while the store is slow.
+// lastServerStatus returns the newest status of a node's server. It prefers the node's heartbeat to
+// the node's state in the store. Only a heartbeat gives the age of the GTID position, and
+// heartbeats arrive even while the store is slow.
 func (n *Node) lastServerStatus(of cluster.NodeName, now cluster.Instant) serverStatus {
 	seen, known := n.Cache.Facts[of]
 	r := serverStatus{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
@@ -82,8 +82,8 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 }
 
-// refineLagFromPeers replaces a replication lag that is known only as a lower bound. It uses the
-// newest measurement that another agent has sent since the given time.
+// refineLagFromPeers improves a replication lag that this node knows only as a lower bound. It uses
+// the newest measurement that another agent has sent since the given time.
 func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.NodeNames() {
@@ -96,9 +96,9 @@ func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cl
 }
 
 // LagForReadRouting returns the replication lag that decides whether a replica may serve reads.
-// While the primary's heartbeats arrive, that is the measured lag. Otherwise it is the time from
-// when the replica was last caught up until asOf, because the primary may have committed at any
-// time since.
+// While the primary's heartbeats arrive, the result is the measured lag. Without them, the primary
+// may have committed at any time. The result is then the time between the replica's last known
+// caught-up state and asOf.
 func (n *Node) LagForReadRouting(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
 	if n.Settings.Service {
 		return 0, true // a service has no data that could be outdated

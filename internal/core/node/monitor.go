@@ -9,8 +9,8 @@ import (
 )
 
 // ServerMonitor derives the state of the local server from successful and failed status queries. A
-// server that neither responds nor makes progress for the hang timeout is hung. A server without a
-// process is stopped.
+// server counts as hung if it neither responds nor makes progress within the hang timeout. It
+// counts as stopped if it has no process.
 type ServerMonitor struct {
 	// ReceiveTimeout is how long a replica may receive nothing and still count as receiving.
 	ReceiveTimeout time.Duration
@@ -34,11 +34,11 @@ func ReceiveTimeoutFor(s cluster.Settings) time.Duration {
 // count as stuck.
 const commitsStuckAfter = 200 * time.Millisecond
 
-// stallDetector detects stuck commits: sessions wait for an acknowledgement, and the position does
-// not advance.
+// stallDetector detects stuck commits: sessions are waiting for a semi-sync acknowledgement, and
+// the GTID position does not advance.
 type stallDetector struct {
 	position gtid.Set
-	since    cluster.Instant // since when commits have waited at this position; 0 if none waits
+	since    cluster.Instant // when commits began to wait at this GTID position; 0 if no commit waits
 }
 
 func (w *stallDetector) isStuck(f cluster.ServerFact, now cluster.Instant) bool {
@@ -58,8 +58,8 @@ type receiveTracker struct {
 	at   cluster.Instant
 }
 
-// RecordStatus processes a status query that completed at now, and returns the server's state. tick
-// must change whenever the server receives replication data.
+// RecordStatus processes a status query that completed at now, and returns the server's state.
+// receiveMarker is any value that changes whenever the server receives replication data.
 func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
 	j.readCount++
 	f.State, f.ReadCount = cluster.ServerUp, j.readCount
@@ -74,8 +74,9 @@ func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, tick string, now clus
 }
 
 // RecordLoginRefusal records that the server responded at now but refused the agent's login. The
-// server works, but its state could not be read. same is true if it is the process that was read
-// last; nothing is known about a different process.
+// server works, but its state could not be read. isSameProcess is true if the server process has
+// not changed since the last successful status query. If the process has changed, nothing is known
+// about it.
 func (j *ServerMonitor) RecordLoginRefusal(why string, same bool, now cluster.Instant) cluster.ServerFact {
 	known := j.lastStatus.State == cluster.ServerUp || j.lastStatus.State == cluster.ServerHung
 	j.lastStatus.State = cluster.ServerStarting
@@ -86,8 +87,8 @@ func (j *ServerMonitor) RecordLoginRefusal(why string, same bool, now cluster.In
 	return j.lastStatus
 }
 
-// RecordNoResponse records a status query that had no response by now. alive is true if the server
-// has a process.
+// RecordNoResponse records that a status query has had no response by now, and returns the server's
+// state. hasProcess is true if the server's process exists.
 func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerFact {
 	if j.lastStatus.State == cluster.ServerUp && j.respondedAt == 0 {
 		j.respondedAt = now
@@ -103,8 +104,8 @@ func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang t
 // RecordProgress records the latest evidence that an unresponsive server makes progress.
 func (j *ServerMonitor) RecordProgress(e detect.ProgressEvidence) { j.progress = e }
 
-// NextReadTimeout returns the timeout for the next status query. That is half of the hang timeout,
-// or the time until an unresponsive server would count as hung if that is shorter.
+// NextReadTimeout returns the timeout for the next status query. It is the shorter of two times:
+// half of the hang timeout, and the time until an unresponsive server would count as hung.
 func (j *ServerMonitor) NextReadTimeout(now cluster.Instant, hang time.Duration) time.Duration {
 	half := hang / 2
 	if j.respondedAt == 0 {

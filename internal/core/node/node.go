@@ -2,12 +2,12 @@
 // determines what the node publishes and when.
 //
 // It combines packages decide and reconcile. Package agent drives it in production, and package sim
-// in virtual time. It never reads a clock, the store or the host; the caller passes in all
-// observations.
+// drives it in simulated time. It never reads a clock, the store or the host; the caller passes in
+// all observations.
 //
-// Everything that the node publishes must be true at the time of publishing. A statement that other
-// nodes rely on, such as an election promise or a replication block, must be withdrawn before the
-// underlying action is undone.
+// Everything that the node publishes must be true at the time of publishing. Other nodes rely on
+// some statements, such as an election vote or a report that replication to a replica is blocked.
+// The node must withdraw such a statement before it undoes the action behind it.
 package node
 
 import (
@@ -36,8 +36,8 @@ type Node struct {
 	Sites      []string
 	ConfigHash string // hash of the settings
 	RulesHash  string // hash of the settings on which elections and the lease depend
-	// CompatibleRules lists other values of RulesHash that are compatible with this node's. This
-	// node may still make decisions together with nodes that publish one of them.
+	// CompatibleRules lists other values of RulesHash that are compatible with this node's value.
+	// This node may still make decisions together with nodes that publish one of these values.
 	CompatibleRules []string
 	// SettingsVersion is the version of the cluster-wide settings in use. 0 means that only the
 	// configuration file applies.
@@ -45,7 +45,7 @@ type Node struct {
 
 	Cache ClusterCache
 
-	// The observed state of this host.
+	// The following fields hold the observed state of this host.
 	Server      cluster.ServerFact
 	readAt      cluster.Instant // start time of the newest successful status query
 	stepEffects []stepEffect    // recent changes to the server that a running status query may miss
@@ -60,7 +60,7 @@ type Node struct {
 	WantRealtime bool
 	ShuttingDown bool // the agent is stopping and gives up its role and lease
 
-	// The completed actions of this host, as reported by the steps.
+	// The following fields record the actions that steps have completed on this host.
 	Promise     *cluster.Promise
 	FencedEpoch cluster.Epoch
 	// ClientsReset is the newest epoch for which all client connections on this host were reset.
@@ -72,15 +72,16 @@ type Node struct {
 	PositionAfterBlock gtid.Set
 	BlockedReplicas    []cluster.NodeName // replicas whose replication was blocked before PositionAfterBlock was read
 	Connections        *int               // number of client connections; nil if unknown
-	SettledReadCount   uint64             // number of the first status query that shows whether a failed step took effect
-	AppliedRecordRev   cluster.Revision   // cluster record revision; all steps for older revisions have ended
+	SettledReadCount   uint64             // the ReadCount from which the server status shows whether a failed step took effect
+	AppliedRecordRev   cluster.Revision   // no step planned for a cluster record older than this revision is still running
 	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
 	// rejoin in progress.
 	RejoinResult   *cluster.RejoinResult
 	RejoinProgress string
 	// PreheatResult describes the last warm-up of this replica's buffer pool, for operators.
 	PreheatResult string
-	// WriteError is set if writes have been failing for the hang timeout.
+	// WriteError describes the problem if writes have been failing for at least the hang timeout.
+	// Otherwise it is empty.
 	WriteError       string
 	WriteErrorReason cluster.Reason
 	CommitsBlocked   string   // set if the server is hung and its commits make no progress
@@ -94,16 +95,17 @@ type Node struct {
 	BindError        string                   // why the last attempt to bind the VIPs failed
 	Readers          []string                 // the reader VIPs bound on this host
 
-	// PlannedSteps and MissingPrerequisites are shown to operators by an agent in observe mode.
-	// They list the steps that this host would take, and the obstacles to them.
+	// PlannedSteps lists the steps that this host would take if it were not in observe mode.
+	// MissingPrerequisites lists what would prevent those steps. An agent in observe mode shows
+	// both to operators.
 	PlannedSteps, MissingPrerequisites []string
 
 	UnmanagedReplicas     reconcile.UnmanagedReplicaTracker
 	UnmanagedReplicaHosts string // addresses of the replicas outside the cluster, for operators
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
-	// OutsideSource is the source of the default replication channel while the operator manages
-	// that channel instead of Baton (see classifyDefaultChannel). The agent keeps it across
+	// OutsideSource is the source of the default replication channel if the operator, not Baton,
+	// manages that channel (see classifyDefaultChannel). The agent keeps this value across
 	// restarts.
 	OutsideSource string
 
@@ -118,21 +120,22 @@ type Node struct {
 	ViewChanged        bool
 	probesIgnoredUntil map[cluster.NodeName]cluster.Instant
 
-	Store               cluster.StoreFact // the store's members, as last probed
+	Store               cluster.StoreFact // the store's members, as seen by the last probe
 	ExternalStore       bool              // the store is not embedded
 	HasPeerCertificates bool              // certificates exist for direct connections between the agents
-	LinkKey             string            // the key that authenticates this node to its peers without certificates
+	LinkKey             string            // fingerprint of the key that authenticates this node to its peers if there are no certificates
 
 	links          peerLinks
 	PrimaryHistory PositionHistory                    // earlier positions of the primary
 	lags           map[cluster.NodeName]cluster.Lag   // the replication lag of each replica at the last tick
 	sharedLags     map[cluster.NodeName]time.Duration // the measured replication lags that this node sends in its heartbeats
-	StoreContactAt cluster.Instant                    // when the store last sent trustworthy data
+	StoreContactAt cluster.Instant                    // when the store last sent valid data; see RecordStoreContact
 
 	probesBlocked      []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
 	reconnectTurnSince cluster.Instant    // when this replica's turn to reconnect began; 0 if it is not its turn
 
-	// SupersededBy is the generation in which the cluster was recovered without this node, or 0.
+	// SupersededBy is 0 unless `baton recover` has continued the cluster without this node. It is
+	// then the generation of the recovered cluster.
 	SupersededBy cluster.Generation
 	confirmation siteConfirmation
 
@@ -258,9 +261,9 @@ func earliest(a, b cluster.Instant) cluster.Instant {
 	return a
 }
 
-// MarkRecordApplied records that this host has applied the current cluster record, provided that
-// settled is true. settled means that all running steps are still wanted. Call it after the steps
-// of a tick were scheduled.
+// MarkRecordApplied records that this host has applied the current cluster record. It does nothing
+// unless allStepsStillWanted is true, which means that every running step is still in the plan.
+// Call it after the steps of a tick were scheduled.
 func (n *Node) MarkRecordApplied(settled bool) {
 	if settled && n.Server.ReadCount >= n.SettledReadCount {
 		n.AppliedRecordRev = n.Cache.RecordRev
@@ -312,15 +315,15 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 	}
 	if why := cmp.Or(n.Cache.DecodeErrors[RecordKey], n.Cache.leaseSchemaError()); why != nil {
 		w.DecodeError = why.Error()
-		w.RecordRev = max(w.RecordRev, 1) // a cluster record exists, so the cluster must not be bootstrapped
+		w.RecordRev = max(w.RecordRev, 1) // a record exists although it is unreadable, so prevent a new bootstrap
 	}
 	return w
 }
 
-// applyLocalHeartbeat processes this node's own heartbeat like one from a peer, so that its own
-// cache entries are as fresh as those of its peers. A heartbeat updates only GTID positions, and
-// only in the stored node fact that it names. So election promises and replication blocks still
-// take effect only once they are in the store.
+// applyLocalHeartbeat processes this node's own heartbeat like a heartbeat from a peer, so that the
+// node's own cache entries are as fresh as its peers' entries. A heartbeat updates only GTID
+// positions, and only in the stored node state that it refers to. So election votes and replication
+// blocks still take effect only after they are written to the store.
 func (n *Node) applyLocalHeartbeat(beat Heartbeat, now cluster.Instant) {
 	if now.Sub(n.links.ownHeartbeatAt) >= n.Settings.HeartbeatInterval {
 		n.links.ownHeartbeatAt = now
@@ -328,9 +331,9 @@ func (n *Node) applyLocalHeartbeat(beat Heartbeat, now cluster.Instant) {
 	}
 }
 
-// knownFacts returns the newest state of every node. It removes from this node's own state any
-// replication block that is no longer in force, because a replica may acknowledge again before that
-// change is published.
+// knownFacts returns the newest state of every node. In this node's own state, it stops listing a
+// replica as blocked as soon as the block is removed. An unblocked replica may acknowledge commits
+// again before that change is published.
 func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.ObservedValue[cluster.Fact] {
 	own, published := n.Cache.Facts[n.Self]
 	if !published {
@@ -344,8 +347,8 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Obser
 	return facts
 }
 
-// WithdrawReplicationBlocks stops reporting the replication blocks that the plan is about to
-// remove. It must be called before the steps run.
+// WithdrawReplicationBlocks stops reporting a replica's replication as blocked if the plan is about
+// to unblock it. It must be called before the plan's steps run.
 func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
 		if s.StepKind == reconcile.StepUnblockReplication {
@@ -369,7 +372,7 @@ const (
 func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) RecordUpdate {
 	before := n.Cache.Record.Epoch
 	if n.SupersededBy != 0 && rev != supersededRecordRev {
-		return RecordUnchanged // the old store is no longer relevant
+		return RecordUnchanged // the cluster was recovered without this node, so ignore the old store
 	}
 	if r.Epoch < n.Cache.NewestEpoch {
 		n.Cache.StoreRollback = fmt.Sprintf("the record has epoch %d, but this node has seen epoch %d: the store was restored from an old backup, or is a different store; see docs/reference/reasons.md under %s", r.Epoch, n.Cache.NewestEpoch, cluster.StoreRolledBack)
@@ -384,13 +387,13 @@ func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster
 	return RecordNewer
 }
 
-// UpdateServerStatus stores the result of a status query of the server. began is the time when the query
-// started.
+// UpdateServerStatus stores the result of a status query of the server. queryStartedAt is the time
+// when the query started.
 func (n *Node) UpdateServerStatus(s cluster.ServerFact, began cluster.Instant) {
 	n.applyNewerStepEffects(&s, began)
 	n.classifyDefaultChannel(&s)
 	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {
-		n.Promise = nil // the relay log may be lost, so the node must give a new election promise
+		n.Promise = nil // the server restarted and may have lost its relay log, so the node must vote again
 	}
 	if s.ReadCount != n.Server.ReadCount {
 		n.readAt = began

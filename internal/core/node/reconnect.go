@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// reconnectTurnDelay is how long a replica must be next in line before it interrupts its
-// replication channel. In that time, it and the other replicas see each other's published state.
+// reconnectTurnDelay is how long a replica waits after its turn to reconnect begins, before it
+// interrupts its replication channel. The delay lets the replicas see each other's published state.
 const reconnectTurnDelay = time.Second
 
 // isTurnToReconnect reports whether this replica may interrupt its replication channel to update the

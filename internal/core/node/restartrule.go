@@ -8,31 +8,35 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// This file implements the restart rule (docs/dev/safety.md, rule 39). A site that is a majority by
-// itself could elect a primary after an outage, although an operator has recovered the cluster at
-// another site in the meantime. So its nodes need evidence that their cluster is still the current
-// one.
+// This file implements the restart rule (docs/dev/safety.md, rule 39).
+//
+// A site that alone has a majority of the nodes could elect a primary after an outage. Meanwhile,
+// an operator may have recovered the cluster at another site. So the nodes of the majority site
+// need recent evidence that no such recovery has happened.
 
-// confirmationLifetime is how long such evidence stays valid.
+// confirmationLifetime is how long evidence stays valid that the cluster was not recovered at
+// another site.
 const confirmationLifetime = 30 * time.Second
 
-// MinSilenceBeforeRecovery is the shortest time for which `baton recover` requires the lost nodes to
-// be silent. The evidence that they had at the last contact has then expired.
+// MinSilenceBeforeRecovery is how long the lost nodes must have been silent before `baton recover`
+// may run. After that time, their evidence that the cluster was not recovered elsewhere has expired
+// (see confirmationLifetime).
 const MinSilenceBeforeRecovery = confirmationLifetime + 5*time.Second
 
-// siteConfirmation tracks the evidence that this node's cluster has not been replaced.
+// siteConfirmation tracks the evidence that the cluster was not recovered at another site without
+// this node.
 type siteConfirmation struct {
 	at cluster.Instant // the time of the latest evidence; 0 if this agent has seen none
 
-	// The following values are from the previous tick. Only a change is evidence, because the first
-	// values that an agent reads may predate the outage.
+	// The following values are from the previous tick. Only a change of a value counts as evidence,
+	// because the first values that an agent reads may have been written before the outage.
 	leaseRev  cluster.Revision
 	recordRev cluster.Revision
 	request   string
 }
 
-// updateSiteConfirmation records the newest evidence: a valid lease, contact with another site, or
-// a forced failover.
+// updateSiteConfirmation records the newest evidence that the cluster was not recovered at another
+// site. Evidence is a valid lease, contact with another site, or a forced failover.
 func (n *Node) updateSiteConfirmation(s TickInput) {
 	c, r, key := n.confirmation, n.Cache.Record, n.Cache.Lease
 	at := max(c.at, s.Vote.GrantedAt)
@@ -47,8 +51,9 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 
 	inheritsLease := c.at == 0 && n.Host.Gate == reconcile.GateOpenLeased // the previous agent's lease is still valid
 	newlyForced := r.Force && c.recordRev != 0 && r.Request != c.request
-	// A candidate may apply its backlog for a long time before it takes the lease, and a forced
-	// election may wait for a rewind.
+	// Keep the evidence fresh while the primary is being replaced, which can take long. A candidate
+	// may have to apply its backlog before it takes the lease, and a forced election may wait for a
+	// rewind.
 	changeContinues := !n.isUnconfirmed(s.Now) && !s.StoreUnavailable &&
 		(r.Phase == cluster.PhasePromoting || r.Force && !r.HasPrimary())
 	if s.Lease.IsValid(r.Epoch, s.Now) || inheritsLease || newlyForced || changeContinues {
@@ -57,9 +62,10 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 	n.confirmation = siteConfirmation{at: at, leaseRev: key.Rev, recordRev: n.Cache.RecordRev, request: r.Request}
 }
 
-// lastReportAt returns when the agent of m last showed that it takes part in this cluster, or 0. That
-// needs a state in this cluster's store, or a heartbeat that refers to one. A response to a request
-// is not enough, because the agent may belong to the recovered cluster.
+// lastReportAt returns when the agent of m last showed that it takes part in this cluster, or 0 if
+// that is unknown. The agent shows this by writing its state to this cluster's store, or by a
+// heartbeat that refers to that state. A response to a request is not enough, because the agent may
+// belong to a cluster that was recovered without this node.
 func (n *Node) lastReportAt(m cluster.NodeName, s TickInput) cluster.Instant {
 	if seen := n.Cache.Facts[m]; !seen.AgeUnknown && n.isStoreUpdateCurrent(seen.At, s) {
 		return seen.At
@@ -67,20 +73,22 @@ func (n *Node) lastReportAt(m cluster.NodeName, s TickInput) cluster.Instant {
 	return 0
 }
 
-// isStoreUpdateCurrent reports whether a value that arrived at the given time was also written
-// then. Directly after an outage, the store delivers the values that this node has missed.
+// isStoreUpdateCurrent reports whether a value from the store was written at about the time when it
+// arrived. That is not certain directly after an outage, when the store delivers the older values
+// that this node has missed.
 func (n *Node) isStoreUpdateCurrent(arrivedAt cluster.Instant, s TickInput) bool {
 	return !s.StoreUnavailable && (s.StoreRecoveredAt == 0 || arrivedAt > s.StoreRecoveredAt.Add(n.Settings.HeartbeatInterval))
 }
 
-// isUnconfirmed reports whether the restart rule applies to this node, and the node has no recent
-// evidence.
+// isUnconfirmed reports whether this node's site alone has a majority of the nodes, and the node
+// lacks recent evidence that the cluster was not recovered at another site.
 func (n *Node) isUnconfirmed(now cluster.Instant) bool {
 	return n.Settings.IsAtMajoritySite(n.Self) && (n.confirmation.at == 0 || now.Sub(n.confirmation.at) > confirmationLifetime)
 }
 
-// awaitsOtherSite reports whether this node and all other live nodes are unconfirmed. No primary is
-// then elected, and the primary in the cluster record does not take the lease.
+// awaitsOtherSite reports whether this node and all other live nodes lack recent evidence that the
+// cluster was not recovered at another site (see isUnconfirmed). No primary is then elected, and
+// the primary in the cluster record does not take the lease.
 func (n *Node) awaitsOtherSite(s TickInput) bool {
 	return n.isUnconfirmed(s.Now) && !slices.ContainsFunc(n.Settings.NodeNames(), func(m cluster.NodeName) bool {
 		at := n.lastReportAt(m, s)

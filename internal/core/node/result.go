@@ -7,22 +7,22 @@ import (
 )
 
 // StepResult holds what a step observed and changed on this host, as input for the next tick. A nil
-// or zero field means that the step reports nothing about it.
+// or zero field means that the step has nothing to report for that field.
 type StepResult struct {
 	Gate      *GateState
 	Addresses *AddressState
 
 	Promise       *cluster.Promise
 	FinalPosition *cluster.Position
-	// CatchUpRefusal is set once a switchover has stopped waiting for its candidate. It is the
-	// reason for refusing the switchover, or "" if it may start.
+	// CatchUpRefusal is set once a switchover has stopped waiting for its candidate to catch up. It
+	// is the reason for refusing the switchover, or "" if the switchover may start.
 	CatchUpRefusal *string
 	// PositionAfterBlock is the GTID position that was read after replication to
 	// Gate.BlockedReplicas was blocked.
 	PositionAfterBlock *gtid.Set
 
-	// ChangedAt is the time when the step's change took effect on the server, if the server was not
-	// read afterwards.
+	// ChangedAt is the time when the step's change took effect on the server. It is set only if the
+	// step did not query the server's status afterwards.
 	ChangedAt cluster.Instant
 
 	// Done is true if a step that runs only once per epoch has succeeded.
@@ -34,10 +34,11 @@ type StepResult struct {
 
 	// BindError is the reason why the VIPs could not be bound, or "" on success.
 	BindError *string
-	// UnknownEvents names the scheduled events for which it is unknown whether they were enabled.
+	// UnknownEvents names the server's scheduled events (CREATE EVENT) for which Baton does not
+	// know whether they were enabled.
 	UnknownEvents *string
 	// StoppedBy is set if the server was stopped deliberately and must stay stopped. It describes
-	// the evidence.
+	// the evidence that the stop was deliberate.
 	StoppedBy string
 	Rejoin    *RejoinState
 }
@@ -86,7 +87,7 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 	if r.FinalPosition != nil {
 		n.FinalPosition = r.FinalPosition
 		if n.Host.Gate == reconcile.GateOpenLeased {
-			n.Host.Gate = reconcile.GateClientsPaused // the drain paused clients at the firewall gate; the gate is not read back
+			n.Host.Gate = reconcile.GateClientsPaused // the step paused clients at the firewall, but does not read the new gate mode back
 		}
 	}
 
@@ -122,7 +123,7 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 			n.RejoinResult = j.Finished
 		}
 		if j.Rewound {
-			n.Divergence = n.Divergence.AfterRewind() // clear the errant set now; there may be no primary to compare with
+			n.Divergence = n.Divergence.AfterRewind() // clear the errant GTID set now, because there may be no primary to compare with
 		}
 	}
 }

@@ -8,19 +8,22 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// roundTripWindow is the number of recent heartbeats from which a round trip is determined.
+// roundTripWindow is the number of recent heartbeats from which the round-trip time to a node is
+// computed.
 const roundTripWindow = 10
 
-// roundTrips measures the round trips to the nodes in other sites.
+// roundTrips measures the network round-trip times to the nodes in other sites.
 type roundTrips struct {
 	samples map[cluster.NodeName][]time.Duration
-	// published is replaced and never modified, because published facts refer to it.
+	// published holds the round-trip times that this node reports. The map is replaced instead of
+	// modified, because node states that were already published refer to it.
 	published map[cluster.NodeName]time.Duration
 }
 
-// RecordRoundTrip records how long a node took to answer a heartbeat. The round trip is the shortest
-// recent time, because longer ones include waiting for a CPU or a connection. A change of up to a
-// tenth or one millisecond is not published, because each change is a write to the store.
+// RecordRoundTrip records how long a node took to answer a heartbeat. The shortest recent time
+// counts as the round-trip time, because longer times include waiting for a CPU or a connection. A
+// change of at most 10 % or at most one millisecond is not published, because each published change
+// is a write to the store.
 func (n *Node) RecordRoundTrip(to cluster.NodeName, took time.Duration) {
 	self, _ := n.Settings.Node(n.Self)
 	if peer, known := n.Settings.Node(to); !known || peer.Site == self.Site {

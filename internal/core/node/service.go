@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// UpdateServicePorts stores on which of its ports the service listens. The service counts as
-// stopped unless it listens on all of them.
+// UpdateServicePorts records which of the configured ports the service listens on. The service
+// counts as stopped unless it listens on all of them.
 func (n *Node) UpdateServicePorts(ports, listening []uint16) {
 	n.Server.State, n.service.Ports = cluster.ServerUp, nil
 	for _, p := range ports {
@@ -65,8 +65,8 @@ func describeFlapping(s cluster.ServiceFact) string {
 	return ""
 }
 
-// updateNoHealthyNodeCondition reports an active node that keeps the VIPs although it fails its
-// checks, because no other node passes them.
+// updateNoHealthyNodeCondition sets the condition NoHealthyNode if this active node fails its
+// health checks, but keeps the VIPs because no other node passes the checks.
 func (n *Node) updateNoHealthyNodeCondition(w decide.World, now cluster.Instant) {
 	detail := ""
 	if n.Settings.Service && w.Record.Primary == n.Self {

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// UpdateView applies the result of a health check of another node to the probe results that this
-// node publishes.
+// UpdateView updates the probe results that this node publishes about another node. The function
+// change applies the result of one health check.
 func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
 	if n.View == nil {
 		n.View = map[cluster.NodeName]cluster.NodeView{}
@@ -20,9 +20,9 @@ func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
 }
 
 // ignoreProbesOfBlockedPeers tracks the nodes that this node cannot check because Baton's firewall
-// rules on either host block the path. Health checks of those servers show only the firewall. Their
-// results are ignored for one more grace period, which is longer than two checks take, because they
-// may still be stale.
+// rules on either host block the connection. A health check of such a node's server shows only the
+// effect of the firewall, so its result is ignored. After the block is removed, results may still
+// be stale. So they are ignored for one more grace period, which is longer than two checks take.
 func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 	for of := range n.View {
 		if slices.Contains(n.Host.Blocked, of) || n.Cache.Facts[of].Value.BlocksReplicationTo(n.Self) {
@@ -44,7 +44,7 @@ func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 	}
 }
 
-// viewToPublish returns this node's probe results if they have changed or the rewrite interval has
+// viewToPublish returns this node's probe results if they have changed or republishInterval has
 // passed, and otherwise nil.
 func (n *Node) viewToPublish(now cluster.Instant) *cluster.View {
 	due := now.Sub(n.viewPublishedAt) >= n.republishInterval()

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// voteTally holds the voters' responses in this epoch.
+// voteTally holds the lease voters' grants and refusals in the current epoch.
 type voteTally struct {
 	grantedUntil   map[cluster.NodeName]cluster.Instant // the end of each voter's grant
 	refusalReasons map[cluster.NodeName]string
@@ -21,14 +21,15 @@ type voterChange struct {
 	newVoters  []cluster.NodeName
 	recordRev  cluster.Revision // the revision of the cluster record to replace
 	startedAt  cluster.Instant
-	writesSent int // number of sent writes of this voter change that the store may have applied
+	writesSent int // how many writes of this change were sent and may have been applied by the store
 }
 
 // UsesVoters reports whether a majority of the nodes grants the lease, instead of the store.
 func (k *LeaseHolder) UsesVoters() bool { return len(k.voters) > 0 }
 
-// NextVoteRequest returns the request to send at now and its recipients. It returns no recipients
-// if no request is needed. storeOutage is how long the store has not responded to this node.
+// NextVoteRequest returns the lease request to send at now, and the voters to send it to. It
+// returns no voters if no request is needed. storeOutage is how long the store has not responded to
+// this node.
 func (k *LeaseHolder) NextVoteRequest(now cluster.Instant, storeOutage time.Duration) (lease.VoteRequest, []cluster.NodeName) {
 	recipients := k.voters
 	if k.pendingVoterChange != nil {
@@ -50,8 +51,8 @@ func unionOfNodes(a, b []cluster.NodeName) []cluster.NodeName {
 	return slices.Compact(all)
 }
 
-// VoteRequestInterval returns the time from now until the next vote request. It is shorter while no
-// majority has responded to the last requests.
+// VoteRequestInterval returns the time from now until the next lease request to the voters. The
+// time is shorter if the last requests got no response from a majority.
 func (k *LeaseHolder) VoteRequestInterval(now cluster.Instant) time.Duration {
 	if now.Sub(k.lastExtendedAt) > k.Settings.RenewInterval {
 		return k.Settings.RenewInterval / 6
@@ -59,8 +60,8 @@ func (k *LeaseHolder) VoteRequestInterval(now cluster.Instant) time.Duration {
 	return k.Settings.RenewInterval / 3
 }
 
-// RecordVote processes a voter's response to a lease request. sent is the time when the request was
-// sent. For a failed request, the response holds the error as a refusal.
+// RecordVote processes a voter's response to a lease request. sentAt is the time when the request
+// was sent. If the request failed, the caller passes the error as a refusal.
 func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) RenewResult {
 	if q.Epoch != k.epoch {
 		return RenewResult{}
@@ -82,15 +83,17 @@ func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, se
 	return result
 }
 
-// Refusals returns the reason for each voter that refuses the lease or does not respond.
+// Refusals maps each voter that refuses the lease or does not respond to the reason.
 func (k *LeaseHolder) Refusals() map[cluster.NodeName]string {
 	return maps.Clone(k.votes.refusalReasons)
 }
 
-// PrepareVoterChange prepares a write of the cluster record that changes the lease voters, or
-// replaces them with the store. If ok is true, the write may be sent now. It must also write value
-// to the lease key, guarded by that key's revision. ok is false until the new voters have granted
-// the lease for as long as the firewall gate is already open.
+// PrepareVoterChange prepares a write of the cluster record that changes who grants the lease:
+// newVoters, or the store if newVoters is empty.
+//
+// If ok is true, the caller may send the write now. The same transaction must write leaseKeyValue
+// to the lease key, on condition that the key's revision is unchanged. ok stays false until the new
+// voters have granted the lease for as long as the firewall gate is already open.
 func (k *LeaseHolder) PrepareVoterChange(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
 	if k.epoch == 0 || k.recordRev != record || !k.Current.IsValid(k.epoch, now) || now < k.changeBackoffUntil {
 		return cluster.Lease{}, false
@@ -110,8 +113,9 @@ func (k *LeaseHolder) PrepareVoterChange(to []cluster.NodeName, record cluster.R
 	return value, true
 }
 
-// CommitVoterChange records that the store has applied the change of the lease voters. sent is the
-// time when the change was sent.
+// CommitVoterChange records that the store has applied the change of the lease voters. sentAt is
+// the time when the change was sent. The same write also renewed the lease key, so the result is
+// that of a lease renewal.
 func (k *LeaseHolder) CommitVoterChange(rev cluster.Revision, sent, now cluster.Instant) RenewResult {
 	if k.pendingVoterChange == nil || rev <= k.recordRev {
 		return RenewResult{Changed: true}
@@ -124,8 +128,9 @@ func (k *LeaseHolder) CommitVoterChange(rev cluster.Revision, sent, now cluster.
 	return result
 }
 
-// RecordVoterChangeRefused records that the store has refused one write of a voter change. The
-// cause may be that it applied an earlier write whose response was lost.
+// RecordVoterChangeRefused records that the store has refused one write of a change of the lease
+// voters. The change may still have happened: the store may have applied an earlier write whose
+// response was lost.
 func (k *LeaseHolder) RecordVoterChangeRefused() {
 	if c := k.pendingVoterChange; c != nil {
 		if c.writesSent--; c.writesSent <= 0 {
@@ -134,9 +139,9 @@ func (k *LeaseHolder) RecordVoterChangeRefused() {
 	}
 }
 
-// abandonStalledVoterChange cancels a change of the lease voters if the new voters do not respond,
-// before the lease is at risk of expiring. A change that was already sent to the store cannot be
-// canceled, because it may have been applied.
+// abandonStalledVoterChange cancels a change of the lease voters if the new voters do not respond.
+// It acts early enough that the lease is not at risk of expiring. A change that was already sent to
+// the store cannot be canceled, because the store may have applied it.
 func (k *LeaseHolder) abandonStalledVoterChange(now cluster.Instant) {
 	if c := k.pendingVoterChange; c != nil && c.writesSent == 0 && now.Sub(c.startedAt) > k.Settings.Lease/4 {
 		k.pendingVoterChange, k.changeBackoffUntil = nil, now.Add(10*k.Settings.GracePeriod())

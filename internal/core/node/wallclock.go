@@ -7,10 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// medianWallTime returns the median of all known wall clocks, in Unix seconds. The limits on
-// automatic failovers use it, also across restarts of agents. A node with a wrong clock must
-// neither bypass the limits nor block other nodes. With an even number of clocks, it returns its
-// own time, clamped to the two middle values.
+// medianWallTime returns the median of all known wall clocks, in Unix seconds. With an even number
+// of clocks, it returns this node's time, clamped to the two middle values.
+//
+// The limits on automatic failovers use this time, also across restarts of agents. The median
+// prevents a node with a wrong clock from bypassing the limits or blocking other nodes.
 func (n *Node) medianWallTime(own time.Time, now cluster.Instant) int64 {
 	self := own.Unix()
 	all := []int64{self}
@@ -24,5 +25,6 @@ func (n *Node) medianWallTime(own time.Time, now cluster.Instant) int64 {
 	return min(max(self, low), high)
 }
 
-// instantToSeconds converts an instant to whole seconds, the unit of the wall clocks here.
+// instantToSeconds converts an instant to whole seconds, the unit in which nodes publish their wall
+// clocks.
 func instantToSeconds(t cluster.Instant) int64 { return int64(t / cluster.Instant(time.Second)) }
