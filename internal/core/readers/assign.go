@@ -20,16 +20,16 @@ type Candidate struct {
 	Name cluster.NodeName
 	// Lag is the node's replication lag.
 	Lag time.Duration
-	// CaughtUp is true if the lag is low enough for the node to get additional VIPs. Between
-	// this limit and the maximum lag, a node keeps the VIPs that it has. Otherwise a node near the
-	// maximum lag would constantly lose and regain them.
+	// CaughtUp is true if the lag is low enough for the node to get additional VIPs. A node with a
+	// higher lag keeps the VIPs that it has, up to the maximum lag. With only one limit, a node
+	// near that limit would constantly lose and regain VIPs.
 	CaughtUp bool
 }
 
 // AssignVIPs assigns each reader VIP to a healthy node, or else to the fallback node. If fallback
-// is empty, such a VIP is omitted. Assign keeps current assignments where possible: a healthy node
-// keeps a VIP unless another node has at least two fewer VIPs. The function barred reports whether
-// a node has recently failed to bind a VIP.
+// is empty, a VIP without a healthy node is omitted. Current assignments are kept where possible: a
+// healthy node keeps a VIP unless another node has at least two fewer VIPs. The function barred
+// reports whether a node has recently failed to bind a VIP.
 func AssignVIPs(addresses []netip.Addr, healthy []Candidate, fallback cluster.NodeName, current map[netip.Addr]cluster.NodeName,
 	barred func(cluster.NodeName, netip.Addr) bool) map[netip.Addr]cluster.NodeName {
 	to, count := map[netip.Addr]cluster.NodeName{}, map[cluster.NodeName]int{}

@@ -24,8 +24,9 @@ type AddressRequest struct {
 	Unable bool `json:"unable,omitempty"`
 }
 
-// AddressResponse lists the reader VIPs that a node should bind. The node counts their lifetime
-// from before it sent its request, so a delayed response can only shorten the lifetime.
+// AddressResponse lists the reader VIPs that a node should bind. The node counts the lifetime of
+// these VIPs from a time before it sent its request. So a delayed response cannot extend the
+// lifetime, only shorten it.
 type AddressResponse struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
@@ -34,8 +35,8 @@ type AddressResponse struct {
 // of an epoch, and is filled from the nodes' requests.
 type VIPAssignments struct {
 	// GrantDuration is how long the primary must assume that a node has a reader VIP after granting
-	// it. It is longer than the lifetime that the node itself uses, so that the node's kernel has
-	// certainly removed the VIP by then.
+	// it. It is longer than the lifetime with which the node binds the VIP. So when the grant ends,
+	// the node's kernel has certainly removed the VIP.
 	GrantDuration time.Duration
 	// Nodes lists all nodes that may have a reader VIP. Self is the node that keeps this assignment
 	// table.
@@ -44,7 +45,7 @@ type VIPAssignments struct {
 
 	resetAt        cluster.Instant
 	localAddresses []netip.Addr
-	hadHolder      map[netip.Addr]bool // reader VIPs with a known holder in this epoch, which no other node can have
+	hadHolder      map[netip.Addr]bool // the VIPs that have had a known holder in this epoch, so no unknown node can have them
 	grants         map[netip.Addr]vipGrant
 	requests       map[cluster.NodeName]lastRequest
 	bindRetryAt    map[bindFailure]cluster.Instant
@@ -67,13 +68,16 @@ type bindFailure struct {
 	ip   netip.Addr
 }
 
-// bindFailureBackoff is how long a node that failed to bind an address is not granted it again.
+// bindFailureBackoff is how long a node must wait, after it failed to bind a reader VIP, before it
+// is granted that VIP again.
 const bindFailureBackoff = 30 * time.Second
 
-// Reset clears the table of reader VIP assignments when an epoch starts, or resumes after a pause
-// in which another node may have granted VIPs. The argument own lists this node's unexpired reader
-// VIPs that it has not reported as released to any primary, so no other node can have been granted
-// them. Like every node, this node reports in its requests whether it still has them.
+// Reset clears the table of reader VIP assignments. Call it when an epoch starts, and when an epoch
+// resumes after a pause in which another node may have granted VIPs.
+//
+// ownVIPs lists this node's unexpired reader VIPs that it has not reported to any primary as
+// released. No other node can have been granted those VIPs. Like every node, this node reports in
+// its requests whether it still has them.
 func (b *VIPAssignments) Reset(now cluster.Instant, own ...netip.Addr) {
 	b.resetAt, b.localAddresses, b.hadHolder = now, own, map[netip.Addr]bool{}
 	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]vipGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
@@ -104,8 +108,8 @@ func (b *VIPAssignments) RecordRequest(node cluster.NodeName, q AddressRequest, 
 	return true
 }
 
-// Grant returns the reader VIPs that a requesting node may bind now, among those that the desired
-// assignment gives to it.
+// Grant grants reader VIPs to a requesting node and returns them. These are the VIPs that the
+// desired assignment gives to the node and that no other node may still have.
 func (b *VIPAssignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
 	var a AddressResponse
 	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
@@ -123,9 +127,9 @@ func (b *VIPAssignments) Grant(node cluster.NodeName, want map[netip.Addr]cluste
 	return a
 }
 
-// isVIPKnownUnbound reports whether a reader VIP that is not granted is certainly not bound on any
-// node. That is the case if the VIP had a holder since the last Reset, if all possible holders have
-// reported, or if all earlier grants have expired.
+// isVIPKnownUnbound reports whether it is certain that no node has bound a reader VIP that
+// currently has no grant. It is certain in three cases: the VIP has had a known holder since the
+// last Reset, all possible holders have reported, or all grants from before the Reset have expired.
 func (b *VIPAssignments) isVIPKnownUnbound(ip netip.Addr, now cluster.Instant) bool {
 	hasReported := func(n cluster.NodeName) bool { return b.requests[n].at != 0 }
 	switch {
