@@ -6,9 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// needsBackfill reports whether a candidate must still fetch the transactions that the previous
-// primary committed and no replica received. It does so once per epoch. Lossless mode needs no
-// backfill, because a commit without an acknowledgement was never confirmed to a client.
+// needsBackfill reports whether a candidate must still do the backfill: fetch the transactions that
+// the previous primary committed and no replica received. A candidate does so once per epoch.
+// Lossless mode needs no backfill, because a commit without an acknowledgement was never confirmed
+// to a client.
 func needsBackfill(in Input) bool {
 	r, s := in.Record, in.Settings
 	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.LastWritablePrimary() != "" && r.LastWritablePrimary() != in.Self &&
@@ -21,8 +22,8 @@ func planBackfill(in Input, plan *Plan) {
 	}
 }
 
-// isBackfillSource reports whether the candidate may be reading the binary log of this host's
-// server. Starting the server would run crash recovery, which may truncate that log.
+// isBackfillSource reports whether the failover candidate may be reading the binary log of this
+// host's stopped server. Starting the server would run crash recovery, which may truncate that log.
 func isBackfillSource(in Input) bool {
 	r, s := in.Record, in.Settings
 	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned &&
@@ -30,9 +31,9 @@ func isBackfillSource(in Input) bool {
 		in.Peers[r.Primary].ServingEpoch != r.Epoch
 }
 
-// WhyBinlogCannotBeFetched returns why the binary log of a node's server cannot be fetched, according to
-// the node's published state, or "" if it can be tried. Only the log of a dead server is guaranteed
-// not to change.
+// WhyBinlogCannotBeFetched returns why the binary log of node n cannot be fetched, according to the
+// node's published state f. It returns "" if a fetch can be tried. The server must be dead, because
+// only then is its log guaranteed not to change.
 func WhyBinlogCannotBeFetched(n cluster.NodeName, f cluster.Fact) string {
 	switch {
 	case f.Node == "":
@@ -42,7 +43,7 @@ func WhyBinlogCannotBeFetched(n cluster.NodeName, f cluster.Fact) string {
 	}
 	switch f.Server.State {
 	case cluster.ServerStopped, cluster.ServerExiting, cluster.ServerHung:
-		return "" // the fence is killing a hung server
+		return "" // a hung server counts as dead, because fencing is killing it
 	case cluster.ServerUp, cluster.ServerStarting:
 		return fmt.Sprintf("the agent of %s reports that its server is running, or has stopped reporting", n)
 	}

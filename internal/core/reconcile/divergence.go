@@ -7,32 +7,34 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// pollsUntilCompare is how many times the primary's agent must poll its server before the primary's
-// GTID position is compared with a snapshot of this server's position. The count starts at the
-// first state that the primary publishes after the snapshot.
+// pollsUntilCompare is how many more times the primary's agent must query its server before
+// DivergenceDetector compares the primary's GTID position with its snapshot of this server's
+// position. The count starts at the first state that the primary publishes after the snapshot.
 const pollsUntilCompare = 8
 
 // DivergenceDetector finds errant transactions: those that this server has and the primary lacks.
 //
-// The two positions are never read at the same moment, and a current replica is usually ahead of
-// the primary's last published position. So a snapshot of this server's position is compared with a
-// position that the primary certainly read later. The primary's published state at the time of the
-// snapshot cannot prove that: a newly started agent reads it from the store, where it may be many
-// seconds old. The next update is delayed by at most two leases. The primary polls its server four
-// times per lease, so a position read pollsUntilCompare polls after that update is also later than
-// the snapshot.
+// The two GTID positions are never read at the same moment, and an up-to-date replica is usually
+// ahead of the primary's last published position. So the detector takes a snapshot of this server's
+// position, and compares it with a position of the primary that was certainly read later.
+//
+// The primary's state that is known at the time of the snapshot is no safe starting point. A newly
+// started agent reads that state from the store, where it may be many seconds old. So the detector
+// waits for the primary's next update, which is delayed by at most two leases. The primary polls
+// its server four times per lease. So a position that it reads pollsUntilCompare polls after that
+// update is later than the snapshot.
 type DivergenceDetector struct {
 	snapshot         gtid.Set
 	epoch            cluster.Epoch
-	primaryAgent     string // the primary's agent when the snapshot was taken
-	primaryReadCount uint64 // the primary's status query count at the snapshot, or at its next update
+	primaryAgent     string // identifies the primary's agent process at the time of the snapshot
+	primaryReadCount uint64 // the primary's ReadCount at the snapshot, then at the first update after it
 	hasSnapshot      bool
 	sawUpdate        bool   // an update from the primary has arrived since the snapshot
 	incarnation      string // identifies the local server process; after a restart it may have other data
 
-	// Errant is the detected set of errant transactions. It is kept, also across restarts, until a
-	// later comparison changes it. Otherwise an election could mistake these transactions for
-	// shared history and require every node to have them.
+	// Errant is the detected set of errant transactions. The set is kept, also across restarts,
+	// until a later comparison changes it. If it were forgotten, an election could mistake these
+	// transactions for shared history and require every node to have them.
 	Errant gtid.Set
 }
 

@@ -13,8 +13,8 @@ import (
 const maxDryRunSteps = 32
 
 // DryRun returns the steps that this host would take, in order, until it is done or must wait for
-// other nodes. It assumes that each step succeeds immediately. The result is only for display.
-// after is the resulting state of the host.
+// other nodes. It also returns the state of the host after those steps. It assumes that each step
+// succeeds immediately. The result is only for display.
 func DryRun(in Input) (steps []Step, after Input) {
 	in.Host.CompletedSteps = maps.Clone(in.Host.CompletedSteps)
 	if in.Host.CompletedSteps == nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// This file plans the handoff phase of a switchover, while the old primary still has the role. As
-// much as possible is done while it accepts writes. Clients are blocked only from the moment when
-// it becomes read-only.
+// This file plans the handoff phase of a switchover, in which the old primary is still the primary.
+// As much work as possible is done while the old primary accepts writes. Clients are blocked only
+// from the moment when it becomes read-only.
 
-// planPrimaryHandoff plans the old primary's steps in a switchover. Once the candidate has caught
-// up and the other replicas replicate from the candidate, the old primary drains, stops all writes
-// and publishes its final position. Clients are then blocked at the firewall gate, and the VIPs
-// stay, until the candidate serves.
+// planPrimaryHandoff plans the old primary's steps in a switchover. The old primary first waits
+// until the candidate has caught up and the other replicas replicate from the candidate. It then
+// waits for open transactions, stops all writes and publishes its final GTID position. Until the
+// candidate serves, the old primary keeps the VIPs and blocks clients at the firewall.
 func planPrimaryHandoff(in Input, plan *Plan) {
 	r := in.Record
 	if d := in.LocalFact.FinalPosition; d != nil && d.Epoch == r.Epoch {
@@ -23,8 +23,8 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 		return
 	}
 
-	// A lock, a long statement or an error may stop the candidate's applier. Clients must not be
-	// blocked in that case.
+	// Wait for the candidate to catch up before blocking clients. A lock, a long statement or an
+	// error may have stopped the candidate's applier, and clients must not be blocked in that case.
 	if left := in.HandoffPosition.Subtract(in.factOf(r.Candidate).Server.Executed); in.HandoffPositionPending || !left.IsZero() {
 		if !in.LocalFact.Server.ReadOnly {
 			plan.WaitReason = fmt.Sprintf("%s has to apply %s first", r.Candidate, left)
@@ -32,8 +32,9 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 		}
 	}
 
-	// Wait only briefly for the replicas. Any that has not been repointed by then is repointed once
-	// the candidate serves. A drain that has started continues.
+	// Wait only briefly for the other replicas to replicate from the candidate. A replica that is
+	// too slow changes its source once the candidate serves. Do not wait if the server is already
+	// read-only, so that a drain step that has started continues.
 	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.LocalFact.Server.ReadOnly {
 		if names := replicasNotRepointed(in); len(names) > 0 {
 			plan.WaitReason = fmt.Sprintf("waiting for %s to replicate from %s", strings.Join(names, ", "), r.Candidate)
@@ -45,8 +46,8 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 	plan.addStep(LaneServer, drainStep(in))
 }
 
-// replicasNotRepointed returns the replicas that should replicate from the candidate before it
-// takes over, and do not yet.
+// replicasNotRepointed returns the replicas that should replicate from the switchover's candidate
+// before it takes over, but do not do so yet.
 func replicasNotRepointed(in Input) []string {
 	var names []string
 	for _, n := range in.Settings.DataNodes() {
@@ -62,13 +63,14 @@ func replicasNotRepointed(in Input) []string {
 }
 
 // shouldRepointEarly reports whether node n, with published state f, should replicate from the
-// candidate before a switchover completes. The candidate's binary log has the old primary's
-// transactions that n still lacks, and n can then acknowledge the new primary's first commit.
+// candidate before a switchover completes. Node n can then acknowledge the new primary's first
+// commit. It misses nothing, because the candidate's binary log has the old primary's transactions
+// that n still lacks.
 //
-// Repointing must not remove an acknowledgement that commits wait for now. If a commit needs one
-// acknowledgement, one replica is enough (see ackReplicaKeptOnOldPrimary), provided that it acknowledges.
-// An election in this epoch needs the same votes as before, so it still finds every acknowledged
-// write.
+// The change of source must not remove an acknowledgement that the old primary's commits wait for.
+// If a commit needs one acknowledgement, it is enough that one replica stays and acknowledges (see
+// ackReplicaKeptOnOldPrimary). An election in this epoch needs the same votes as before, so it
+// still finds every acknowledged write.
 func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
 	q := r.CurrentAckQuorum()
@@ -83,17 +85,18 @@ func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	}
 	if !f.Server.MissingOwnTransactions(r.Required.Union(in.factOf(r.Primary).Server.Transactions())).IsZero() {
 		// The node is fetching transactions that it wrote itself and then lost. It accepts those
-		// only over a semi-sync connection, so it might skip them permanently if it were repointed
-		// now.
+		// transactions only over a semi-sync connection. If its source changed now, it might skip
+		// them permanently.
 		return false
 	}
 	return f.Server.Replica.Source == r.Primary || f.Server.Replica.Source == r.Candidate
 }
 
-// ackReplicaKeptOnOldPrimary returns the replica that keeps acknowledging the old primary's commits while
-// the others are repointed. That is the candidate if it is in the ack set. If commits need another
-// site and the candidate is at the primary's site, it is the first member at another site. The
-// result depends only on the cluster record, so that two replicas never rely on each other.
+// ackReplicaKeptOnOldPrimary returns the replica that keeps acknowledging the old primary's commits
+// while the other replicas change their source to the candidate. Normally that is the candidate, if
+// it is in the ack set. But if commits need an acknowledgement from another site and the candidate
+// is at the primary's site, it is the first member at another site. The result depends only on the
+// cluster record, so two replicas never both expect the other one to stay.
 func ackReplicaKeptOnOldPrimary(in Input) cluster.NodeName {
 	r := in.Record
 	members := r.CurrentAckQuorum().Members
@@ -108,8 +111,8 @@ func ackReplicaKeptOnOldPrimary(in Input) cluster.NodeName {
 }
 
 // willAckAfterSwitchover reports whether this node will send semi-sync acknowledgements once the
-// candidate is primary. Until then the candidate's commits do not wait for acknowledgements, so the
-// node may start sending them immediately.
+// candidate is primary. The node may start sending them to the candidate immediately, because the
+// candidate's commits do not wait for acknowledgements before it is promoted.
 func willAckAfterSwitchover(in Input) bool {
 	if !in.Settings.RequiresRemoteAck() {
 		return ShouldAcknowledge(in.Record, in.Settings, in.Self)
@@ -140,7 +143,7 @@ func planReplicaHandoff(in Input, plan *Plan) {
 	}
 	p, srv := in.Peers[r.Primary], in.LocalFact.Server
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
-		planAckResend(in, plan) // waiting commits prevent the old primary from becoming read-only
+		planAckResend(in, plan) // commits that wait for a lost acknowledgement keep the old primary from becoming read-only
 		return
 	}
 	if !srv.Executed.Contains(p.FinalPosition.At) {
@@ -149,9 +152,10 @@ func planReplicaHandoff(in Input, plan *Plan) {
 	}
 }
 
-// planEarlyRepoint makes this replica replicate from the candidate. The replica stops receiving and
-// applies its relay log, which a change of source would discard. It then waits until the candidate
-// has the same transactions, because a source refuses a replica that is ahead of it.
+// planEarlyRepoint makes this replica replicate from the candidate before a switchover completes.
+// The replica first stops receiving and applies its relay log, because a change of source would
+// discard that log. It then waits until the candidate has the same transactions, because a source
+// refuses a replica that is ahead of it.
 func planEarlyRepoint(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
 	if !shouldRepointEarly(in, in.Self, in.LocalFact) || len(in.Host.Blocked) > 0 {

@@ -6,10 +6,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// mustChangeServerID reports whether this replica must take another server_id because a node with
-// priority has the same one. The primary has priority, and then the replica whose name sorts first.
-// A replica skips events with its own server_id, and a source disconnects a replica when another
-// one has the same ID.
+// mustChangeServerID reports whether this replica must change its server_id because another node
+// has the same one and keeps it. The primary always keeps its ID. Among replicas, the one whose
+// name sorts first keeps it.
+//
+// Duplicate IDs break replication: a replica skips events with its own server_id, and a source
+// disconnects a replica when another one has the same ID.
 func mustChangeServerID(in Input) bool {
 	r, srv := in.Record, in.LocalFact.Server
 	if r.Phase == cluster.PhaseHandoff || r.MaintenanceOf(in.Self) != nil || !srv.ReadOnly ||
@@ -21,9 +23,9 @@ func mustChangeServerID(in Input) bool {
 	})
 }
 
-// mustAlignGTIDSlavePos reports whether the primary must drop the gtid_slave_pos that it kept from
-// before a reset of its GTID history. That applies once the operator has started the repair,
-// because no repaired replica could reach that position.
+// mustAlignGTIDSlavePos reports whether the primary must drop a gtid_slave_pos that remains from
+// before a reset of its GTID history. It must do so once the operator has started to repair the
+// replicas, because no repaired replica could reach that position.
 func mustAlignGTIDSlavePos(in Input) bool {
 	r := in.Record
 	return r.Reset != nil && r.Rejoin != nil && r.Rejoin.By != "" && !in.LocalFact.Server.StrayPosition.IsZero()

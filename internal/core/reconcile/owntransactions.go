@@ -8,12 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// planRecoveryFromReplica lets a former primary fetch the transactions that it wrote and then lost
-// from another replica. It returns false if the node should use the primary instead.
+// planRecoveryFromReplica makes a former primary replicate from another replica, to recover
+// transactions that it wrote and then lost. It returns false if the node should replicate from the
+// primary instead.
 //
-// The server accepts those transactions only as a semi-sync replica, and the primary would count its
-// acknowledgements. With durability.across_sites: strict, a node at the primary's site must send none.
-// A replica's commits wait for no acknowledgement, so it is a safe source.
+// The server accepts those transactions only as a semi-sync replica, and the primary would count
+// its acknowledgements. With durability.across_sites: strict, a node at the primary's site must not
+// acknowledge. Another replica is a safe source, because its commits wait for no acknowledgement.
 func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
 	r, srv := in.Record, in.LocalFact.Server
 	if lost.IsZero() || !in.Settings.IsAckRestrictedBySite(r.Primary, in.Self) || ShouldAcknowledge(r, in.Settings, in.Self) {
@@ -39,9 +40,10 @@ func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
 	return true
 }
 
-// chooseRecoverySource returns a replica that has applied the lost transactions and everything that
-// this server has, or "". It keeps the current source, and otherwise prefers a member of the ack set,
-// because the primary keeps that set free of failed nodes.
+// chooseRecoverySource returns a replica that has applied this server's lost transactions and
+// everything that this server has, or "" if there is none. It keeps the current source if possible.
+// Otherwise it prefers a member of the ack set, because the primary removes failed nodes from that
+// set.
 func chooseRecoverySource(in Input, lost gtid.Set) cluster.NodeName {
 	r, srv := in.Record, in.LocalFact.Server
 	members := r.CurrentAckQuorum().Members

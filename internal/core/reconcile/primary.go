@@ -49,10 +49,10 @@ func planPrimary(in Input, plan *Plan) {
 		plan.addStep(LaneGate, Step{StepKind: StepBlockReplication, Nodes: cut})
 	}
 	if r.Planned {
-		// After a switchover, the candidate has all required transactions and the old primary is
-		// read-only. Taking the lease during the preparation then saves a round trip. A candidate
-		// that may still lack transactions takes the lease last, so that no node has to wait for
-		// its expiry if the promotion fails.
+		// In a switchover, the candidate has all required transactions and the old primary is
+		// read-only. So take the lease during the preparation, which saves a round trip. A
+		// candidate that may still lack transactions takes the lease last. If its promotion fails,
+		// the other nodes then need not wait for a lease to expire.
 		plan.Lease = r.Epoch
 	}
 
@@ -69,11 +69,14 @@ func planPrimary(in Input, plan *Plan) {
 	planCatchUp(in, plan)
 }
 
-// serverRestarted reports whether the server has restarted since the epoch started. A killed server
-// may lack transactions that its replicas have received. So the epoch ends, an election compares
-// all nodes, and the old sequence numbers are not reused (see mustSkipGTIDSequenceNumbers). This also
-// applies during a promotion, because Record.Required does not cover writes that were acknowledged
-// there before the epoch marker.
+// serverRestarted reports whether this primary's server has restarted since the epoch started. A
+// killed server may lack transactions that its replicas have received. So the epoch must end, an
+// election must compare all nodes, and the old GTID sequence numbers must not be reused (see
+// mustSkipGTIDSequenceNumbers).
+//
+// A restart during a promotion counts too. The server may have had writes acknowledged before it
+// wrote the epoch marker (the transaction that marks a new epoch), and Record.Required does not
+// include those writes.
 func serverRestarted(in Input) bool {
 	q, srv := in.Record.CurrentAckQuorum(), in.LocalFact.Server
 	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Incarnation != "" && q.PrimaryRestarted(srv.Incarnation)
@@ -109,10 +112,10 @@ func planPromotion(in Input, plan *Plan) bool {
 				plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 				return false
 			}
-			// Without semi-sync, a replica skips transactions that it wrote itself and then lost. A
-			// range with an unknown server ID in Record.Required may contain such transactions, so
-			// enable semi-sync then too. That is harmless, because the source's commits do not wait
-			// for acknowledgements now.
+			// Enable semi-sync if the candidate may be fetching transactions that it wrote itself
+			// and then lost. Without semi-sync, a replica skips such transactions. A range with an
+			// unknown server ID in Record.Required may also contain them. Enabling semi-sync is
+			// harmless, because the source's commits do not wait for acknowledgements now.
 			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
@@ -139,10 +142,10 @@ func planPromotion(in Input, plan *Plan) bool {
 		return false
 	case canStillReceiveFromSource(in), hasSource(srv) && srv.ReadOnly && in.Host.CompletedSteps[StepPromote] != r.Epoch,
 		srv.SemiSyncSource.Enabled != wait && (wait || srv.ReadOnly):
-		// The promotion is one step on one connection: if the server restarts in between, it has
-		// its original configuration again, and the step starts over. Part of the step would block
-		// behind waiting commits, so planServingClients instead configures a server that already
-		// accepts writes.
+		// The promotion is one step on one connection. If the server restarts during the step, the
+		// server has its original configuration again, and the step starts over. The step is not
+		// used on a server that already accepts writes, because part of it would block behind
+		// waiting commits. planServingClients configures such a server instead.
 		s := Step{StepKind: StepPromote, Epoch: r.Epoch, On: wait}
 		if canStillReceiveFromSource(in) {
 			s.Node = srv.Replica.Source
@@ -154,16 +157,17 @@ func planPromotion(in Input, plan *Plan) bool {
 	return true
 }
 
-// planPromotionVIPProbe checks for another owner of the VIPs before a new primary binds them.
-// Usually that check has been running since the election, and continues.
+// planPromotionVIPProbe checks whether another host has the VIPs, before a new primary binds them.
+// Usually this probe was started during the election, and simply continues.
 func planPromotionVIPProbe(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && !hasProbedVIPs(in) {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
 	}
 }
 
-// hasProbedVIPs reports whether the VIPs were probed for another owner since this election started,
-// or since this switchover started, which spans two epochs.
+// hasProbedVIPs reports whether this host has checked, during the current failover or switchover,
+// whether another host has the VIPs. A switchover spans two epochs, so a probe from the previous
+// epoch counts for it too.
 func hasProbedVIPs(in Input) bool {
 	done := in.Host.CompletedSteps[StepProbeAddresses]
 	return done == in.Record.Epoch || in.Record.Planned && done+1 == in.Record.Epoch
@@ -172,8 +176,8 @@ func hasProbedVIPs(in Input) bool {
 // planServingClients opens the prepared primary to clients and routes them to it.
 func planServingClients(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
-	// Detach only a source that remains from the promotion, not one that an operator configured
-	// later.
+	// Remove a replication source only if it remains from before the promotion. Keep a source that
+	// an operator configured later.
 	mustDetach := hasSource(srv) && !canStillReceiveFromSource(in) && (r.Phase == cluster.PhasePromoting || in.Host.CompletedSteps[StepPromote] == r.Epoch)
 	if hasSource(srv) && !mustDetach {
 		plan.WaitReason = "the server was manually configured as a replica, and must be detached manually (RESET REPLICA ALL)"
@@ -205,7 +209,7 @@ func planServingClients(in Input, plan *Plan) {
 	switch late := in.PhaseStartedAt.Add(in.Settings.GracePeriod()); {
 	case mustDetach:
 		// Remove the old replication source only after the first replica has connected. Clients
-		// wait for that connection, and the two operations would compete for the disks.
+		// wait for that connection, and the removal would compete with it for disk I/O.
 		if in.LocalFact.MarkerAckedEpoch == r.Epoch || in.Now >= late {
 			plan.addStep(LaneServer, Step{StepKind: StepDetach, Epoch: r.Epoch})
 		} else {
@@ -216,7 +220,7 @@ func planServingClients(in Input, plan *Plan) {
 	}
 	if in.LocalFact.MarkerAckedEpoch != r.Epoch {
 		if srv.SemiSyncSource.Enabled != want || want && !srv.SemiSyncSource.IsEnforced() {
-			return // write the epoch marker only when semi-sync is set up, or it proves nothing
+			return // an epoch marker written before semi-sync is set up would prove nothing
 		}
 		plan.addStep(LaneMarker, Step{StepKind: StepWriteEpochMarker, Epoch: r.Epoch})
 	} else if in.Host.CompletedSteps[StepEnableEvents] != r.Epoch {
@@ -226,8 +230,8 @@ func planServingClients(in Input, plan *Plan) {
 	}
 }
 
-// planGateOpenDuringLease opens the firewall gate for the duration of the lease. It reports whether the gate
-// is open.
+// planGateOpenDuringLease opens the firewall gate (Baton's rules for client connections) until the
+// lease expires. It reports whether the gate is already open.
 func planGateOpenDuringLease(in Input, plan *Plan) bool {
 	r := in.Record
 	if !in.Lease.IsValid(r.Epoch, in.Now) {
@@ -235,14 +239,16 @@ func planGateOpenDuringLease(in Input, plan *Plan) bool {
 		return false
 	}
 	if in.Host.Gate != GateOpenLeased || in.Host.InheritedGate {
-		// The firewall gate must have its timeout before the server becomes writable.
+		// The firewall gate must be set to close at the lease's expiry before the server becomes
+		// writable.
 		plan.addStep(LaneGate, Step{StepKind: StepGateLease, Epoch: r.Epoch})
 		return false
 	}
 	return true
 }
 
-// planVIPBinding routes clients to a primary that accepts them.
+// planVIPBinding binds the VIPs on a primary that accepts clients, and then verifies that the
+// endpoints point to it.
 func planVIPBinding(in Input, plan *Plan) {
 	r := in.Record
 	switch {
@@ -256,8 +262,8 @@ func planVIPBinding(in Input, plan *Plan) {
 }
 
 // isJoiningReplicaConnecting reports whether a replica is joining an empty ack set but has not
-// connected with semi-sync yet. Commits need not wait until it has, because they would stall for no
-// benefit.
+// connected with semi-sync yet. Until that replica connects, commits do not wait for an
+// acknowledgement, because they would stall for no benefit.
 func isJoiningReplicaConnecting(in Input) bool {
 	r := in.Record
 	if r.Joining == "" || len(r.CurrentAckQuorum().Members) > 0 || in.Settings.WaitsOnEmptyAckSet() ||
@@ -269,14 +275,16 @@ func isJoiningReplicaConnecting(in Input) bool {
 }
 
 // mustSkipGTIDSequenceNumbers reports whether this server may have lost transactions that another
-// server has received. It would reuse their sequence numbers, and the other server would then look
-// like a replica that merely lags. So before it accepts writes, the server skips far ahead with a
-// transaction that is also its epoch marker. The server is fully prepared then, so any node that
-// has the marker has everything that the epoch started with.
+// server has received. This server would reuse their sequence numbers, and the other server would
+// then look like a replica that merely lags. So before it accepts writes, this server writes a
+// transaction with a much higher sequence number. That transaction is also its epoch marker. The
+// server is fully prepared by then, so any node that has the marker has every transaction that the
+// epoch started with.
 //
-// Only a restarted server loses its own transactions. If commits wait for acknowledgements, that is
-// detectable: the server was primary, in another incarnation, of an epoch that this election relies
-// on. Otherwise, and after a forced election, a loss cannot be ruled out.
+// A server loses its own transactions only in a restart. If commits wait for acknowledgements, such
+// a restart can be detected: an earlier process of this server was the primary of an epoch that
+// this election relies on. If commits do not wait, or the election was forced, a loss cannot be
+// ruled out.
 func mustSkipGTIDSequenceNumbers(in Input) bool {
 	r := in.Record
 	if !CommitsNeedAck(r, in.Settings) || r.ForcedEpoch == r.Epoch {
@@ -287,11 +295,11 @@ func mustSkipGTIDSequenceNumbers(in Input) bool {
 	})
 }
 
-// unexpectedAckReplicas returns the nodes whose servers might acknowledge to this primary although
-// the cluster record does not rely on them. They are neither in the ack set nor joining it, and
-// have not reported in this epoch that they do not acknowledge. Their agent may be dead while their
-// server keeps its last configuration. A server counts any acknowledgement, so replication to these
-// nodes is blocked until they report.
+// unexpectedAckReplicas returns the nodes whose servers might send semi-sync acknowledgements to
+// this primary although they should not. These nodes are neither in the ack set nor joining it, and
+// have not reported in this epoch that semi-sync is off. Their agent may be dead while their server
+// keeps its last configuration. The primary's server counts an acknowledgement from any replica, so
+// replication to these nodes is blocked until they report.
 func unexpectedAckReplicas(in Input) []cluster.NodeName {
 	if in.Host.NoFirewall || !CommitsNeedAck(in.Record, in.Settings) {
 		return nil
@@ -300,8 +308,8 @@ func unexpectedAckReplicas(in Input) []cluster.NodeName {
 	for _, n := range in.Settings.DataNodes() {
 		f := in.Peers[n]
 		reportedNoAcks := f.Epoch == in.Record.Epoch && !f.Server.Replica.SemiSync
-		// Before a replication block is removed, the node is removed from the published list of
-		// blocked replicas.
+		// A node counts as blocked only if it is also in the published list of blocked replicas. It
+		// is removed from that list just before its block is removed.
 		cut := slices.Contains(in.Host.BlockedReplicas, n) && slices.Contains(in.LocalFact.CutReplicas, n)
 		if n != in.Self && !reportedNoAcks && !cut && !ShouldAcknowledge(in.Record, in.Settings, n) {
 			names = append(names, n)
@@ -310,9 +318,9 @@ func unexpectedAckReplicas(in Input) []cluster.NodeName {
 	return names
 }
 
-// planBlockingReplication blocks replication to the members that no longer acknowledge or are no
-// longer needed, so that they can be removed from the ack set. It lets nodes that have left the set
-// replicate again.
+// planBlockingReplication blocks replication to the ack set members that no longer acknowledge or
+// are no longer needed, so that they can be removed from the ack set. It unblocks the nodes that
+// have left the set.
 func planBlockingReplication(in Input, plan *Plan) {
 	r := in.Record
 	if in.Settings.Durability != cluster.Lossless || ServingEpoch(in) == 0 {
@@ -324,8 +332,8 @@ func planBlockingReplication(in Input, plan *Plan) {
 		leave = append(slices.Clone(leave), in.AckRemovable...)
 	}
 	for _, n := range leave {
-		// Block replication to the node again if another agent set the block or the step was
-		// interrupted, because the GTID position must be read after the block.
+		// Repeat the block if an earlier agent process set it, or if the step was interrupted. The
+		// step must read the primary's GTID position after the block.
 		if !slices.Contains(in.Host.BlockedReplicas, n) || !slices.Contains(in.LocalFact.CutReplicas, n) || in.LocalFact.CutPosition.IsZero() {
 			cut = append(cut, n)
 		}
@@ -367,8 +375,8 @@ func planBlockingReplication(in Input, plan *Plan) {
 
 		// Unblock a node once it reports, for this exact version of the cluster record, that it
 		// sends no semi-sync acknowledgements. Also unblock it while commits do not wait for
-		// acknowledgements, because it can then safely use semi-sync to recover its lost
-		// transactions.
+		// acknowledgements. The node can then safely use semi-sync to recover transactions that it
+		// wrote and lost.
 		f := in.Peers[n]
 		notAcking := !f.Server.Replica.SemiSync || !CommitsNeedAck(r, in.Settings)
 		if f.RecordRev == in.Rev && notAcking && f.Server.State == cluster.ServerUp {
@@ -381,9 +389,10 @@ func planBlockingReplication(in Input, plan *Plan) {
 	}
 }
 
-// areBlockedReplicasLeavingAckSet reports whether the members whose replication is blocked are about to be
-// removed from the ack set. decide.shrinkAckSet uses the same rule. They stay blocked until then,
-// because no election would look for transactions that they acknowledged after the block.
+// areBlockedReplicasLeavingAckSet reports whether the members whose replication is blocked are
+// about to be removed from the ack set. decide.shrinkAckSet uses the same rule. These members must
+// stay blocked until they are removed. If they acknowledged further transactions, no election would
+// look for those transactions on them.
 func areBlockedReplicasLeavingAckSet(in Input) bool {
 	cut := slices.DeleteFunc(slices.Clone(in.LocalFact.CutReplicas),
 		func(n cluster.NodeName) bool { return !slices.Contains(in.Host.BlockedReplicas, n) })

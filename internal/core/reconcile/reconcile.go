@@ -28,17 +28,18 @@ func Next(in Input) Plan {
 	return plan
 }
 
-// planWithoutClusterRecord plans for a cluster that has no cluster record yet. An existing firewall gate
-// stays closed for a server that is not read-only. Without a gate, an unmanaged server is left
-// unchanged until it is adopted.
+// planWithoutClusterRecord plans the steps while there is no cluster record yet. If the host
+// already has a firewall gate, the gate stays closed unless the server is read-only. If it has no
+// gate, the server is left unchanged until Baton adopts it.
 func planWithoutClusterRecord(in Input, plan *Plan) {
 	plan.WaitReason = "there is no cluster record yet"
 	switch in.Host.Gate {
 	case "", GateMissing:
 		return
 	case GateOpenLeased, GateClientsPaused:
-		// The firewall gate is open for the remainder of the previous agent's lease. The kernel
-		// closes it, unless a cluster record lets this agent renew the lease first.
+		// The firewall gate is open until the previous agent's lease expires. The kernel then
+		// closes the gate, unless a cluster record appears and lets this agent renew the lease
+		// first.
 		return
 	}
 	planReplicaGate(in, plan)
@@ -47,17 +48,17 @@ func planWithoutClusterRecord(in Input, plan *Plan) {
 // planReplicaGate opens or closes the firewall gate of a server that must not accept writes.
 func planReplicaGate(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
-	// Admit no readers while the VIPs are bound here, even without ARP replies. Writing clients may
-	// still arrive, and read_only does not apply to all accounts.
+	// Admit no readers while the VIPs are bound here, even if this host no longer answers ARP for
+	// them. Clients that write may still connect, and some accounts can write despite read_only.
 	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.LocalFact.HoldReason == "" && in.Host.BoundCount == 0
 	// Keep the firewall gate of a standby service closed. Otherwise the service would answer on a
 	// VIP that another program binds on this host.
 	readable = readable && !in.Settings.Service
 
 	// A step for an earlier cluster record may still make the server writable, or may have done so
-	// since the last status query. For example, a paused agent resumes with an expired lease and a
-	// stale server status. The kernel has closed the firewall gate, and it stays closed until no
-	// such step is running.
+	// since the last status query. For example, an agent process that was frozen resumes with an
+	// expired lease and a stale server status. The kernel has closed the firewall gate by then.
+	// Keep the gate closed until no such step is running.
 	settled := in.LocalFact.RecordRev == in.Rev
 	switch {
 	case readable && !settled:
@@ -84,9 +85,9 @@ func ServingEpoch(in Input) cluster.Epoch {
 // hasSource reports whether a server is configured as a replica.
 func hasSource(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
 
-// canStillReceiveFromSource reports whether this server may still receive transactions from its source. Once
-// its receiver has stopped or the path is blocked, it may accept writes although it is still
-// configured as a replica.
+// canStillReceiveFromSource reports whether this server may still receive transactions from its
+// replication source. It cannot once its receiver (I/O thread) has stopped or the firewall blocks
+// the source. The server may then accept writes although it is still configured as a replica.
 func canStillReceiveFromSource(in Input) bool {
 	rep := in.LocalFact.Server.Replica
 	return rep.Foreign != "" || rep.Source != "" && rep.Started && !slices.Contains(in.Host.Blocked, rep.Source)
@@ -108,7 +109,8 @@ func (in Input) factOf(n cluster.NodeName) cluster.Fact {
 	return in.Peers[n]
 }
 
-// ShouldAcknowledge reports whether the node is in the ack set or is joining it.
+// ShouldAcknowledge reports whether the node should be a semi-sync replica, because it is in the
+// ack set or is joining it.
 func ShouldAcknowledge(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
 	return s.Durability == cluster.Lossless && (r.Joining == node || slices.Contains(r.CurrentAckQuorum().Members, node))
 }

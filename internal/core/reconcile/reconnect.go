@@ -6,8 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxReconnectLag is the maximum number of unapplied transactions for a repair of a connected
-// replica's channel. The replica receives nothing until it has applied them.
+// maxReconnectLag is the largest backlog, in transactions, at which a connected replica may
+// reconnect to update its channel settings. The replica receives nothing until it has applied the
+// backlog.
 const maxReconnectLag = 1000
 
 // ChannelNeedsReconnect reports whether a node's replication channel has outdated TLS options or
@@ -21,9 +22,10 @@ func ChannelNeedsReconnect(r cluster.Record, f cluster.Fact) bool {
 	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountMissingFrom(s.Executed) <= maxReconnectLag
 }
 
-// MustWaitForPeerToReconnect reports whether this node must wait for peer before it interrupts its own
-// replication channel: the peer is about to connect, or it is the peer's turn. A delayed replica
-// never acknowledges, so no replica waits for it.
+// MustWaitForPeerToReconnect reports whether this node must wait for peer before it interrupts its
+// own replication channel. It must wait if the peer is about to connect, or if it is the peer's
+// turn to reconnect. No replica waits for a delayed replica, because a delayed replica never
+// acknowledges.
 func MustWaitForPeerToReconnect(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
 	rep := peer.Server.Replica
 	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary || rep.Delay > 0 {
@@ -37,8 +39,8 @@ func MustWaitForPeerToReconnect(r cluster.Record, self cluster.NodeName, peer cl
 
 // isReconnectDue reports whether this replica should reconnect with updated connection settings
 // now. A disconnected channel has nothing to interrupt, so it does not wait for its turn. A delayed
-// replica would lose its relay log, so it waits while the primary has purged some of those
-// transactions.
+// replica loses its relay log when it reconnects. So it waits as long as that log has unapplied
+// transactions that the primary has purged.
 func isReconnectDue(in Input) bool {
 	if srv := in.LocalFact.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
 		return false
@@ -46,10 +48,15 @@ func isReconnectDue(in Input) bool {
 	return ChannelNeedsReconnect(in.Record, in.LocalFact) && (in.ReconnectTurn || !in.LocalFact.Server.Replica.Receiver)
 }
 
-// preventTLSDowngrade reports whether an encrypted channel must not be pointed at source, and adds
-// the wait or the stop to the plan. MariaDB would connect in plain text to a source without TLS,
-// unless the channel verifies the certificate. An adopted channel that works with another host name
-// is left unchanged if it would fail with the node's address.
+// preventTLSDowngrade reports whether this server's encrypted replication channel must not connect
+// to source. If so, it adds a wait reason to the plan, and a step that stops replication if needed.
+// There are two cases.
+//
+// The source offers no TLS. MariaDB would then connect in plain text, unless the channel verifies
+// the certificate.
+//
+// The channel existed before Baton and works with another host name, but certificate verification
+// would fail with the node's address. That channel is left unchanged.
 func preventTLSDowngrade(in Input, source cluster.NodeName, plan *Plan) bool {
 	srv, sourceConn := in.LocalFact.Server, in.Peers[source].Server.Connection
 	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (sourceConn.UnfitReason != "" || sourceConn.Support == cluster.TLSUnknown) {

@@ -9,11 +9,13 @@ import (
 // planRejoin plans the rejoin that the cluster record names for this node. It returns false if
 // there is no such rejoin or it cannot run now. The host then acts like any other replica.
 //
-// The server's data is changed only once no election relies on it. A member of the ack set stops
-// receiving, and waits until the primary removes it like any member that does not acknowledge.
-// Until then it takes part in elections. A node with errant transactions takes part in no election:
-// the rewind makes it eligible, and keeps its relay log. With durability.alone: wait, the node may
-// be the only one that can acknowledge, so it is never removed.
+// The server's data is changed only once no election relies on that data. So a member of the ack
+// set first stops receiving. The primary then removes it from the set, like any member that does
+// not acknowledge. Until then, the node takes part in elections.
+//
+// A rewind does not wait for that removal in two cases. A node with errant transactions takes part
+// in no election; the rewind makes it eligible, and keeps its relay log. With durability.alone:
+// wait, the node may be the only one that can acknowledge, so it is never removed.
 func planRejoin(in Input, plan *Plan) bool {
 	j := in.Record.RejoinOf(in.Self)
 	if j == nil || j.IsDoneOnHost(in.LocalFact) {
@@ -50,7 +52,7 @@ func planRejoin(in Input, plan *Plan) bool {
 		plan.WaitReason = j.String()
 		plan.addStep(LaneServer, Step{StepKind: StepReclone, Node: j.Donor, RequestID: j.ID})
 	case j.Method == cluster.RejoinRewind:
-		if !up && srv.State != cluster.ServerHung { // the server appears hung while it removes its binary logs
+		if !up && srv.State != cluster.ServerHung { // continue with a hung server: it appears hung while it removes its binary logs
 			plan.WaitReason = fmt.Sprintf("%s: its server is %s", j, srv.State)
 			planServerStart(in, plan)
 			break
@@ -65,9 +67,10 @@ func planRejoin(in Input, plan *Plan) bool {
 	return true
 }
 
-// mustKeepReceiverRunning reports whether this server must keep receiving despite a problem with its
-// data. Commits may wait for it, and it cannot be removed from the ack set while the store is
-// unavailable.
+// mustKeepReceiverRunning reports whether this server must keep receiving transactions despite a
+// problem with its data. That is the case while the store is unavailable and an election would rely
+// on this server. Commits may wait for the server, and it cannot be removed from the ack set
+// without the store.
 func mustKeepReceiverRunning(in Input) bool {
 	return in.StoreUnavailable && in.Record.ElectionNeedsDataOf(in.Self)
 }

@@ -12,17 +12,20 @@ import (
 // applied.
 type RelayLogAction string
 
-// The relay log actions. With the zero value, the step fails while any transaction is unapplied.
+// The values of RelayLogAction. With the zero value, StepReplicate fails if any received
+// transaction is not applied yet.
 const (
-	// KeepRelayLog repoints only the receiver. If the server refuses that, the backlog is applied
-	// first.
+	// KeepRelayLog changes the source of the receiver (I/O thread) only, and keeps the relay log.
+	// If the server refuses that change, the backlog is applied first.
 	KeepRelayLog RelayLogAction = "keep"
-	// DiscardRelayLog also allows the replica to drop its backlog and fetch it from the new source.
+	// DiscardRelayLog is like KeepRelayLog, but the replica may also drop its unapplied
+	// transactions and fetch them again from the new source.
 	DiscardRelayLog RelayLogAction = "discard"
 )
 
-// relayLogAction decides how a lagging replica can replicate from the primary, and so acknowledge,
-// before it has applied its backlog. The zero value means that it must apply the backlog first.
+// relayLogAction decides what a lagging replica does with its relay log, so that it can replicate
+// from the primary and acknowledge commits before it has applied its backlog. The zero value means
+// that the replica must apply the backlog first.
 func relayLogAction(in Input) RelayLogAction {
 	r, srv := in.Record, in.LocalFact.Server
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server
@@ -41,8 +44,8 @@ func relayLogAction(in Input) RelayLogAction {
 }
 
 // canDiscardRelayLog reports whether this replica may drop unapplied transactions that the primary
-// has applied. It may if the primary can send them again, and no election relies on this replica's
-// copy (docs/dev/safety.md, rule 21).
+// has applied. It may do so if the primary can send them again, and no election relies on this
+// replica's copy of them (docs/dev/safety.md, rule 21).
 func canDiscardRelayLog(in Input) bool {
 	r, srv := in.Record, in.LocalFact.Server
 	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isTransactionPastHalfway(srv.Replica.Backlog.Current) {
@@ -57,10 +60,11 @@ func canDiscardRelayLog(in Input) bool {
 	})
 }
 
-// canElectionDetectDataLoss reports whether the next election would notice that the primary has lost its
-// copy of the discarded transactions in a crash (decide.mayHaveLostDiscardedRelayLog). The cluster record
-// keeps an epoch's ack set only if its primary took the lease, and agents of earlier versions do
-// not make that check.
+// canElectionDetectDataLoss reports whether the next election would notice if this replica discards
+// its relay log and the primary then loses the same transactions in a crash (see
+// decide.mayHaveLostDiscardedRelayLog). That needs two things. The primary must have taken the
+// lease, because only then does the cluster record keep its epoch's ack set. And no agent may run
+// an earlier version of Baton, which does not make that check.
 func canElectionDetectDataLoss(in Input) bool {
 	hasOldAgent := slices.ContainsFunc(in.Settings.Nodes, func(n cluster.Node) bool {
 		return n.Name != in.Self && !in.Peers[n.Name].RunsCatchUp
@@ -69,14 +73,15 @@ func canElectionDetectDataLoss(in Input) bool {
 }
 
 // isTransactionPastHalfway reports whether the applier has applied at least half of the rows of a
-// long transaction, so that a commit is likely to be faster than a rollback. It is also true for a
-// transaction of unknown size.
+// long transaction. Finishing the transaction is then likely to be faster than rolling it back. The
+// result is also true for a transaction of unknown size.
 func isTransactionPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// runningRelayLogRefetchStep returns the running StepReplicate that discards the relay log in the current
-// epoch, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
+// runningRelayLogRefetchStep returns the running StepReplicate that discards the relay log in the
+// current epoch, if there is one. The caller keeps that step in the plan, so that its intermediate
+// states, such as a stopped applier, do not get it canceled.
 func runningRelayLogRefetchStep(in Input, acknowledge bool) (Step, bool) {
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
@@ -87,18 +92,21 @@ func runningRelayLogRefetchStep(in Input, acknowledge bool) (Step, bool) {
 	return in.RunningSteps[i], true
 }
 
-// shortBacklog is the apply time below which applying a backlog is faster than bypassing it.
+// shortBacklog is a limit on a backlog's estimated apply time. Below the limit, applying the
+// backlog is faster than discarding the relay log or fetching from it.
 const shortBacklog = 50 * time.Millisecond
 
-// isApplierSlow reports whether a server needs longer than shortBacklog to apply target, or has
-// already taken longer.
+// isApplierSlow reports whether a server needs longer than shortBacklog to apply the transactions
+// in target. The result is also true if the apply time is unknown, or if the current phase has
+// already lasted more than twice shortBacklog.
 func isApplierSlow(in Input, s cluster.ServerFact, target gtid.Set) bool {
 	needs, known := s.EstimateApplyTime(target)
 	return !known || needs > shortBacklog || in.Now.Sub(in.PhaseStartedAt) > 2*shortBacklog
 }
 
 // relayLogFetchStep returns the step with which a candidate fetches missing transactions from the
-// relay log of a lagging source. The step is tried once per epoch and is not canceled.
+// relay log of another replica that has not applied them yet. The step is tried once per epoch and
+// is not canceled.
 func relayLogFetchStep(in Input) (Step, bool) {
 	r, srv := in.Record, in.LocalFact.Server
 	step := Step{StepKind: StepFetchRelayLog, Epoch: r.Epoch, Node: r.Source}

@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// planAckResend makes the replica resend a lost acknowledgement. A replica may receive a
-// transaction and lose the connection before its acknowledgement arrives. After it reconnects by
-// GTID, the primary does not send that transaction again, and would wait for the acknowledgement
-// forever.
+// planAckResend makes the replica resend a lost semi-sync acknowledgement. A replica may receive a
+// transaction and lose the connection before its acknowledgement reaches the primary. After the
+// replica reconnects by GTID, the primary does not send that transaction again, and would wait for
+// the acknowledgement forever.
 func planAckResend(in Input, plan *Plan) {
 	if s, running := runningReconnectStep(in, true); running {
 		plan.addStep(LaneServer, s) // keep the running step; another report of stuck commits would restart it
@@ -24,9 +24,9 @@ func planAckResend(in Input, plan *Plan) {
 	}
 	turns := countReplicasResendingEarlier(in)
 	if !in.LocalFact.Server.Executed.Contains(p.Server.Executed) {
-		// A replica with a backlog resends last, because it would stop receiving until it has
-		// applied the backlog. Also, after a large transaction, the acknowledgement has usually
-		// arrived since the primary reported stuck commits.
+		// A replica with a backlog resends last, for two reasons. It would stop receiving until it
+		// has applied the backlog. And after a large transaction, the acknowledgement has usually
+		// arrived by now, although the primary reported stuck commits.
 		turns += len(in.Record.CurrentAckQuorum().Members)
 	}
 	if at := in.CommitsStuckSince.Add(time.Duration(turns) * ackResendTurn); in.Now < at {
@@ -36,13 +36,15 @@ func planAckResend(in Input, plan *Plan) {
 	plan.addStep(LaneServer, Step{StepKind: StepResendAck, Epoch: readCount})
 }
 
-// ackResendTurn is the time that one replica gets to resend its acknowledgement before the next one
-// tries too. Commits wait while replicas reconnect, so they must not all reconnect at once.
+// ackResendTurn is how long one replica may try to resend its acknowledgement before the next
+// replica tries too. Resending needs a reconnect, and commits wait while replicas reconnect. So the
+// replicas must not all resend at once.
 const ackResendTurn = time.Second
 
-// countReplicasResendingEarlier returns the number of other replicas that try to resend first. The first k
-// replicas try together, where k is the number of required acknowledgements. A replica that has not
-// received everything yet acknowledges it with the remaining transactions.
+// countReplicasResendingEarlier returns how many turns this replica waits before it resends its
+// acknowledgement. Replicas take turns in name order. The first k replicas try together, where k is
+// the number of required acknowledgements. A replica that has not received everything yet needs no
+// resend: it acknowledges when the remaining transactions arrive.
 func countReplicasResendingEarlier(in Input) int {
 	first := 1 - max(in.Record.CurrentAckQuorum().K, 1)
 	for _, m := range in.Record.CurrentAckQuorum().Members {
@@ -54,10 +56,10 @@ func countReplicasResendingEarlier(in Input) int {
 	return max(first, 0)
 }
 
-// runningReconnectStep returns the running step that reconnects the receiver to the same source.
-// Replication appears stopped during that step, so planning another StepReplicate would interrupt
-// it again and again. In maintenance the step is never canceled, because the stopped replication
-// would then be attributed to the operator.
+// runningReconnectStep returns the running step that reconnects the replica to the same source, if
+// there is one. Replication appears stopped during that step, so planning a new StepReplicate would
+// interrupt the step again and again. In maintenance the step is never canceled, because Baton
+// would then assume that the operator has stopped replication.
 func runningReconnectStep(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.MaintenanceOf(in.Self) != nil
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {

@@ -49,9 +49,9 @@ func planNonPrimary(in Input, plan *Plan) {
 	}
 }
 
-// planSpeculativeVIPProbe checks whether another host responds for the VIPs, once the primary has
-// gone half of its lease without a renewal. If the lease expires, the result is ready for the next
-// primary. The probe has no side effects.
+// planSpeculativeVIPProbe checks whether another host responds for the VIPs, once half of the
+// primary's lease has passed without a renewal. If the lease then expires, the next primary already
+// has the probe's result. The probe has no side effects.
 func planSpeculativeVIPProbe(in Input, plan *Plan) {
 	next := in.Record.Epoch + 1
 	if in.Record.Phase != cluster.PhaseSteady || in.VoteGrantedUntil == 0 || in.Host.BoundCount == in.Host.AddressCount ||
@@ -65,9 +65,10 @@ func planSpeculativeVIPProbe(in Input, plan *Plan) {
 	plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: next})
 }
 
-// planUnblockAllReplicas removes the replication blocks that this host set as primary. They are no
-// longer needed, because no client learns of this server's commits any more. If they stayed, other
-// nodes could neither check this server nor replicate from it when it becomes primary again.
+// planUnblockAllReplicas removes the firewall rules with which this host blocked replicas while it
+// was the primary. The rules are no longer needed, because this server confirms no more commits to
+// clients. If the rules stayed, other nodes could neither check this server nor replicate from it
+// when it becomes primary again.
 func planUnblockAllReplicas(in Input, plan *Plan) {
 	if len(in.Host.BlockedReplicas) > 0 {
 		plan.addStep(LaneGate, Step{StepKind: StepUnblockReplication, Nodes: in.Host.BlockedReplicas})
@@ -84,8 +85,9 @@ func lastEndedEpoch(in Input) cluster.Epoch {
 	return in.Record.Epoch
 }
 
-// requiredFenceEpoch returns the epoch that this host must report as fenced, because it was the
-// primary and other nodes wait for it. It returns 0 if no report is required.
+// requiredFenceEpoch returns the epoch for which this host must report that it is fenced. A report
+// is required if this host was the primary and the other nodes are waiting for its fencing. The
+// result is 0 if no report is required.
 func requiredFenceEpoch(in Input) cluster.Epoch {
 	r := in.Record
 	waited := r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting
@@ -109,16 +111,18 @@ func mayAcceptWrites(in Input) bool {
 		in.Host.BoundCount > 0 && !in.Host.ARPSilenced
 }
 
-// isDemotedBySwitchover reports whether this host is the old primary of a switchover. It has
-// drained and is read-only, so it may keep its client connections until the new primary serves.
+// isDemotedBySwitchover reports whether this host is the old primary of a switchover. Its server
+// has finished its open transactions and is read-only, so it may keep its client connections until
+// the new primary serves.
 func isDemotedBySwitchover(in Input) bool {
 	r, srv := in.Record, in.LocalFact.Server
 	return r.Planned && r.Previous == in.Self && srv.State == cluster.ServerUp && srv.ReadOnly &&
 		(r.Phase == cluster.PhasePromoting || r.Phase == cluster.PhaseSteady)
 }
 
-// keepClientsBlocked reports whether the old primary of a switchover still blocks its clients. It
-// does so until the new primary serves and the VIPs have moved. Otherwise accounts that bypass
+// keepClientsBlocked reports whether the old primary of a switchover must still block its clients,
+// and if so sets the plan's wake-up time. Clients stay blocked until the new primary serves and the
+// VIPs have moved, but for at most one grace period. Without the block, accounts that bypass
 // read_only would write here, and new clients would find no writable server.
 func keepClientsBlocked(in Input, plan *Plan) bool {
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
@@ -130,10 +134,13 @@ func keepClientsBlocked(in Input, plan *Plan) bool {
 	return true
 }
 
-// planVIPRelease moves the VIPs away make-before-break. The host stops responding to ARP, waits
-// until the new primary has announced the VIPs, and then resets the clients and removes the VIPs. A
-// VIP without ARP responses and with a closed firewall gate is better than no VIP: a connecting
-// client is refused immediately, instead of losing a second to SYN retransmission.
+// planVIPRelease releases the VIPs, but only after the new primary has them. The host first stops
+// responding to ARP. It waits until the new primary has announced the VIPs, and then resets the
+// client connections and removes the VIPs.
+//
+// Keeping a VIP, without ARP responses and with a closed firewall gate, is better than removing it
+// early. A connecting client is then refused immediately, instead of losing a second to SYN
+// retransmission.
 func planVIPRelease(in Input, plan *Plan) {
 	if in.Host.BoundCount == 0 {
 		if in.Host.ARPSilenced {
@@ -167,8 +174,9 @@ func addressCountOf(in Input, name cluster.NodeName) int {
 	return in.Host.AddressCount
 }
 
-// planElectionPromise makes the node stop receiving and report its GTID position for an election.
-// It does so once per epoch, and again after a restart of the server.
+// planElectionPromise makes the node vote in an election: it stops receiving transactions and
+// reports its GTID position. The node votes once per epoch, and again after a restart of its
+// server.
 func planElectionPromise(in Input, plan *Plan) {
 	planEarlyVIPProbe(in, plan)
 	srv := in.LocalFact.Server
@@ -186,9 +194,10 @@ func planElectionPromise(in Input, plan *Plan) {
 	}
 }
 
-// mayElectDivergedServer reports whether this diverged server may be elected as it is. That
-// requires a forced election, and errant transactions that cannot be undone. Nodes that have not
-// diverged, or that can be rewound, are preferred (see decide.rewindForForcedElection).
+// mayElectDivergedServer reports whether this server may be elected with its errant transactions.
+// That requires a forced election, and errant transactions that cannot be undone. The election
+// prefers nodes without errant transactions, and nodes that can undo theirs (see
+// decide.rewindForForcedElection).
 func mayElectDivergedServer(in Input) bool {
 	own, j := in.LocalFact, in.Record.RejoinOf(in.Self)
 	if hold := in.Record.GTIDHistoryMismatchReason(in.Self, own.Server); hold != "" {
@@ -199,8 +208,8 @@ func mayElectDivergedServer(in Input) bool {
 		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
 
-// planEarlyVIPProbe probes for an owner of the VIPs before the new primary is chosen, because the
-// probe takes longer than the promotion.
+// planEarlyVIPProbe checks whether another host has the VIPs. It starts before the new primary is
+// chosen, because the probe takes longer than the promotion.
 func planEarlyVIPProbe(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && in.Host.CompletedSteps[StepProbeAddresses] != in.Record.Epoch {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
@@ -271,9 +280,9 @@ func planReplication(in Input, plan *Plan) {
 		}
 
 		if srv.Replica.SemiSync && !lost.IsZero() && !srv.Replica.Receiver && !acknowledge && isAckForbidden(in) {
-			// The primary blocked replication before this node had recovered its own lost
-			// transactions. It removes the block once the node reports that it does not
-			// acknowledge, and then adds the node to the ack set.
+			// The primary blocked replication before this node had recovered the transactions that
+			// it wrote and lost. So stop replication. Once this node reports that it does not
+			// acknowledge, the primary removes the block, and then adds the node to the ack set.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		} else if srv.Replica.SemiSync == acknowledge && (acknowledge || lost.IsZero()) && isReconnectDue(in) {
 			plan.addStep(LaneServer, Step{StepKind: StepReconnect, Epoch: r.Epoch, Node: source, On: acknowledge})
@@ -303,7 +312,8 @@ func planReplication(in Input, plan *Plan) {
 			// replica, and so always be ahead of the primary's known position.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		} else if r.Phase == cluster.PhaseSteady && hasStoppedWithBacklog(srv) {
-			// These transactions may be errant. Only those in the binary log can be reported and rewound.
+			// Apply the received transactions, which may be errant. Only transactions in the binary
+			// log can be reported and undone.
 			plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 		}
 	case !acknowledge && r.Required.Union(p.Transactions()).HasUnknownOriginBeyond(p.Executed):
@@ -311,7 +321,8 @@ func planReplication(in Input, plan *Plan) {
 		// lost. This server would skip those without semi-sync, so wait.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)
 	case source != r.Primary && !in.Peers[source].Server.Executed.Contains(srv.Executed.Union(srv.Replica.Received)):
-		// A source refuses a replica that is ahead of it.
+		// Wait for the cascade source to catch up, because a source refuses a replica that is ahead
+		// of it.
 		plan.WaitReason = fmt.Sprintf("%s has not applied all transactions of this server yet", source)
 		if srv.Replica.Started {
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
@@ -324,8 +335,9 @@ func planReplication(in Input, plan *Plan) {
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
 			return
 		}
-		// Changing the source discards the relay log. A server that applies more slowly than its
-		// source sends would never finish, so it stops receiving first.
+		// Changing the source discards the relay log, so apply it first. Stop receiving before
+		// that: a server that applies more slowly than its source sends would otherwise never
+		// finish.
 		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiverRunning(in) {
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 			return
@@ -351,8 +363,9 @@ func hasStoppedWithBacklog(srv cluster.ServerFact) bool {
 }
 
 // isStoppedForMaintenance reports whether the operator has stopped replication on this node during
-// maintenance. That excludes replication that this agent stopped for an election, which leaves the
-// path blocked, and a change to another primary.
+// maintenance. The result is false if this agent stopped replication for an election, which leaves
+// a firewall block on the source. It is also false if the primary has changed, so that the replica
+// needs a new source.
 func isStoppedForMaintenance(in Input) bool {
 	srv, p := in.LocalFact.Server, in.LocalFact.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoFirewall && p != nil && p.Epoch == in.Record.Epoch
@@ -360,8 +373,9 @@ func isStoppedForMaintenance(in Input) bool {
 		(in.Settings.IsValidSource(in.Self, srv.Replica.Source, in.Record.Primary) || srv.Replica.Source == "")
 }
 
-// isAckForbidden reports whether a node outside the ack set must not acknowledge, because the
-// primary would count it. That is harmless only while commits do not wait for acknowledgements.
+// isAckForbidden reports whether a node outside the ack set must keep semi-sync off, because the
+// primary would count its acknowledgements. Those acknowledgements are harmless only while commits
+// do not wait for any.
 func isAckForbidden(in Input) bool {
 	return CommitsNeedAck(in.Record, in.Settings)
 }

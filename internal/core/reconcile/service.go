@@ -7,8 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// This file plans what differs for a service. A service has no read-only mode, so only the firewall
-// gate and the VIPs decide whether a node answers.
+// This file plans the steps that differ for a service cluster (one that protects a service instead
+// of a database). A service has no read-only mode, so only the firewall gate and the VIPs decide
+// whether a node answers clients.
 
 // planActiveNode plans the steps of the active node of a service: it takes the lease, opens the
 // firewall gate and binds the VIPs.
@@ -26,15 +27,15 @@ func planActiveNode(in Input, plan *Plan) {
 	}
 }
 
-// keepsVIPsWhileServiceStopped reports whether the active node keeps the VIPs although its service has
-// stopped. During a pause no other node would take over, and the service can answer again as soon
-// as it listens.
+// keepsVIPsWhileServiceStopped reports whether the active node keeps the VIPs although its service
+// has stopped. It does so while the cluster is paused. No other node would take over then, and the
+// service can answer again as soon as it listens.
 func keepsVIPsWhileServiceStopped(in Input) bool {
 	return in.Settings.Service && in.Record.Paused != nil && in.Record.Phase == cluster.PhaseSteady
 }
 
-// planActiveNodeHandoff pauses the clients of the active node in a switchover, once the candidate has
-// promised that it is ready.
+// planActiveNodeHandoff pauses the clients of the active node in a switchover, once the candidate
+// has reported that it is ready.
 func planActiveNodeHandoff(in Input, plan *Plan) {
 	r := in.Record
 	final, ready := in.LocalFact.FinalPosition, in.Peers[r.Candidate].Promise
@@ -48,8 +49,9 @@ func planActiveNodeHandoff(in Input, plan *Plan) {
 	}
 }
 
-// planStandbyHandoff prepares the candidate of a switchover while clients are still served. It
-// probes the VIPs, which is the slowest step, and then promises that it is ready.
+// planStandbyHandoff prepares the candidate of a service's switchover while the active node still
+// serves clients. The candidate probes the VIPs, which is the slowest step, and then reports that
+// it is ready.
 func planStandbyHandoff(in Input, plan *Plan) {
 	r := in.Record
 	if in.Self != r.Candidate {
@@ -78,8 +80,8 @@ func whyNotHealthyStandby(f cluster.Fact) string {
 	return ""
 }
 
-// DescriptionFor describes the step for the operator, using the cluster's settings. Some steps have
-// a different description in a service cluster, where they do less.
+// DescriptionFor describes the step for the operator of a cluster with the given settings. In a
+// service cluster, some steps do less and so have a different description.
 func (s Step) DescriptionFor(settings cluster.Settings) string {
 	forService := map[StepKind]string{
 		StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",

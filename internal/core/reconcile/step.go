@@ -1,10 +1,12 @@
 // Package reconcile plans the steps that this host must take to match the cluster record.
 //
 // Next compares the record with the host's state and returns the steps that are due, as data. The
-// caller executes them and calls Next again. Planning is level-triggered: an agent that starts
-// during a failover or switchover gets the steps that are still missing. Next must never return a
-// step that opens this host to writes unless the lease of the record's epoch is held at that
-// instant.
+// caller executes them and calls Next again. Planning depends only on the current state, not on
+// events (it is level-triggered). So an agent that starts during a failover or switchover gets the
+// steps that are still missing.
+//
+// Next may return a step that opens this host to writes only if the host holds the lease for the
+// record's epoch at that instant.
 package reconcile
 
 import (
@@ -18,7 +20,8 @@ import (
 // StepKind identifies the action of a step.
 type StepKind string
 
-// The steps on the firewall gate and the related firewall rules.
+// The steps that change the firewall gate (Baton's rules for client connections) and the related
+// firewall rules.
 const (
 	StepGateClose          StepKind = "gate-close"
 	StepGateReadOnly       StepKind = "gate-read-only" // admit readers: the server is verified to be read-only
@@ -28,7 +31,7 @@ const (
 	StepUnblockReplication StepKind = "uncut-replica"
 )
 
-// The steps on the cluster's VIPs.
+// The steps that change or check the cluster's VIPs.
 const (
 	StepProbeAddresses   StepKind = "probe-addresses" // check whether another host responds for the VIPs
 	StepBindAddresses    StepKind = "address"         // bind and announce the VIPs
@@ -37,7 +40,7 @@ const (
 	StepVerifyEndpoints  StepKind = "verify"          // verify from outside that the endpoints point here
 )
 
-// The steps on the database server.
+// The steps that act on the database server.
 const (
 	StepStartServer      StepKind = "start-server"
 	StepElectionPromise  StepKind = "promise"      // vote in an election: block the source, stop receiving, read the GTID position
@@ -78,7 +81,7 @@ const (
 	LaneGate    Lane = "gate"
 	LaneAddress Lane = "address"
 	LaneServer  Lane = "server"
-	LaneMarker  Lane = "marker" // the epoch marker has its own queue, because it waits for an acknowledgement
+	LaneMarker  Lane = "marker" // the epoch marker transaction has its own queue, because it waits for an acknowledgement
 	LaneVerify  Lane = "verify"
 	LaneCatchUp Lane = "catch-up"
 )
@@ -90,19 +93,19 @@ type Step struct {
 	Epoch      cluster.Epoch
 	Node       cluster.NodeName   // the other node that the step concerns, such as the replication source
 	Nodes      []cluster.NodeName // the nodes whose replication is blocked or unblocked
-	Position   gtid.Set           // StepApply: the transactions to apply
+	Position   gtid.Set           // the transactions that StepApply must apply
 	On         bool               // semi-sync steps: enable; StepReplicate: acknowledge; StepSetWritable: skip sequence numbers first; StepApply: ignore sequence order; StepCatchUp, StepDrain: slow the writers
-	ExtraAcks  int                // StepSemiSyncSource: acknowledgements to wait for beyond durability.acks
-	RelayLog   RelayLogAction     // StepReplicate: what to do with unapplied transactions
+	ExtraAcks  int                // how many acknowledgements StepSemiSyncSource requires in addition to durability.acks
+	RelayLog   RelayLogAction     // what StepReplicate does with received but unapplied transactions
 	Urgent     bool               // the step cancels any running step in the server's step queue
-	RequestID  string             // StepRewind, StepReclone, StepCatchUp: the ID of the request
+	RequestID  string             // the ID of the request, for StepRewind, StepReclone and StepCatchUp
 	SkipReason string             // why a backfill is impossible; empty if it should be tried
 }
 
 // Key identifies a step. A running step continues as long as a planned step has the same key.
 func (s Step) Key() string {
 	if s.StepKind == StepPromote {
-		s.Node = "" // omit the node from the key, so that blocking it does not restart the step
+		s.Node = "" // omit the node, so that the step is not restarted once traffic to that node is blocked
 	}
 	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.StepKind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.RequestID, s.ExtraAcks, s.RelayLog)
 }
@@ -147,28 +150,30 @@ const (
 // Host is the state of the agent's own host, apart from its server.
 type Host struct {
 	Gate GateMode
-	// InheritedGate is true if the firewall gate is open for a previous agent's lease, so no
-	// renewal extends its timeout.
+	// InheritedGate is true if the firewall gate was opened for the lease of a previous agent
+	// process. This agent's renewals do not extend the timeout of that gate.
 	InheritedGate   bool
-	BlockedReplicas []cluster.NodeName // the nodes whose replication from this host is blocked
-	Blocked         []cluster.NodeName // the nodes whose database servers the firewall stops this host from reaching
+	BlockedReplicas []cluster.NodeName // the nodes that the firewall stops from replicating from this host
+	Blocked         []cluster.NodeName // the nodes whose database servers this host cannot reach because of its own firewall
 	AddressCount    int                // the number of VIPs that this host binds as the primary
-	// AddressCountBySite has AddressCount for the hosts of each site, if the sites have different VIPs.
+	// AddressCountBySite maps each site to the number of VIPs that a primary at that site binds. It
+	// is set only if the sites have different VIPs.
 	AddressCountBySite map[string]int
 	BoundCount         int // the number of VIPs bound on this host
 	ARPSilenced        bool
 	CanStartServer     bool // the configuration has a command to start the server
 	NoFirewall         bool // this host has no firewall, so it cannot block replication to any node
-	// UnfinishedReclone is set, with a description, if a replacement of the server's data has not
-	// finished.
+	// UnfinishedReclone describes a reclone (a replacement of the server's data) that has started
+	// but not finished. Otherwise it is empty.
 	UnfinishedReclone string
-	// UnfinishedRewind is set, with a description, if a rewind has started but not finished.
+	// UnfinishedRewind describes a rewind (an undo of errant transactions) that has started but not
+	// finished. Otherwise it is empty.
 	UnfinishedRewind string
 	// DiskUnfit explains why no server may be started on the data disk. It is empty if the disk is
 	// usable.
 	DiskUnfit string
-	// StoppedBy is set, with the evidence, if an operator stopped the server deliberately. Only the
-	// operator may start it again.
+	// StoppedBy is empty unless an operator stopped the server deliberately. It then describes the
+	// evidence for that, and only the operator may start the server again.
 	StoppedBy string
 	// CompletedSteps maps each one-time step to the epoch for which it last succeeded.
 	CompletedSteps map[StepKind]cluster.Epoch
@@ -184,32 +189,33 @@ type Input struct {
 	LocalFact      cluster.Fact    // this node's state as it would be published now
 	Host           Host
 	Lease          lease.Lease
-	// VoteGrantedUntil is the end of this node's lease grant to another node. That node may serve
-	// until then, so this node must keep receiving its writes.
+	// VoteGrantedUntil is the time until which this node has granted the lease to another node.
+	// That node may serve until then, so this node must keep receiving its writes.
 	VoteGrantedUntil cluster.Instant
 	Peers            map[cluster.NodeName]cluster.Fact
 	// AckTimedOut are the members of the ack set that have not acknowledged for longer than the
 	// timeout.
 	AckTimedOut []cluster.NodeName
-	// UnmanagedReplicas is the primary's state of semi-synchronous replicas outside the cluster.
+	// UnmanagedReplicas is what the primary knows about semi-sync replicas outside the cluster.
 	UnmanagedReplicas UnmanagedReplicaTracker
-	// PublishedBlocks lists the nodes whose replication this node will block, as it has already
-	// announced in the store.
+	// PublishedBlocks lists the nodes for which this node has announced, in the store, that it will
+	// block their replication.
 	PublishedBlocks []cluster.NodeName
 	// AckRemovable lists the members of the ack set that are no longer needed, because enough
 	// members at other sites acknowledge commits.
 	AckRemovable []cluster.NodeName
 	// HandoffPosition is this primary's GTID position at the start of a switchover.
-	// HandoffPositionPending is true until the server has been read after that start.
+	// HandoffPositionPending is true until a status query after that start has provided the
+	// position.
 	HandoffPosition        gtid.Set
 	HandoffPositionPending bool
 	// CatchUp is the latest switchover that waited for its candidate to catch up. CatchingUp is
 	// true while it still waits.
 	CatchUp    cluster.CatchUp
 	CatchingUp bool
-	// CommitsStuckSince is when the primary began to report stuck commits that this replica has
-	// already received, which suggests a lost semi-sync acknowledgement. It is 0 if there are no
-	// such commits.
+	// CommitsStuckSince is when the primary began to report stuck commits although this replica has
+	// already received their transactions. That suggests a lost semi-sync acknowledgement. It is 0
+	// if there are no such commits.
 	CommitsStuckSince cluster.Instant
 	// CascadeSource is the replica from which this node should replicate instead of the primary, or
 	// empty.
@@ -219,8 +225,8 @@ type Input struct {
 	ReconnectTurn bool
 	// RunningSteps are the steps in progress.
 	RunningSteps []Step
-	// AwaitsOtherSite is true if the restart rule forbids taking the lease (see
-	// decide.World.AwaitsOtherSite).
+	// AwaitsOtherSite is true if this node must not take the lease, because the cluster may have
+	// been recovered at another site (see decide.World.AwaitsOtherSite).
 	AwaitsOtherSite bool
 	// ShuttingDown is true while the agent is stopping. It then gives up the primary role and takes
 	// part in no election.
@@ -233,7 +239,8 @@ type Input struct {
 
 // Plan lists what the host must do now.
 type Plan struct {
-	// Lease is the epoch whose lease to take and renew, or 0 for no lease.
+	// Lease is the epoch for which this host should take and renew the lease, or 0 if it should
+	// hold no lease.
 	Lease cluster.Epoch
 	Steps []Step
 	// PendingCuts lists the nodes whose replication the firewall gate will block. This node

@@ -9,26 +9,28 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// extraAcksSuspension is how long a primary stops waiting for an unmanaged replica that has stalled
-// commits.
+// extraAcksSuspension is how long commits do not wait for the acknowledgements of unmanaged
+// replicas (replicas outside the cluster) after such a replica has stalled commits.
 const extraAcksSuspension = time.Minute
 
 // UnmanagedReplicaTracker tracks, on the primary, the semi-synchronous replicas that are not nodes
 // of the cluster.
 //
-// The server counts acknowledgements from any replica. On MySQL, the required number can be
-// configured. It is raised by the number of unmanaged replicas, so that durability.acks
-// acknowledgements still come from the ack set. Lowering it releases waiting commits, so that
-// happens only once the ack set has them. See docs/dev/safety.md, "Foreign replicas".
+// The server counts acknowledgements from any replica. On MySQL, the required number of
+// acknowledgements can be configured. Baton raises that number by the number of unmanaged replicas,
+// so that durability.acks acknowledgements still come from the ack set. Lowering the number
+// releases waiting commits, so Baton lowers it only once the ack set has received those commits.
+// See docs/dev/safety.md, "Foreign replicas".
 type UnmanagedReplicaTracker struct {
 	// Acks is the summary of the unmanaged replicas that this node publishes.
 	Acks cluster.ForeignAcks
 	// Compensated is true if commits wait for one additional acknowledgement per unmanaged replica
-	// (Acks.Count). Unprotected is true if commits do not wait for these, and no change of the
-	// required number is pending.
+	// (Acks.Count). Unprotected is true if commits do not wait for those additional
+	// acknowledgements, and no change of the required number is pending.
 	Compensated, Unprotected bool
 	// Verified is true if the ack set is known to have every commit that was confirmed to a client.
-	// A newly started agent does not know this, nor whether Acks.Uncompensated should be set.
+	// It is false in a newly started agent, which also does not know yet whether Acks.Uncompensated
+	// should be set.
 	Verified bool
 
 	extraAcks           int  // acknowledgements to wait for beyond durability.acks
@@ -63,8 +65,8 @@ func (t UnmanagedReplicaTracker) Update(in Input) UnmanagedReplicaTracker {
 		t.recordServerStatus(in)
 	}
 
-	// With an empty ack set, only the primary's data can be elected, so acknowledgements of
-	// unmanaged replicas do not matter.
+	// If the ack set is empty, an election can choose only the primary's data. So acknowledgements
+	// from unmanaged replicas do not matter.
 	foreign := t.Acks.Count
 	if len(in.Record.CurrentAckQuorum().Members) == 0 {
 		foreign = 0
@@ -84,8 +86,9 @@ func (t UnmanagedReplicaTracker) Update(in Input) UnmanagedReplicaTracker {
 	return t
 }
 
-// recordServerStatus processes a new status of the server. An unmanaged replica counts once two
-// consecutive status queries show it, because the server briefly counts a reconnecting node twice.
+// recordServerStatus processes a new status of the server. An unmanaged replica is counted only
+// after two consecutive status queries show it, because the server briefly counts a reconnecting
+// node twice.
 func (t *UnmanagedReplicaTracker) recordServerStatus(in Input) {
 	srv := in.LocalFact.Server
 	excess, names := countUnmanagedReplicas(in)
@@ -136,9 +139,9 @@ func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, foreign int, caug
 	t.mustChangeWaitCount = present != t.extraAcks && (t.everDetected || srv.SemiSyncSource.Stuck)
 }
 
-// countUnmanagedReplicas returns the number of semi-synchronous replicas that are not nodes. It
-// also returns the names of all connected replicas that are not nodes, because the server does not
-// report which of them acknowledge.
+// countUnmanagedReplicas returns the number of semi-sync replicas that are not nodes of the
+// cluster. The returned names include every connected replica that is not a node, because the
+// server does not report which replicas use semi-sync.
 func countUnmanagedReplicas(in Input) (count int, names string) {
 	srv := in.LocalFact.Server
 	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
@@ -168,14 +171,14 @@ func countUnmanagedReplicas(in Input) (count int, names string) {
 	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
 }
 
-// ackSetHasPosition reports whether so many members of the ack set have the given GTID position
-// that any election will find it.
+// ackSetHasPosition reports whether enough members of the ack set have received the given GTID
+// position that any election is certain to find its transactions.
 func ackSetHasPosition(in Input, position gtid.Set) bool {
 	_, holds := in.Record.CurrentAckQuorum().WithoutMembers(nil, position,
 		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return holds
 }
 
-// SuspectedCount returns the number of unmanaged replicas in the last status query, whether
-// confirmed or not.
+// SuspectedCount returns the number of unmanaged replicas that the last status query showed, even
+// if a second query has not confirmed them yet.
 func (t UnmanagedReplicaTracker) SuspectedCount() int { return t.suspectedCount }
