@@ -2,11 +2,11 @@ package db
 
 // ServerActivity describes the work in a server that can delay commits or a change to read-only.
 type ServerActivity struct {
-	// CommittingThreads and KilledThreads contain operating system thread IDs. A committing thread
-	// has been in a commit, DROP, TRUNCATE or PURGE for at least one second.
+	// CommittingThreads and KilledThreads contain operating system thread IDs. A thread counts as
+	// committing if it has been running a commit, DROP, TRUNCATE or PURGE for at least one second.
 	CommittingThreads, KilledThreads []int
 	Rows                             map[string]uint64 // rows changed by each of the largest open transactions
-	RedoFull                         bool              // RedoFull means that writers may wait for a redo log checkpoint.
+	RedoFull                         bool              // writers may have to wait for a checkpoint to free redo log space
 	PagesFlushed                     uint64            // PagesFlushed counts the pages that the server has written to disk.
 	FreePageWaits                    uint64            // number of waits for a free page in the buffer pool
 }

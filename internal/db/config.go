@@ -24,16 +24,17 @@ type Config struct {
 	// Passwords, if it is set, returns the current passwords of Agent and Writer.
 	Passwords func() (agent, writer string)
 	// RequiredAcks is the number of semi-sync acknowledgements that a commit must wait for. If the
-	// source waits for fewer, Observe reports a weak semi-sync setting. 0 disables this check.
+	// server is set to wait for fewer, Observe reports its semi-sync setting as too weak. 0
+	// disables this check.
 	RequiredAcks int
-	// NodeOf returns the cluster node for the host and port of a replication source. A source that
-	// it does not know is treated as outside the cluster.
+	// NodeOf returns the cluster node for the host and port of a replication source. If NodeOf
+	// finds no node, the source is treated as a server outside the cluster.
 	NodeOf func(host string, port int) (cluster.NodeName, bool)
-	// OtherServerUUIDs, if it is set, returns the server_uuid of each node whose transactions cannot
-	// carry this server's server_id.
+	// OtherServerUUIDs is optional. It returns the server_uuid of each node whose transactions are
+	// known to have a server_id that differs from this server's.
 	OtherServerUUIDs func() []string
-	// OnServerIDChange, if it is set, is called after the driver has changed the server_id so that
-	// the server does not skip the given transactions.
+	// OnServerIDChange is optional. The driver calls it after changing the server_id. The change
+	// prevents the server from skipping the given transactions as its own.
 	OnServerIDChange func(id uint32, transactions gtid.Set)
 }
 
@@ -59,7 +60,8 @@ type Accounts struct {
 	// only the operating system user of the same name can log in (unix_socket on MariaDB,
 	// auth_socket on MySQL).
 	Agent Account
-	// Probe is the account for health checks from the nodes. It can only log in.
+	// Probe is the account with which the nodes run health checks. It has no privileges except to
+	// log in.
 	Probe Account
 	// Writer is the local account that writes to Baton's schema. If empty, Probe is used.
 	Writer Account

@@ -24,8 +24,8 @@ import (
 const Schema = "baton"
 
 // Server is the local database server, accessed through its Unix socket. Its methods are safe for
-// concurrent use. Each purpose has its own persistent connection, which is reopened after a
-// failure.
+// concurrent use. Each kind of work, such as observing or probing, has its own persistent
+// connection, which is reopened after a failure.
 //
 // Every context must have a deadline. Otherwise a frozen server blocks the caller forever.
 type Server interface {
@@ -37,17 +37,19 @@ type Server interface {
 
 	// Session opens the single connection on which failover and switchover steps run. It first
 	// kills any session that this or an earlier agent left open, and waits until that session's
-	// last statement has ended. So no statement from an earlier decision can run after Session
+	// last statement has ended. No statement of an earlier session can therefore run after Session
 	// returns. If the statement does not end in time, the error wraps ErrSessionBusy.
 	Session(ctx context.Context) (Session, error)
 
-	// WriteEpochMarker commits a row that marks the start of an epoch, so that every later election can
-	// see it. It returns when the commit has been acknowledged as the server's settings require.
-	// Each call commits a new transaction. It does not use a session, because it can wait for a
-	// long time.
+	// WriteEpochMarker commits a row that marks the start of an epoch (the term of one primary), so
+	// that every later election can see that the epoch started. It returns when the commit has the
+	// semi-sync acknowledgements that the server's settings require. Each call commits a new
+	// transaction. It does not use the Session connection, because the commit can wait for a long
+	// time.
 	WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
 	// EnsureSchema creates Baton's schema on a writable primary, as a replicated change. Like
-	// WriteEpochMarker, it can wait for an acknowledgement, and does not block a session while it waits.
+	// WriteEpochMarker, it may wait for a semi-sync acknowledgement, and it does not block the
+	// Session connection while it waits.
 	EnsureSchema(ctx context.Context) error
 
 	// SaveScheduledEventStates stores in Baton's schema which scheduled events are enabled on this primary.
@@ -62,8 +64,8 @@ type Server interface {
 	Activity(ctx context.Context) (ServerActivity, error)
 
 	// ListBlockers lists the client sessions whose locks block replication or Baton's own sessions,
-	// as far as the server reports them. If all is true, it lists every session that could hold
-	// such a lock.
+	// as far as the server reports them. If includePossible is true, it lists every session that
+	// could hold a blocking lock.
 	ListBlockers(ctx context.Context, all bool) (BlockingSessions, error)
 	// KillSession kills a client session. It returns nil if the session has already ended.
 	KillSession(ctx context.Context, thread uint64) error
@@ -145,39 +147,44 @@ type ReplicaOps interface {
 	// It restarts a running receiver so that the setting takes effect.
 	SetReplicaSemiSync(ctx context.Context, on bool) error
 	// ResendAck acknowledges all received transactions to the source again. Use it when a semi-sync
-	// replica has all of its source's transactions but commits on the source are still waiting.
-	// That happens if the connection fails after a transaction is received and before its
-	// acknowledgement arrives, and nothing else releases those commits. It does nothing if
-	// semi-sync is off on this replica.
+	// replica has all of its source's transactions, but commits on the source are still waiting.
+	// This happens if the connection fails after the replica receives a transaction and before the
+	// source gets the acknowledgement. Only a new acknowledgement releases those commits. ResendAck
+	// does nothing if semi-sync is off on this replica.
 	ResendAck(ctx context.Context) error
 }
 
 // PrimaryOps contains the operations that control a server that is, was or is becoming the primary.
 type PrimaryOps interface {
 	// SetReadOnly turns read-only mode on or off and verifies the result. Turning it on waits for
-	// running commits and blocks all other writers in the meantime. After lockWait it returns an
-	// error that wraps ErrLockWait, and the server stays writable.
+	// running commits and blocks all other writers in the meantime. If the wait exceeds lockWait,
+	// SetReadOnly returns an error that wraps ErrLockWait, and the server stays writable.
 	SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error
 	// SetSourceSemiSync turns source-side semi-sync on or off. When it is on, every commit waits
-	// for k acknowledgements without a timeout. Turning it off returns OK for every waiting commit
-	// although no replica acknowledged it, so fence the clients first.
+	// for requiredAcks acknowledgements without a timeout. When it is turned off, the server
+	// confirms every waiting commit to its client, although no replica acknowledged the commit. The
+	// caller must therefore fence the clients first.
 	SetSourceSemiSync(ctx context.Context, on bool, k int) error
-	// RotateLargeBinlog starts a new binary log file if the current one is large. A server without
-	// a GTID index reads the file from its start for every replica that connects.
+	// RotateLargeBinlog starts a new binary log file if the current file is large. A large file
+	// delays replicas: a server without a GTID index reads the file from its start for every
+	// replica that connects.
 	RotateLargeBinlog(ctx context.Context) error
 	// SkipSequenceNumbers prevents this read-only server from reusing the GTID sequence numbers of
 	// transactions that it has lost. This matters only for flavors that can lose a transaction that
 	// a replica has received. It does not wait for an acknowledgement and can be repeated.
 	//
-	// The transaction that skips the numbers is also the epoch marker for epoch, with node as the
-	// primary. A server that has this transaction has all data that the epoch started with, so its
-	// data is newer than any unacknowledged tail of an earlier epoch. If the server refuses the
-	// marker (the account lacks the privilege, or the schema does not exist yet), markerRefusal
-	// contains the reason, and the numbers are still skipped.
+	// The transaction that skips the numbers is also the epoch marker: it records that node is the
+	// primary of epoch. A server that has this transaction has all data that the epoch started
+	// with. Its data is therefore newer than any unacknowledged transactions from the end of an
+	// earlier epoch.
+	//
+	// The server refuses the marker if the account lacks the privilege or the schema does not exist
+	// yet. Then epochMarkerRefusal contains the reason, and the numbers are still skipped.
 	SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (markerRefusal string, err error)
 
-	// OpenTransactions lists the open client transactions that a drain waits for. The server
-	// refreshes the list only if it has not been read for TransactionPollInterval.
+	// OpenTransactions lists the open client transactions that Baton waits for when it drains the
+	// primary. The server refreshes its transaction list only if the list has not been read for
+	// TransactionPollInterval.
 	OpenTransactions(ctx context.Context) ([]Transaction, error)
 	// RunningStatements lists the statements that clients are running. It excludes Baton's own
 	// sessions and replication.
@@ -189,9 +196,9 @@ type PrimaryOps interface {
 	KillQuery(ctx context.Context, thread uint64) error
 	// ListAckWaiters lists the sessions whose commit is waiting for a semi-sync acknowledgement.
 	ListAckWaiters(ctx context.Context) ([]AckWaiter, error)
-	// KillAckWaiters kills the sessions whose commit is waiting for an acknowledgement, so that no
-	// client receives OK. Their changes stay in this server's data. The caller must first ensure
-	// that no response can reach those clients.
+	// KillAckWaiters kills the sessions whose commit is waiting for a semi-sync acknowledgement, so
+	// that their clients get no commit confirmation. The changes of these commits stay in this
+	// server's data. The caller must first ensure that no response can reach those clients.
 	KillAckWaiters(ctx context.Context) (released int, err error)
 
 	// KillRemoteSessions kills the sessions of clients on other hosts. Use it on a former primary,
@@ -199,8 +206,8 @@ type PrimaryOps interface {
 	KillRemoteSessions(ctx context.Context) (ended int, err error)
 
 	// KillClientSessions kills all client sessions, including local ones. Use it when a lock
-	// prevents the server from becoming read-only, because the server does not report which session
-	// holds the lock.
+	// prevents the server from becoming read-only. All sessions must be killed because the server
+	// does not report which session holds the lock.
 	KillClientSessions(ctx context.Context) (ended int, err error)
 
 	// EnableEvents enables the scheduled events that were enabled on the previous primary. It runs

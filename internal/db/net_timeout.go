@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// NetTimeoutSetter is a Server whose replication network timeout can be changed. It is needed for
-// flavors whose source sends no heartbeats while it searches its binary log.
+// NetTimeoutSetter is a Server whose replication network timeout can be changed. Some flavors need
+// it, because their source server sends no heartbeats while it searches its binary log.
 type NetTimeoutSetter interface {
 	// SetNetTimeout changes Source.NetTimeout. The change takes effect when the receiver next
 	// connects.

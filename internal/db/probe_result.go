@@ -47,9 +47,9 @@ type ProbeResult struct {
 	Verdict  Verdict
 	Duration time.Duration
 	Detail   string // the server's error message, or the state of the stuck statement
-	// RefusalReason explains why the server refused Baton's own write. It says nothing about the
-	// server's health. If a fallback account then made the write, the other fields describe that
-	// write.
+	// RefusalReason explains why the server refused the write probe. A refusal says nothing about
+	// the server's health. If the probe then wrote with a fallback account, the other fields
+	// describe that second write.
 	RefusalReason string
 }
 

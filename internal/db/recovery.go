@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// TransactionInspector reads the binary log list, table definitions and rows that a transaction report needs. It
-// does not modify the server.
+// TransactionInspector reads what a report of errant transactions needs: the list of binary logs,
+// table definitions and rows. It does not modify the server.
 type TransactionInspector interface {
 	// BinaryLogs returns the paths of the server's binary logs, oldest first.
 	BinaryLogs(ctx context.Context) ([]string, error)
@@ -24,8 +24,9 @@ type Table struct {
 	Columns         []Column // the table's columns in definition order
 	Engine          string
 	SystemVersioned bool // the table keeps the history of its rows
-	// CascadingKeys lists the foreign keys through which a change to this table changes other rows
-	// without an entry in the binary log. Only drivers that support rewind fill it in.
+	// CascadingKeys lists the foreign keys that cascade a change in this table to child rows. The
+	// binary log does not contain the cascaded changes. Only drivers that implement Rewinder set
+	// this field.
 	CascadingKeys []CascadingForeignKey
 }
 
@@ -48,12 +49,13 @@ type Column struct {
 	InPrimaryKey bool // the column is part of the primary key
 }
 
-// Rewinder undoes transactions that only this server has. A MariaDB Session implements it. MySQL
-// has no equivalent feature.
+// Rewinder undoes errant transactions, which exist on this server but not on the primary. A MariaDB
+// Session implements it. MySQL has no equivalent feature.
 type Rewinder interface {
-	// UndoTransactions applies row events in one transaction that is not written to the binary log. The events
-	// function supplies them, one BINLOG statement at a time. Undo commits only if check, which can
-	// query rows inside the transaction, returns nil.
+	// UndoTransactions applies row events in one transaction that is not written to the binary log.
+	// The events function supplies the row events, one BINLOG statement at a time. The check
+	// function can query rows inside the transaction. The transaction commits only if check returns
+	// nil.
 	UndoTransactions(ctx context.Context, events func(do func(statement string) error) error, check func(QueryFunc) error) error
 	// ApplyUnordered is like WaitApplied, but also applies transactions with lower sequence numbers
 	// than those already in the binary log. The server normally rejects them.

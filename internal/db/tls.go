@@ -14,7 +14,7 @@ type ConnectivityChecker interface {
 	Certificates(ctx context.Context) ([]*x509.Certificate, error)
 	// TLSFiles returns the server's own CA, certificate and key files.
 	TLSFiles(ctx context.Context) (cluster.ChannelTLS, error)
-	// CheckSourceLogin logs in to a source as a replication channel with these settings would. It
+	// CheckSourceLogin logs in to source with the settings that a replication channel would use. It
 	// returns an error unless the account is allowed to replicate.
 	CheckSourceLogin(ctx context.Context, source Source) error
 	// FlushHostCache unblocks all hosts that the server has blocked. It does not write to the

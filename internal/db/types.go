@@ -31,8 +31,8 @@ type Identity struct {
 	StrictGTID    bool   // MariaDB: gtid_strict_mode
 	SemiSync      bool   // both the source and the replica side of semi-sync are installed
 	EventsEnabled bool   // the event scheduler is running
-	// NonDurableSettings lists the settings, such as sync_binlog=0, under which a power loss can
-	// lose transactions that this server has acknowledged.
+	// NonDurableSettings lists the settings, such as sync_binlog=0, with which this server can lose
+	// acknowledged transactions in a power failure.
 	NonDurableSettings []string
 	// CommitNeedsBinlogRecovery is true for MariaDB with innodb_flush_log_at_trx_commit=1, which
 	// relies on the binary log to complete a commit after a crash.
@@ -48,7 +48,7 @@ type Identity struct {
 
 	DataDir   string
 	Port      int
-	ExtraPort int // port that accepts connections at the connection limit; 0 if none
+	ExtraPort int // port that still accepts connections when max_connections is reached; 0 if none
 
 	// RestartOptions contains the options that the server would use after a restart.
 	RestartOptions RestartOptions
@@ -77,8 +77,9 @@ type Observation struct {
 	// observations have different tokens, the server received something between them. The caller
 	// decides how long the token may stay unchanged.
 	ReceiveToken string
-	// IncompleteReason explains why the received position is incomplete, or is empty if it is
-	// complete. If it is set, Server.Replica.Received contains only the part that is known.
+	// IncompleteReason explains why the driver could not determine all received transactions. It is
+	// empty if the driver could. If it is set, Server.Replica.Received contains only the
+	// transactions that are known.
 	IncompleteReason string
 	History          GTIDHistory
 }
@@ -105,12 +106,14 @@ type Source struct {
 	// replica may discard these from its relay log without applying them, because it will receive
 	// them again.
 	KnownGTIDs gtid.Set
-	// ExpectedGTIDs contains the transactions that the source has or will have, except for those
-	// that the current primary has yet to write. The driver ensures that the server skips none of them.
+	// ExpectedGTIDs contains the transactions that the source has or will have. It excludes future
+	// writes of the current primary. The driver ensures that the replica skips none of the expected
+	// transactions.
 	ExpectedGTIDs gtid.Set
 	// Lagging means that the replica must start receiving from the source before it has applied its
-	// backlog. It keeps its relay log if the server allows that. Otherwise it discards the relay
-	// log if KnownGTIDs contains the backlog. If KnownGTIDs is empty, it applies the backlog first.
+	// relay log. The replica keeps the relay log if the server allows that. Otherwise it discards
+	// the relay log, provided that KnownGTIDs contains all unapplied transactions. If KnownGTIDs is
+	// empty, the replica applies the relay log first.
 	Lagging bool
 	// SemiSync sets whether this server acknowledges the transactions that it receives.
 	SemiSync bool
@@ -120,7 +123,8 @@ type Source struct {
 	CertName string
 }
 
-// ServerName is the host that the channel connects to and verifies the certificate for.
+// ServerName returns the host name that the replication channel connects to and expects in the
+// source's certificate.
 func (s Source) ServerName() string {
 	if s.CertName != "" {
 		return s.CertName
