@@ -26,7 +26,7 @@ const (
 // Kind is the type code of an event.
 type Kind byte
 
-// The event types that Baton uses. Types from 160 exist only in MariaDB.
+// The event types that Baton uses. Type codes of 160 and higher exist only in MariaDB.
 const (
 	Query              Kind = 2
 	Stop               Kind = 3
