@@ -1,15 +1,15 @@
-// Package backfill transfers transactions from the binary log of a dead server to a server that
-// lacks them. Find reads the log files on the dead server's host, and Send streams the missing
-// transactions. Source serves them to the other server, which replicates from it like from any
-// other source.
+// Package backfill transfers transactions from the binary log of a failed server to a receiving
+// server that lacks them. On the failed server's host, OfflineBinlog finds the missing transactions
+// in the log files and streams them. ReplicationSource then serves them to the receiving server
+// through normal replication.
 //
 // The package never modifies a log and never queries a server. It transfers only complete
-// transactions, unchanged and in order, that directly follow the data of the other server. If the
-// log does not continue that data exactly, it transfers nothing.
+// transactions, unchanged and in order. They must directly follow the last transactions of the
+// receiving server; otherwise nothing is transferred.
 //
-// Baton does not execute the events as statements. The server's own receiver and applier process
-// them, so they are applied under read_only, with replication privileges and their original GTIDs,
-// even in formats that Baton does not understand.
+// Baton does not execute the events as statements. The receiving server's own replication threads
+// process them. The events are therefore applied under read_only, with replication privileges and
+// their original GTIDs, even if Baton does not understand their format.
 package backfill
 
 import (
@@ -32,13 +32,14 @@ var (
 	ErrUnreadable = errors.New("the log cannot be read")
 )
 
-// Tail describes the last transactions of a binary log, which the receiving server lacks.
+// Tail describes the transactions at the end of a binary log that the receiving server lacks.
 type Tail struct {
 	Transactions uint64   `json:"transactions"` // number of complete transactions
 	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of the complete transactions
 	Bytes        int64    `json:"bytes"`
-	// Truncation describes the incomplete transaction or event at the end of the log. Such a
-	// transaction was never committed. It is empty if the log ends with a complete transaction.
+	// Truncation describes the incomplete transaction or event at the end of the log. An incomplete
+	// transaction was never committed. Truncation is empty if the log ends with a complete
+	// transaction.
 	Truncation string `json:"torn,omitempty"`
 	// Server and Version are the server ID and server version from the log's format description
 	// event.
@@ -60,8 +61,8 @@ type fileRange struct {
 	descriptionOffset int64
 }
 
-// StatusMessage is a JSON line that Send writes before the events. Progress messages are followed
-// by one message with the result or an error.
+// StatusMessage is a JSON line that SendMissingTransactions writes before the binary log events.
+// Any number of progress messages is followed by one message with the result or an error.
 type StatusMessage struct {
 	BytesScanned int64  `json:"looked,omitempty"` // bytes of the binary log scanned so far
 	Found        *Tail  `json:"found,omitempty"`
@@ -101,7 +102,8 @@ type remoteError struct {
 func (t remoteError) Error() string { return t.text }
 func (t remoteError) Unwrap() error { return t.sentinel }
 
-// progressInterval is the interval at which Send reports progress while it scans the binary log.
+// progressInterval is the interval at which SendMissingTransactions reports progress while it scans
+// the binary log.
 const progressInterval = 200 * time.Millisecond
 
 func divergedError(format string, args ...any) error {

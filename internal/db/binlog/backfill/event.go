@@ -15,7 +15,7 @@ const (
 	flagBinlogInUse         = 0x01
 	flagArtificialEvent     = 0x20 // marks a generated event that is not in any binary log
 	checksumLength          = 4    // size of an event checksum in bytes
-	flagStandaloneStatement = 0x01 // in a MariaDB GTID event: one statement without a COMMIT
+	flagStandaloneStatement = 0x01 // MariaDB GTID event flag: the transaction is one statement without a COMMIT
 	createdTimeOffset       = binlog.HeaderLength + 2 + 50
 	serverVersionLength     = 50
 )
@@ -50,8 +50,9 @@ type formatDescription struct {
 	checksums bool
 }
 
-// normalizeFormatDescription parses a format description event and modifies it in place so that it
-// can be sent. The modified event describes a closed log and does not indicate a server restart.
+// normalizeFormatDescription parses a format description event and modifies it in place for sending
+// to a replica. It clears the "binary log in use" flag and the creation time, which would indicate
+// a server restart.
 func normalizeFormatDescription(event []byte) (formatDescription, error) {
 	if len(event) < createdTimeOffset+4+1+1+checksumLength {
 		return formatDescription{}, unreadableError("the format description event is too short: %d bytes", len(event))
@@ -93,7 +94,8 @@ func parseGTIDList(body []byte) (text string, ok bool) {
 }
 
 // parsePreviousGTIDs parses MySQL's Previous_gtids event, which lists the transactions logged
-// before the file. It rejects sets with tags, whose first bytes indicate a different encoding.
+// before the file. It rejects a set with tagged GTIDs; the first bytes of such a set indicate a
+// different encoding.
 func parsePreviousGTIDs(body []byte) (text string, ok bool) {
 	if len(body) < 8 || body[7] != 0 {
 		return "", false
@@ -121,8 +123,8 @@ func parsePreviousGTIDs(body []byte) (text string, ok bool) {
 	return strings.Join(all, ","), true
 }
 
-// queryText returns the statement text from the body of a query event. If the body is truncated, so
-// is the text.
+// queryText returns the statement text from the body of a query event. If the body is truncated,
+// the text is truncated too.
 func queryText(body []byte, checksums bool) string {
 	if checksums && len(body) >= checksumLength {
 		body = body[:len(body)-checksumLength]

@@ -16,15 +16,16 @@ type OfflineBinlog struct {
 	Flavor string
 	Files  []string // paths of the log files, oldest first
 	// LastKnownGTIDs contains the transactions that the server had when it was last observed. It
-	// can contain more than the log, for example history that came with a copy of another server's
-	// data.
+	// can contain transactions that are not in the log, for example if the server was cloned from
+	// another server.
 	LastKnownGTIDs gtid.Set
 	// IsRelayLog is true if the files are the relay log of a server whose receiver has stopped.
 	IsRelayLog bool
 }
 
-// FindMissingTransactions returns the transactions in the log that the receiving server lacks. have is that server's
-// GTID set. If progress is not nil, FindMissingTransactions calls it with the number of bytes read.
+// FindMissingTransactions returns the transactions in the log that the receiving server lacks.
+// replicaGTIDs is the receiving server's GTID set. If progress is not nil, FindMissingTransactions
+// calls it with the number of bytes read.
 func (l OfflineBinlog) FindMissingTransactions(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	if len(l.Files) == 0 {
 		return Tail{}, unreadableError("no log files were found")
@@ -53,8 +54,9 @@ func (l OfflineBinlog) scanFrom(ctx context.Context, from int, w *logScanner) (T
 	return w.finishScan()
 }
 
-// findStartFile returns the index of the newest log file that can be the start of the scan: the
-// receiving server's GTID set (have) contains all transactions before that file.
+// findStartFile returns the index of the log file at which the scan starts. This is the newest file
+// for which the receiving server has all earlier transactions. The parameter have is the receiving
+// server's GTID set.
 func (l OfflineBinlog) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
 	for i = len(l.Files) - 1; i >= 0; i-- {
 		before, err = l.gtidsBeforeFile(l.Files[i])

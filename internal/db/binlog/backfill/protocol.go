@@ -17,7 +17,8 @@ import (
 // This file implements the part of the MySQL client/server protocol that a source needs for a
 // replica: packets, the handshake, and single-row results.
 
-// The capability flags that the Source advertises, and the commands that a replica sends.
+// The capability flags that the ReplicationSource advertises, and the commands that a replica
+// sends.
 const (
 	capabilities     = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x80000 // flags: long password, long flag, protocol 4.1, transactions, secure connection, auth plugin
 	capabilityTLS    = 0x800
@@ -155,8 +156,8 @@ func (c *replicaConn) startTLS(config *tls.Config) ([]byte, error) {
 	return c.readPacket()
 }
 
-// handshake sends the server greeting and authenticates the replica. If encryption is not nil, it
-// requires TLS.
+// handshake sends the server greeting and authenticates the replica. If tlsConfig is not nil, the
+// replica must use TLS.
 func (c *replicaConn) handshake(version, plugin, user, password string, nonce []byte, encryption *tls.Config) error {
 	offered := uint16(capabilities & 0xffff)
 	if encryption != nil {

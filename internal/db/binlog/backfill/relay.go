@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// findInRelayLog implements Find for the relay log of a replica whose receiver has stopped. Relay
-// log files do not list the earlier transactions, so the search starts at a transaction that the
-// other server has.
+// findInRelayLog implements FindMissingTransactions for the relay log of a replica whose receiver
+// has stopped. A relay log file has no list of previous GTIDs. The search therefore starts at the
+// newest file that begins with a transaction that the receiving server has.
 func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	for from := len(l.Files) - 1; from >= 0; from-- {
 		head, err := l.readRelayFileStart(l.Files[from])
@@ -38,7 +38,7 @@ func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progre
 
 // relayFileStart describes the start of a relay log file.
 type relayFileStart struct {
-	descriptionOffset int64 // offset of the source's format description event, which follows the replica's own
+	descriptionOffset int64 // offset of the source's format description event; the replica's own comes first
 	checksums         bool
 	firstGTID         gtid.Set // the first transaction that begins in the file; zero if there is none
 }

@@ -44,7 +44,7 @@ type eventGroup struct {
 
 const (
 	progressStepBytes    = 16 << 20 // bytes between two progress reports
-	maxControlEventBytes = 16 << 10 // a query event above this size cannot be a COMMIT
+	maxControlEventBytes = 16 << 10 // a query event larger than this cannot be a COMMIT
 	gtidMergeBatchSize   = 10_000   // number of GTIDs that are merged at once
 )
 
@@ -99,8 +99,8 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 	return nil
 }
 
-// handleEndOfFile checks whether a file ends in the middle of an event or transaction. Once missing
-// transactions have been found, that is allowed only in the last file.
+// handleEndOfFile checks whether a file ends in the middle of an event or transaction. After the
+// first missing transaction has been found, only the last file may end in this way.
 func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error {
 	name := filepath.Base(f.path)
 	switch {
@@ -235,7 +235,7 @@ func (w *logScanner) recordGTID(id string) {
 }
 
 func (w *logScanner) mergePendingGTIDs() {
-	if set, err := gtid.Parse(strings.Join(w.pendingGTIDs, ",")); err == nil { // each GTID has already been validated
+	if set, err := gtid.Parse(strings.Join(w.pendingGTIDs, ",")); err == nil { // parsing cannot fail, because each GTID has already been validated
 		w.scannedGTIDs = w.scannedGTIDs.Union(set)
 	}
 	w.pendingGTIDs = w.pendingGTIDs[:0]
@@ -249,7 +249,7 @@ func (w *logScanner) addMissingTransaction(f *eventReader) {
 }
 
 // finishScan returns the missing transactions. It returns ErrDiverged if the receiving server has a
-// transaction that the server that wrote the log never had.
+// transaction that was never on the server whose log is scanned.
 func (w *logScanner) finishScan() (Tail, error) {
 	w.mergePendingGTIDs()
 	if beyond := w.receiverGTIDs.Subtract(w.scannedGTIDs.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {

@@ -14,10 +14,10 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// SendMissingTransactions writes the transactions that the receiving server lacks to w. have is that server's GTID
-// set. While it scans the log, it writes progress as JSON lines (StatusMessage). It then writes
-// one line with the result, followed by the events as a replication source would send them. Its
-// memory use is limited to one buffer.
+// SendMissingTransactions writes the transactions that the receiving server lacks to w.
+// replicaGTIDs is the receiving server's GTID set. While it scans the log, SendMissingTransactions
+// writes progress as JSON lines (StatusMessage). It then writes one line with the result, followed
+// by the events as a replication source would send them. Its memory use is limited to one buffer.
 func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Set, w io.Writer) error {
 	out := json.NewEncoder(w)
 	lastProgress := time.Now()

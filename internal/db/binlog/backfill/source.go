@@ -23,14 +23,15 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// TransactionReceiver reads the stream of missing transactions that Send writes.
+// TransactionReceiver reads the stream of missing transactions that SendMissingTransactions writes.
 type TransactionReceiver struct {
 	Tail   Tail
 	events *bufio.Reader
 }
 
-// Receive reads the status messages that precede the events. If the sender reported ErrDiverged,
-// ErrPurged or ErrUnreadable, the returned error wraps the same error.
+// Receive reads the status messages that precede the events in r, and returns a TransactionReceiver
+// for the events. If the sender reported ErrDiverged, ErrPurged or ErrUnreadable, the returned
+// error wraps the same error.
 func Receive(r io.Reader) (*TransactionReceiver, error) {
 	in := &TransactionReceiver{events: bufio.NewReaderSize(r, 64<<10)}
 	for {
@@ -81,8 +82,9 @@ type sentTransaction struct {
 	endOffset int64
 }
 
-// MaxUnappliedBytes is how far the ReplicationSource sends ahead of what the replica has applied. After a
-// timeout, the replica still has to apply this many bytes, or one larger transaction.
+// MaxUnappliedBytes limits the bytes that the ReplicationSource has sent but the replica has not
+// applied yet. If the backfill times out, the replica still has to apply up to this many bytes, or
+// one larger transaction.
 const MaxUnappliedBytes = 4 << 20
 
 // A backfill ReplicationSource listens on one port in this range. SELinux allows a database server to connect
@@ -111,12 +113,12 @@ func NewReplicationSource(in *TransactionReceiver, flavor string, log *slog.Logg
 func (s *ReplicationSource) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
 
 // Serve sends the missing transactions to the first replica that requests them. It then keeps
-// running until ctx ends, because a replica that loses its source reconnects repeatedly. It returns
-// an error if it could not send all transactions.
+// running until ctx ends, because the replica would otherwise try to reconnect repeatedly. It
+// returns an error if it could not send all transactions.
 func (s *ReplicationSource) Serve(ctx context.Context) error {
 	broken := make(chan error, 1)
 	var all sync.WaitGroup
-	defer all.Wait() // runs last, after the listener and the connections are closed
+	defer all.Wait() // this wait runs last, after the listener and the connections are closed
 	defer s.listener.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -283,7 +285,7 @@ func (s *ReplicationSource) streamEvents(ctx context.Context, c *replicaConn) er
 	if err := c.writer.Flush(); err != nil {
 		return fmt.Errorf("send the last backfill event: %w", err)
 	}
-	_, _ = c.readPacket() // wait until the replica disconnects or ctx ends, so that it does not reconnect
+	_, _ = c.readPacket() // stay connected until the replica disconnects or ctx ends, or it would reconnect
 	return nil
 }
 
