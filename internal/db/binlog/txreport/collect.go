@@ -17,8 +17,7 @@ import (
 // probe rows are not user data.
 const batonSchema = "baton"
 
-// transaction contains the state of a transaction to report on while it is read from the binary
-// log.
+// transaction holds the state of one errant transaction while it is read from the binary log.
 type transaction struct {
 	id        string
 	gtidSet   gtid.Set
@@ -53,7 +52,7 @@ func (t *transaction) trackBoundary(item any) {
 	}
 }
 
-// transactionSink receives the transactions to report on, one change at a time.
+// transactionSink receives the errant transactions of a report, one change at a time.
 type transactionSink interface {
 	beginTransaction(*transaction) error
 	addRow(*transaction, *namedTable, rowChange) error
@@ -61,7 +60,7 @@ type transactionSink interface {
 	endTransaction(*transaction) error
 }
 
-// collector selects the transactions to report on from the binary logs and passes them to a
+// collector selects the errant transactions from the binary logs and passes them to a
 // transactionSink.
 type collector struct {
 	job     Job
@@ -70,11 +69,11 @@ type collector struct {
 
 	tableCache          map[string]*namedTable
 	spatialTable        string       // the first table whose changed rows contain a spatial value
-	currentTransaction  *transaction // the requested transaction that is being read, or nil
+	currentTransaction  *transaction // the errant transaction that is being read, or nil
 	pendingGTIDs        []string     // MySQL only: collected GTIDs that are not merged into foundGTIDs yet
 	foundGTIDs          gtid.Set
-	sawLaterTransaction bool     // the log has another transaction after the first one in the report
-	gtidStateBefore     gtid.Set // MariaDB only: the GTID state before the first requested transaction
+	sawLaterTransaction bool     // a transaction that is not errant follows the first errant transaction
+	gtidStateBefore     gtid.Set // MariaDB only: the GTID state before the first errant transaction
 }
 
 // readFile processes one binary log file.

@@ -77,8 +77,8 @@ func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader)
 	return stderrBuf.String(), cmp.Or(readErr, waitErr)
 }
 
-// truncatingBuffer keeps only the first bytes written to it. In a program's error output, they name the
-// cause of the failure.
+// truncatingBuffer keeps only the first bytes written to it. It is used for a program's error
+// output, whose first bytes name the cause of the failure.
 type truncatingBuffer struct {
 	bytes.Buffer
 	limit int
@@ -95,7 +95,7 @@ func (t *truncatingBuffer) String() string {
 	return strings.Join(strings.Fields(t.Buffer.String()), " ")
 }
 
-// relevantFiles returns the files that can contain any of the requested transactions. It uses the
+// relevantFiles returns the log files that can contain any of the errant transactions. It uses the
 // list of previous GTIDs at the start of each file.
 func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {

@@ -13,11 +13,13 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// This file handles the logs of a server that is not running. The server cannot be queried for
-// them, and crash recovery at its next start may remove transactions from their end.
+// This file handles the binary logs of a server that is not running. That server cannot be asked
+// for its list of logs. At its next start, crash recovery may remove transactions from the end of
+// the logs.
 
-// ListLogsWithSameBaseName lists the files in the directory of log that have the same base name and any
-// number, oldest first. It does not query the server, so it works while the server is down.
+// ListLogsWithSameBaseName lists the binary logs that are in the same directory as log and differ
+// from it only in their number, oldest first. It does not query the server, so it works while the
+// server is down.
 func ListLogsWithSameBaseName(log string) ([]string, error) {
 	base, _, ok := splitLogName(log)
 	if !ok {
@@ -64,8 +66,9 @@ func splitLogName(path string) (base string, n uint64, ok bool) {
 	return strings.TrimSuffix(path, ext), n, err == nil && len(ext) >= 7
 }
 
-// LogFilesAfterGTIDs returns the job's log files that can contain a transaction that is not in knownGTIDs.
-// The boolean result is false if some of those transactions may be older than the oldest file.
+// LogFilesAfterGTIDs returns the log files that can contain transactions that are not in
+// knownGTIDs. isComplete is false if some of those transactions may have been logged before the
+// oldest available file.
 func (j Job) LogFilesAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (files []string, known bool, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, hasList, err := j.gtidsBeforeFile(ctx, j.Files[i])

@@ -58,7 +58,7 @@ const (
 	Delete Op = "delete"
 )
 
-// parser reads the text of mysqlbinlog or mariadb-binlog with --verbose and
+// parser parses the output that mysqlbinlog or mariadb-binlog prints with --verbose and
 // --base64-output=decode-rows.
 type parser struct {
 	lines  *lineReader
@@ -79,7 +79,7 @@ type parser struct {
 	stmtTruncated   bool
 }
 
-// parse parses the whole input and calls visit for each item.
+// parse parses the whole input and calls visitItem for each item.
 func (p *parser) parse() error {
 	for {
 		line, cut, err := p.lines.next()
@@ -244,9 +244,9 @@ func (p *parser) parsePreviousGTIDs() error {
 	}
 }
 
-// parseStatementLine collects the text of a statement, which can contain anything, until the
-// delimiter appears on its own line. The statement is preceded by its session settings, one per
-// line.
+// parseStatementLine adds one line to the current statement. A statement can contain any text, and
+// ends when the delimiter appears on its own line. The statement's session settings come before it,
+// one per line.
 func (p *parser) parseStatementLine(line []byte, cut bool) error {
 	if p.stmt.Len() == 0 {
 		if s, ok := parseSettingLine(line); ok {

@@ -10,10 +10,11 @@ import (
 // statementDelimiter terminates a statement that may contain semicolons.
 const statementDelimiter = "/*!*/"
 
-// assertOneRowSQL fails unless the previous statement changed exactly one row, which aborts the
-// script and its transaction. That happens if the row has changed since, or if the script has
-// already run. It relies on a two-row subquery, which is an error and is evaluated only when
-// needed. A DO statement would not report the error.
+// assertOneRowSQL aborts the replay script and its transaction unless the previous statement
+// changed exactly one row. The check fails if the row was modified after the errant transaction, or
+// if the script has already run. To raise the error, it uses a subquery that returns two rows; the
+// server evaluates the subquery only if the check fails. It uses SET because a DO statement would
+// not report the error.
 const assertOneRowSQL = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 THEN 0 ELSE (SELECT 1 UNION SELECT 2) END);"
 
 func (w *reportWriter) writeReplayHeader() {

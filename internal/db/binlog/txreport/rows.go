@@ -30,8 +30,9 @@ type ChangedRow struct {
 	Key      string   `json:"key"`   // SQL condition on the primary key
 	GTIDs    []string `json:"gtids"` // the first few transactions that changed the row
 
-	// BeforeCondition and AfterCondition are SQL conditions that are true if the row has its values
-	// from before or after the transactions. An empty condition means that the row did not exist.
+	// BeforeCondition is an SQL condition that is true if the row has its values from before the
+	// errant transactions. AfterCondition is true if the row has its values from after them. An
+	// empty condition means that the row did not exist at that time.
 	BeforeCondition string `json:"was"`
 	AfterCondition  string `json:"became"`
 }
@@ -42,9 +43,10 @@ var ErrTooManyRows = errors.New("too many rows")
 // ErrNoPrimaryKey means that a table has no primary key that could identify a changed row.
 var ErrNoPrimaryKey = errors.New("no primary key")
 
-// ChangedRows reads the logs again and returns the changed rows, including Baton's own, in the
-// order of their first change. It fails if there are more rows than the given limit. blocker
-// explains why the changes cannot be undone with the current table definitions, or is empty.
+// ChangedRows reads the logs again and returns the changed rows in the order of their first change,
+// including rows in Baton's schema. It fails if there are more than maxRows rows. cannotUndoReason
+// explains why the changes cannot be undone with the current table definitions, or is empty if they
+// can.
 func (j Job) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, blocker string, err error) {
 	files, _, err := j.relevantFiles(ctx)
 	if err != nil {

@@ -196,7 +196,7 @@ func (t *namedTable) rowChangeSQL(r rowChange) (sql string, roundedColumns []str
 	}
 
 	if set(false); len(sets) == 0 {
-		set(true) // rounding by mysqlbinlog hides the change, so set all columns
+		set(true) // no value differs, because mysqlbinlog's rounding hid the change; set all columns
 	}
 	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.whereClause(r.before)), roundedColumns
 }

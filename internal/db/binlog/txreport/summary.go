@@ -39,12 +39,12 @@ type Summary struct {
 	First        string      `json:"first,omitempty"` // time of the first transaction
 	Last         string      `json:"last,omitempty"`
 
-	// Unacknowledged is the number of transactions for which certainly no client received a commit
-	// response.
+	// Unacknowledged is the number of transactions for which it is certain that no client received
+	// a commit response.
 	Unacknowledged int    `json:"unacknowledged"`
 	AckReason      string `json:"ack_why,omitempty"`
 
-	// Missing contains the requested transactions that are not in any log. It is always empty for
+	// Missing contains the errant transactions that are not in any log. It is always empty for
 	// MariaDB, where a GTID range can contain unused sequence numbers.
 	Missing gtid.Set `json:"missing,omitzero"`
 	// DroppedByRecovery means that the server's crash recovery removed the transactions from its
@@ -67,19 +67,20 @@ type TableRows struct {
 // UndoInfo describes whether the errant transactions can be undone, and from which binary log
 // position.
 type UndoInfo struct {
-	// File and Position locate the start of the first transaction. If no other transaction follows,
-	// the requested transactions extend from there to the end of the binary log.
+	// File and Position locate the start of the first errant transaction. If only errant
+	// transactions follow, they fill the binary log from there to its end.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// State is the gtid_binlog_state before the first transaction, which a rewind restores.
+	// State is the gtid_binlog_state before the first errant transaction. A rewind, which undoes
+	// the errant transactions, restores this state.
 	State gtid.Set `json:"state,omitzero"`
 	// Blocker describes the first reason why the transactions cannot be undone. It is empty if they
 	// can.
 	Blocker string `json:"in_the_way,omitempty"`
 }
 
-// AckStatus returns NotAcknowledged only if it is certain that no client received a commit response
-// for any of the transactions.
+// AckStatus returns NotAcknowledged if it is certain that no client received a commit response for
+// any of the transactions. Otherwise it returns PossiblyAcknowledged.
 func (s Summary) AckStatus() AckStatus {
 	if s.Transactions > 0 && s.Unacknowledged == s.Transactions && s.Missing.IsZero() {
 		return NotAcknowledged
@@ -122,7 +123,7 @@ func newSummary(j Job) Summary {
 		At: formatRFC3339(j.At), Errant: j.ErrantGTIDs, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
 }
 
-// addFindings adds findings to the summary and skips duplicates.
+// addFindings adds warnings to Summary.Findings and skips duplicates.
 func (s *Summary) addFindings(all ...string) {
 	for _, n := range all {
 		switch {

@@ -77,9 +77,9 @@ func (t *namedTable) isFullImage(image []ColumnValue) bool {
 	return true
 }
 
-// whyCannotUndo explains why reversing a row change would not restore the earlier state, or why that
-// could not be verified. It returns "" if the change can be undone, and also if the table no longer
-// exists.
+// whyCannotUndo explains why a row change cannot be undone: reversing it would not restore the
+// earlier state, or the result could not be verified. It returns "" if the change can be undone,
+// and also if the table no longer exists.
 func (t *namedTable) whyCannotUndo(r rowChange) string {
 	switch {
 	case len(t.Columns) == 0:

@@ -18,10 +18,10 @@ import (
 // reservedDiskBytes is the disk space that CopyLogTail leaves free.
 const reservedDiskBytes = 64 << 20
 
-// CopyLogTail copies the newest part of logs, at most limit bytes, into a new directory, so that
-// the server's next start cannot change it. If a log is too large, it copies the file header, which
-// is needed for decoding, and the last transactions that fit. notes describes the parts that were
-// not copied.
+// CopyLogTail copies the newest part of the binary logs, at most maxBytes, into a new directory.
+// The copy is safe from changes that the server makes at its next start. If a log is too large,
+// CopyLogTail copies the file header, which is needed for decoding, and the last transactions that
+// fit. notes describes the parts that were not copied.
 func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (kept, notes []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("create the directory for the binary log copy: %w", err)

@@ -4,8 +4,8 @@
 //
 // It streams the output of the server's own decoder (mariadb-binlog or mysqlbinlog), so memory use
 // does not grow with the size of a log or a transaction. It never modifies a server and does not
-// decide what happens to the transactions. If it cannot read something, or only approximately, it
-// says so in every affected file.
+// decide what happens to the transactions. If a value is unreadable or only approximate, every
+// affected file says so.
 package txreport
 
 import (
@@ -23,7 +23,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// Job describes one set of transactions to report on.
+// Job describes the input for one report on errant transactions.
 type Job struct {
 	DecoderProgram string   // mariadb-binlog or mysqlbinlog
 	Flavor         string   // MariaDB or MySQL
@@ -46,13 +46,14 @@ type Job struct {
 	DescribeTable func(ctx context.Context, database, table string) (Table, error)
 	// StartCommand starts the decoder process. If nil, exec.Cmd.Start is used.
 	StartCommand func(*exec.Cmd) error
-	// Notes contains information about the origin of these logs that the report must include.
+	// Notes contains remarks on where the binary logs came from. The report includes every remark.
 	Notes []string
 	// DroppedByRecovery means that the transactions exist only in these log copies, because the
 	// server's crash recovery removed them from its own log.
 	DroppedByRecovery bool
-	// MaxUndoRows is the maximum number of rows that a rewind changes. If 0, the report does not
-	// check the rows.
+	// MaxUndoRows is the maximum number of rows that a rewind (the undoing of the errant
+	// transactions) may change. If it is 0, the report does not check whether the rows can be
+	// undone.
 	MaxUndoRows int
 
 	skipRows bool // do not decode row events
@@ -138,9 +139,9 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 	return c.summary, syncDir(dir)
 }
 
-// PreserveLogs saves binary logs in a directory and skips files that are already there. The logs
-// contain the exact values that the report files may round. It creates hard links, which use no
-// space and survive a purge by the server, and copies the file if linking fails.
+// PreserveLogs saves binary logs in a directory, because the logs contain the exact values that the
+// report files may round. It skips files that are already there. It creates hard links, which use
+// no space and remain after the server purges its logs. If linking fails, it copies the file.
 func PreserveLogs(files []string, dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the directory for the saved binary logs: %w", err)

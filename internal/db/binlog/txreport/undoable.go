@@ -8,8 +8,9 @@ import (
 // errPartialRow means that part of a row is missing from the log or from the table definition.
 var errPartialRow = errors.New("not completely known")
 
-// RowsToUndo returns the rows that a rewind would change, or the reason why a rewind is not
-// possible. The report and the rewind both call it, so they cannot disagree.
+// RowsToUndo returns the rows that undoing the errant transactions (a rewind) would change, or the
+// reason why a rewind is not possible. The report and the rewind both call RowsToUndo, so they
+// cannot disagree.
 func (j Job) RowsToUndo(ctx context.Context) (rows []ChangedRow, blocker string, err error) {
 	rows, blocker, err = j.ChangedRows(ctx, j.MaxUndoRows)
 	switch {

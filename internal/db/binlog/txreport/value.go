@@ -13,12 +13,12 @@ type valueNotation uint8
 
 const (
 	notationNull   valueNotation = iota + 1
-	notationNumber               // a number; an integer may be both signed and unsigned: -1 (255)
+	notationNumber               // a number; an integer may be printed both signed and unsigned: -1 (255)
 	notationText                 // quoted text: strings, blobs and dates
 	notationBits                 // a bit string such as b'0101'
 )
 
-// Value is one column of a row image.
+// Value is the value of one column in a row image, as the binary log decoder printed it.
 type Value struct {
 	format valueNotation
 	// text contains the bytes of a string, the digits of a number, or the zeros and ones of a bit
@@ -111,9 +111,9 @@ func isNumber(b []byte) bool {
 	return digit
 }
 
-// unescape reverses the decoder's string escaping. mysqlbinlog also escapes backslashes, so no
-// information is lost. mariadb-binlog escapes only control characters (according to its source
-// code, and tested on 10.11).
+// unescape reverses the string escaping of the binary log decoder. mysqlbinlog escapes control
+// characters and backslashes, so no information is lost. mariadb-binlog escapes only control
+// characters (according to its source code, and tested on 10.11).
 func unescape(b []byte, flavorName string) (s string, controls bool) {
 	if bytes.IndexByte(b, '\\') < 0 {
 		return string(b), false
