@@ -17,10 +17,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// CloneHelper is a temporary, empty MySQL server in the staging directory. Only a running server
-// can fetch a clone, and a new host or a host with a broken server has none. The helper is
-// reachable only through a Unix socket that its system user and root can open. None of its own data
-// becomes part of the copy.
+// CloneHelper is a temporary, empty MySQL server in the staging directory that fetches a clone from
+// the donor. It is needed because only a running server can fetch a clone, and the host may be new
+// or have a broken server. The helper is reachable only through a Unix socket that its system user
+// and root can open. None of its own data becomes part of the copy.
 type CloneHelper struct {
 	cmd    *exec.Cmd
 	dir    Dir
@@ -41,11 +41,13 @@ func (p Dir) cloneServerLogFile() string { return filepath.Join(p.stagingPath(),
 // that server only transfers data.
 const helperBufferPoolSize = 128 << 20
 
-// StartCloneHelper initializes and starts a helper server. Call it after BeginCopy. program is the
-// server binary with the arguments that select the real server's option files, because the helper
-// needs the same plugins, page size and character set as the donor. It gets a copy of the host's
-// files, because it needs the keyring to receive encrypted tablespaces. The helper is killed when
-// ctx ends. start starts a process.
+// StartCloneHelper initializes and starts the temporary clone server. Call it after BeginCopy. The
+// server is killed when ctx ends.
+//
+// program is the server binary with the arguments that select the real server's option files. The
+// temporary server needs these files to get the same plugins, page size and character set as the
+// donor. It also gets a copy of the files that hostFiles selects, because it needs the keyring to
+// receive encrypted tablespaces. The function start is used to start each process.
 func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program []string, start func(*exec.Cmd) error) (*CloneHelper, error) {
 	if len(program) == 0 {
 		return nil, errors.New("the server binary is not configured: set server.program")
@@ -56,10 +58,11 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program 
 		"--event-scheduler=OFF", "--general-log=OFF", "--slow-query-log=OFF",
 		"--loose-mysqlx=OFF", "--loose-skip-replica-start",
 		"--loose-persisted-globals-load=OFF",
-		// The helper's own data is temporary, and it has no keyring while it is initialized.
+		// Disable encryption: the clone server's own data is temporary, and it has no keyring while
+		// it is initialized.
 		"--loose-innodb-redo-log-encrypt=OFF", "--loose-innodb-undo-log-encrypt=OFF", "--loose-default-table-encryption=OFF",
 		"--loose-binlog-encryption=OFF",
-		// Generated keys would look like files of the host.
+		// Generate no keys, because they would be mistaken for host-specific files and kept.
 		"--loose-auto-generate-certs=OFF", "--loose-sha256-password-auto-generate-rsa-keys=OFF",
 		"--loose-caching-sha2-password-auto-generate-rsa-keys=OFF",
 		fmt.Sprintf("--innodb-buffer-pool-size=%d", int64(helperBufferPoolSize)),
@@ -133,9 +136,10 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 	}
 }
 
-// KeepChangedFiles copies the host's files that the helper has changed or created into the copy of
-// the donor's data. A clone encrypts the tablespace keys with a master key that it may add to the
-// helper's keyring. Call it after Dir.KeepHostFiles.
+// KeepChangedFiles adds the host-specific files that the temporary clone server has changed or
+// created to the copy of the donor's data. This is needed because a clone encrypts the tablespace
+// keys with a master key, which it may add to the temporary server's keyring. Call it after
+// Dir.KeepHostFiles.
 func (s *CloneHelper) KeepChangedFiles() error {
 	return s.files.copyAll(s.dir.cloneServerDataDir(), s.dir.StagedCopyPath(), overwriteIfNewer)
 }

@@ -1,10 +1,11 @@
 // Package datadir replaces a server's data directory with a copy of another server's data. At every
-// moment, the directory contains either the old data or the complete new data. Inside a mount
-// point, where that is impossible, no server can start during the exchange.
+// moment, the directory contains either the old data or the complete new data. A data directory
+// that is a mount point cannot be replaced atomically, so the package prevents servers from
+// starting while it moves the files.
 //
-// The package does not start, stop or query the node's server; the caller must stop it before
-// InstallCopy. The old data is not touched until the copy is complete, and a directory that a
-// server is using is never moved.
+// The package does not start, stop or query the node's server; the caller must stop the server
+// before InstallCopy. The old data is not touched until the copy is complete, and a directory that
+// a server is using is never moved.
 package datadir
 
 import (
@@ -25,7 +26,8 @@ import (
 type Dir string
 
 // Resolve returns the Dir for a path, with symbolic links resolved. A reclone therefore replaces
-// the target directory and keeps the link. Inspect reports a path that does not exist.
+// the target directory and keeps the link. Resolve does not fail if the path does not exist;
+// Inspect reports that error.
 func Resolve(dir string) Dir {
 	if target, err := filepath.EvalSymlinks(dir); err == nil {
 		return Dir(target)
@@ -41,9 +43,9 @@ type Info struct {
 	OwnerGID  int
 }
 
-// stagingPath returns the directory in which a reclone builds its copy of the data. The copy is one
-// level below it, because the server's user may not be allowed to write to the parent of its data
-// directory.
+// stagingPath returns the directory in which a reclone builds its copy of the data. The copy is a
+// subdirectory of the staging directory, because the server's system user may lack write access to
+// the parent of its data directory.
 func (p Dir) stagingPath() string { return p.auxiliaryPath("reclone") }
 
 // auxiliaryPath returns a path for a reclone's own files. The path is on the same file system as
@@ -141,14 +143,15 @@ func (p Dir) RemoveStaging() error {
 // been moved. Database servers ignore the file.
 const copyMarkerFile = "baton-copy"
 
-// FinalizeCopy writes the reclone request ID into the copy of the data, gives it the permissions of
-// the data directory, and syncs it to disk. The host's files keep their own permissions.
+// FinalizeCopy writes the reclone request ID into the copy of the data, gives the copy the
+// permissions of the data directory, and syncs it to disk. Host-specific files, such as
+// certificates and keyrings, keep their own permissions.
 func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 	if err := os.WriteFile(filepath.Join(p.StagedCopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
 		return fmt.Errorf("write the marker file of the copied data directory: %w", err)
 	}
-	// If the donor's data directory is a mount point, mariadb-backup copies its work directory and
-	// lost+found as if they were empty databases. Remove them from the copy.
+	// If the donor's data directory is a mount point, mariadb-backup copies the donor's reclone
+	// work directory and lost+found as if they were empty databases. Remove them from the copy.
 	for _, name := range []string{workDirName, lostFoundName} {
 		if err := os.RemoveAll(filepath.Join(p.StagedCopyPath(), name)); err != nil {
 			return fmt.Errorf("remove %s from the copy: %w", name, err)
@@ -208,7 +211,7 @@ func (p Dir) OldDataPath(now time.Time) string {
 }
 
 // InstallCopy replaces the server's data with the copy of the donor's data, and moves the replaced
-// data to the path old. It can be called again after a crash.
+// data to oldDataPath. It can be called again after a crash.
 func (p Dir) InstallCopy(id, old string) error {
 	if err := p.checkNotInUse(); err != nil {
 		return err

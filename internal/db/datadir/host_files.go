@@ -13,9 +13,9 @@ import (
 	"strings"
 )
 
-// HostFiles selects the files in a data directory that belong to the host and not to the data, such
-// as certificates and keyrings. No donor sends them, so a reclone must keep them. The value holds
-// the operator's patterns, which apply in addition to defaultHostFiles.
+// HostFiles selects the host-specific files in a data directory, such as certificates and keyrings.
+// The donor does not send these files, so a reclone must keep the local ones. The elements are the
+// operator's file name patterns, which apply in addition to defaultHostFiles.
 //
 // A pattern with a slash matches the path below the data directory. Any other pattern matches the
 // file's name in any directory.
@@ -26,16 +26,16 @@ var defaultHostFiles = []string{
 	"keyring*", "component_keyring_*", "mysqld.my", // MySQL's keyrings and component manifest
 	"keyfile", "keyfile.*", "keys", "keys.*", "*.enc", // MariaDB's file_key_management
 	"*.cnf",  // option files, and the settings of SET PERSIST
-	".ssh/*", // on the RPM family, the data directory is the home directory of the server's user
+	".ssh/*", // on RPM-based systems, the data directory is the home of the server's user
 }
 
-// serverFilePattern matches the names of files that belong to the old data. They are never kept,
-// even if a pattern matches them: a table may be named keyring, and an old log would corrupt the
-// copy.
+// serverFilePattern matches the names of the server's own data and log files. A reclone never keeps
+// these files, even if a host file pattern matches them. For example, a table may be named keyring,
+// and an old log would corrupt the copy.
 var serverFilePattern = regexp.MustCompile(`^(ibdata|ib_|ibtmp|undo|aria_log|#|(auto|backup-my)\.cnf$|tc\.log$|` + copyMarkerFile + `$)|` +
 	`\.(ibd|ibu|isl|frm|par|opt|sdi|MY[DI]|MA[DI]|MRG|CS[VM]|AR[ZM]|TR[GN]|info|index|state|idx|[0-9]{6,})$`)
 
-// includes reports whether the file at the given path below the data directory belongs to the host.
+// includes reports whether a file is host-specific. The path is relative to the data directory.
 func (h HostFiles) includes(file string) bool {
 	name := path.Base(file)
 	matches := func(pattern string) bool {
@@ -49,7 +49,8 @@ func (h HostFiles) includes(file string) bool {
 	return !serverFilePattern.MatchString(name) && (slices.ContainsFunc(defaultHostFiles, matches) || slices.ContainsFunc(h, matches))
 }
 
-// KeepHostFiles copies the host's files from the data directory into the copy of the donor's data.
+// KeepHostFiles copies the host-specific files, such as certificates and keyrings, from the data
+// directory into the copy of the donor's data.
 func (p Dir) KeepHostFiles(h HostFiles) error {
 	return h.copyAll(string(p), p.StagedCopyPath(), overwriteAlways)
 }
@@ -63,7 +64,8 @@ func overwriteIfNewer(source, target fs.FileInfo) bool {
 	return source.ModTime().After(target.ModTime())
 }
 
-// copyAll copies the host's files from one data directory to another.
+// copyAll copies the host-specific files, such as certificates and keyrings, from one data
+// directory to another.
 func (h HostFiles) copyAll(from, to string, overwrite overwriteRule) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
@@ -80,8 +82,8 @@ func (h HostFiles) copyAll(from, to string, overwrite overwriteRule) error {
 }
 
 // copyHostFile copies a file or a symbolic link with its owner, permissions and modification time.
-// The server's user can replace entries of both directories while the agent runs as root, so all
-// access goes through os.Root, which does not follow links out of a directory.
+// The agent runs as root, but the server's system user can replace entries of both directories. All
+// access therefore goes through os.Root, which does not follow links out of a directory.
 func copyHostFile(from, to, file string, overwrite overwriteRule) error {
 	source, err := os.OpenRoot(from)
 	if err != nil {

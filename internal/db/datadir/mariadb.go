@@ -45,8 +45,8 @@ func FindBackupTool(start func(*exec.Cmd) error) (BackupTool, error) {
 	return t, nil
 }
 
-// findBackupProgram also searches the directory of a tarball installation, which is not in the PATH
-// of a systemd service.
+// findBackupProgram looks for a program in PATH and then in /usr/local/mysql/bin. A tarball
+// installation uses that directory, which is not in the PATH of a systemd service.
 func findBackupProgram(name string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return path, nil
@@ -63,8 +63,8 @@ func isExecutable(path string) bool {
 // server.
 type BackupLogin struct{ Socket, User, Password string }
 
-// Send writes a copy of the running server's data to w, in mbstream format. scratch is a temporary
-// directory, which Send creates and removes.
+// Send writes a copy of the running server's data to w, in mbstream format. Send creates and
+// removes the directory tempDir.
 func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w io.Writer) error {
 	if err := os.RemoveAll(scratch); err != nil {
 		return fmt.Errorf("clear the temporary backup directory: %w", err)
@@ -88,7 +88,8 @@ func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w i
 // Receive unpacks the stream from Send into dir.
 func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error {
 	cmd := exec.CommandContext(ctx, t.UnpackProgram, "-x", "-C", dir)
-	// mbstream sees only the end of its input, so record whether the stream ended with an error.
+	// mbstream cannot tell a read error from the normal end of its input, so record how the stream
+	// ended.
 	in := &streamWatcher{reader: r}
 	cmd.Stdin = in
 	var output outputTail
@@ -141,9 +142,10 @@ func (t BackupTool) Prepare(ctx context.Context, dir string) (gtid string, err e
 }
 
 // rollBackPreparedTransactions rolls back the transactions in the copy that are prepared but not
-// committed. A replica that applies in parallel always has some. They are not part of the backup's
-// GTID position, so replication delivers them again. A server does not start if it finds them
-// without the binary log that decides their outcome (MDEV-36025).
+// committed. A copy from a replica with parallel replication always has such transactions. They are
+// not part of the backup's GTID position, so replication delivers them again. Without the rollback
+// the server would not start, because the copy lacks the binary log that decides their outcome
+// (MDEV-36025).
 func (t BackupTool) rollBackPreparedTransactions(ctx context.Context, dir string) error {
 	if t.Server == "" {
 		return nil // mariadbd is not installed; most copies need no rollback
@@ -158,8 +160,8 @@ func (t BackupTool) rollBackPreparedTransactions(ctx context.Context, dir string
 }
 
 // heuristicRecoveryExitMessage is the message with which MariaDB 11 and newer exit after the
-// rollback, because they refuse to keep running with that option. If the rollback failed, the
-// server later fails to start from the copy and reports the reason.
+// rollback, because they refuse to keep running with --tc-heuristic-recover. If the rollback
+// failed, the server later fails to start from the copy and reports the reason.
 const heuristicRecoveryExitMessage = "Can't init tc log"
 
 // readBackupGTID returns the GTID position that mariadb-backup recorded. The file contains the log

@@ -1,8 +1,9 @@
 package datadir
 
-// A data directory that is a mount point cannot be renamed. Its copy and its old data are kept
-// in a work directory inside it, and the entries are moved one by one. One rename commits to
-// the exchange; after that it is only ever completed, also after a crash.
+// A data directory that is a mount point cannot be renamed. A reclone therefore keeps the new copy
+// and the old data in a work directory inside the mount point, and moves the entries one by one. A
+// single rename is the commit point. After that rename, the replacement is always completed and
+// never undone, even after a crash.
 
 import (
 	"errors"
@@ -19,9 +20,10 @@ import (
 )
 
 const (
-	// workDirName is the name of the work directory. MariaDB treats it as an empty schema; a hidden
-	// name would break mariadb-dump and mbstream. Its subdirectories are hidden, because MySQL
-	// searches all other directories for tablespaces.
+	// workDirName is the name of the reclone's work directory inside a mount point. MariaDB treats
+	// it as an empty schema. It is not hidden, because a hidden name would break mariadb-dump and
+	// mbstream. Its subdirectories are hidden, because MySQL searches all non-hidden directories
+	// for tablespaces.
 	workDirName = "baton_reclone"
 	// workReadmeName is a file that explains the work directory to the operator. It also keeps the
 	// directory out of mariadb-backup's copies.
@@ -82,14 +84,14 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// IsDataSwapIncomplete reports whether a data exchange inside a mount point has started but is not
-// complete.
+// IsDataSwapIncomplete reports whether the replacement of the data inside a mount point has started
+// but is not complete.
 func (p Dir) IsDataSwapIncomplete() bool {
 	return exists(p.incomingDataDir()) || exists(p.pendingRestoreDir())
 }
 
 // FinishDataSwap completes an interrupted replacement of the data inside a mount point, if there is
-// one. It moves the replaced data to the path old.
+// one. It moves the replaced data to oldDataPath.
 func (p Dir) FinishDataSwap(old string) error {
 	if !p.IsDataSwapIncomplete() {
 		return nil
@@ -126,9 +128,10 @@ func (p Dir) beginDataReplacement(dir, pending string) error {
 	return nil
 }
 
-// remainingMoveSteps returns the remaining steps that move the current data into the directory named by to,
-// and the entries of from into the data directory. Each step is idempotent. The target directory
-// appears only when it contains all the old data, and from is removed last.
+// remainingMoveSteps returns the remaining steps of a data replacement. The steps move the current
+// data to the directory "to", and then move the entries of the directory "from" into the data
+// directory. Each step is idempotent. "to" appears only when it contains all the old data, and
+// "from" is removed last.
 func (p Dir) remainingMoveSteps(from, to string) (steps []func() error) {
 	dir, partial := string(p), to+".partial"
 	sync := func(dirs ...string) func() error {
@@ -166,9 +169,10 @@ func (p Dir) isServerStartBlocked() bool {
 	return target == workDirName
 }
 
-// blockServerStart atomically moves the system tablespace into old and leaves a symbolic link to a
-// directory in its place. A server that is started after a crash then neither opens a mixture of
-// old and new files nor initializes the directory.
+// blockServerStart prevents a server from starting in the data directory. It atomically moves the
+// system tablespace into the directory "old" and puts a symbolic link to a directory in its place.
+// After a crash, a server therefore cannot open a mixture of old and new files, and cannot
+// initialize the directory.
 func (p Dir) blockServerStart(old string) error {
 	file, moved := filepath.Join(string(p), systemTablespace), filepath.Join(old, systemTablespace)
 	switch {
@@ -183,8 +187,9 @@ func (p Dir) blockServerStart(old string) error {
 	return unix.Renameat2(unix.AT_FDCWD, file, unix.AT_FDCWD, moved, unix.RENAME_EXCHANGE)
 }
 
-// unblockServerStart replaces the symbolic link with the system tablespace in from. If from has
-// none, it only removes the link.
+// unblockServerStart replaces the symbolic link that blockServerStart created with the system
+// tablespace from the given directory. If that directory has no system tablespace, it only removes
+// the link.
 func (p Dir) unblockServerStart(from string) error {
 	file, next := filepath.Join(string(p), systemTablespace), filepath.Join(from, systemTablespace)
 	switch {
@@ -196,9 +201,9 @@ func (p Dir) unblockServerStart(from string) error {
 	return os.Rename(next, file)
 }
 
-// moveEntries moves a server's files, except for the system tablespace. If a name exists on both
-// sides, the entry in the data directory is removed, because a server that failed to start during
-// the move created it. inward is true if the target is the data directory.
+// moveEntries moves a server's files, except for the system tablespace. If a name exists in both
+// directories, the entry in the data directory is removed. That entry was created by a server that
+// tried to start during the move. intoDataDir is true if the target is the data directory.
 func moveEntries(from, to string, inward bool) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {

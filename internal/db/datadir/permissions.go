@@ -33,11 +33,12 @@ func copyPermissions(from, to *os.File) error {
 	if err := copyAttributes(from, to, selinuxLabel, accessACL, defaultACL); err != nil {
 		return err
 	}
-	return to.Chmod(info.Mode()) // last, because a change of the owner can clear the setgid bit
+	return to.Chmod(info.Mode()) // set the mode last, because a change of the owner can clear the setgid bit
 }
 
-// copyInheritedAttributes makes new files in one directory get the same ACL and SELinux label as
-// new files in another. With a different label, the server can neither write nor open them.
+// copyInheritedAttributes copies the default ACL and the SELinux label, which new files inherit,
+// from one directory to another. The server can neither write nor open files that have a different
+// label.
 func copyInheritedAttributes(from, to *os.File) error {
 	return copyAttributes(from, to, selinuxLabel, defaultACL)
 }
@@ -88,8 +89,9 @@ func openDir(name string) (*os.File, error) {
 	return os.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 }
 
-// restrictToServerUser makes the server's user the owner of a copied file, and removes the
-// permissions of other users, who may be allowed to enter the data directory.
+// restrictToServerUser makes the server's system user the owner of a copied file and removes the
+// permissions for "others". Other users may be allowed to enter the data directory, and must not be
+// able to access the file.
 func restrictToServerUser(dir *os.Root, file string, l Info) error {
 	const others = 0o007
 	info, err := dir.Lstat(file)

@@ -39,8 +39,8 @@ func (w *rateLimitedWriter) Write(b []byte) (n int, err error) {
 }
 
 // waitForChunk waits until the next chunk may be written or the context ends, and returns the size
-// of the chunk. A chunk takes at most a quarter of a second, so the reader never waits long for
-// data, and idle time allows a burst of only one chunk.
+// of the chunk. A chunk holds at most the bytes for a quarter of a second. The reader therefore
+// never waits long for data, and a burst after an idle period is limited to one chunk.
 func (w *rateLimitedWriter) waitForChunk(remaining int) int {
 	limit := w.limit()
 	if limit <= 0 {

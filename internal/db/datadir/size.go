@@ -23,8 +23,8 @@ func TotalBytes(dir string) (int64, error) {
 	return sumFileSizes(dir, func(string) bool { return true })
 }
 
-// BytesToCopy returns the size of the files that a reclone copies from a data directory: no logs
-// of any kind, no temporary tablespaces and no doublewrite files.
+// BytesToCopy returns the size of the files that a reclone copies from a data directory. It
+// excludes logs of any kind, temporary tablespaces and doublewrite files.
 func BytesToCopy(dir string) (int64, error) {
 	return sumFileSizes(dir, func(path string) bool {
 		top, _, nested := strings.Cut(path, "/")

@@ -13,12 +13,12 @@ import (
 // the system tables of a recloned server in the background, and a power loss corrupts these tables.
 type UpgradeInfo map[string]string
 
-// MariaDB 11 renamed the file.
+// upgradeInfoFiles lists both names of the mariadb-upgrade version file, which MariaDB 11 renamed.
 var upgradeInfoFiles = []string{"mysql_upgrade_info", "mariadb_upgrade_info"}
 
 const maxUpgradeInfoBytes = 256
 
-// ReadUpgradeInfo returns the upgrade files that the data directory has.
+// ReadUpgradeInfo reads the version files that mariadb-upgrade wrote to the data directory.
 func (p Dir) ReadUpgradeInfo() (UpgradeInfo, error) {
 	info := UpgradeInfo{}
 	for _, name := range upgradeInfoFiles {
@@ -38,7 +38,8 @@ func (p Dir) ReadUpgradeInfo() (UpgradeInfo, error) {
 	return info, nil
 }
 
-// StageUpgradeInfo writes the donor's upgrade files into the copy of its data.
+// StageUpgradeInfo writes the donor's mariadb-upgrade version files into the copy of the donor's
+// data.
 func (p Dir) StageUpgradeInfo(info UpgradeInfo) error {
 	staged, err := os.OpenRoot(p.StagedCopyPath())
 	if err != nil {
