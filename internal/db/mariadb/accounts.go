@@ -34,9 +34,9 @@ func Privileges() sqlbase.Privileges {
 	}
 }
 
-// The agent's account writes the epoch marker in the transaction that skips GTID sequence numbers.
-// The server is read-only at that time, so the account that writes the other epoch markers cannot
-// do it.
+// The agent's account needs write access to Baton's schema, because it writes the epoch marker in
+// the transaction that skips GTID sequence numbers. The Writer account, which normally writes epoch
+// markers, cannot write this one, because the server is still read-only.
 const (
 	epochMarkerGrantScope      = db.Schema + ".*"
 	epochMarkerPrivilegeReason = "writing the epoch marker in the transaction that skips GTID sequence numbers"

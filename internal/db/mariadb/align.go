@@ -12,8 +12,9 @@ var _ db.ReplicaPositionSetter = (*session)(nil)
 // erPositionConflict is ER_MASTER_GTID_POS_CONFLICTS_WITH_BINLOG.
 const erPositionConflict = 1947
 
-// SetReplicaPositionFromBinlog implements db.ReplicaPositionSetter. In strict mode the server refuses a position
-// behind its binary log, so the statement is repeated if a client committed meanwhile.
+// SetReplicaPositionFromBinlog implements db.ReplicaPositionSetter. With gtid_strict_mode, the
+// server refuses a position that is behind its binary log. The statement is therefore repeated if a
+// client has committed in the meantime.
 func (s *session) SetReplicaPositionFromBinlog(ctx context.Context) error {
 	return s.RunStep(ctx, "align gtid_slave_pos with the binary log", func() error {
 		channels, err := s.Conn.Query(ctx, showReplicaStatusSQL)

@@ -102,8 +102,9 @@ func (s *session) applyRelayLog(ctx context.Context, r replicaStatus) error {
 	change := fmt.Sprintf("CHANGE MASTER TO MASTER_DELAY = 0, MASTER_USE_GTID = no, RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d",
 		sqlbase.Quote(at.file), at.pos)
 	if r.sourceFile == "" {
-		// After a crash, the server does not know the name of the source's binary log. Its parallel
-		// applier would then crash the server (seen on 10.11.19). Nothing reads a file of this name.
+		// After a crash, the server does not know the name of the source's binary log. Without a
+		// name, the parallel applier crashes the server (seen on 10.11.19). Set a placeholder name;
+		// no file of this name is ever read.
 		change += ", MASTER_LOG_FILE = 'unknown.000001'"
 	}
 	return s.Exec(ctx, change, "START SLAVE SQL_THREAD")

@@ -14,8 +14,9 @@ import (
 )
 
 // resumeReceiverOrApplyBacklog stops the receiver of a lagging replica. If the source is unchanged,
-// it restarts the receiver and returns true; the relay log is kept because the applier is running.
-// Otherwise it applies the backlog if that must not be discarded.
+// it restarts the receiver and returns true; the server keeps the relay log because the applier is
+// running. Otherwise it applies the remaining relay log. It skips both actions if source.KnownGTIDs
+// is set, because the relay log may then be discarded.
 func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.Source) (done bool, err error) {
 	if err := s.replica.StopReceiverIfRunning(ctx); err != nil {
 		return false, err
@@ -54,9 +55,9 @@ var interruptibleStatement = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/)*(insert|up
 // SLAVE until that worker has applied its whole queue.
 var interruptibleApplierState = regexp.MustCompile(`^Waiting for .*(lock|flush)$|_rows_log_event::|^Waiting for room in worker thread event queue$`)
 
-// stopLaggingApplier stops an applier whose backlog will be discarded. STOP SLAVE waits for every
-// running statement, for example one that is blocked by a backup lock, so such statements are
-// interrupted.
+// stopLaggingApplier stops an applier whose unapplied relay log will be discarded. STOP SLAVE waits
+// for every running statement, even one that a backup lock blocks, so stopLaggingApplier interrupts
+// the applier's statements.
 func (s *session) stopLaggingApplier(ctx context.Context) error {
 	stopping, stopped := context.WithCancel(ctx)
 	var interrupter sync.WaitGroup
@@ -114,8 +115,8 @@ func isApplier(thread map[string]string) bool {
 	return thread["Command"] == "Slave_worker" || thread["Command"] == "Slave_SQL"
 }
 
-// canInterruptApplier reports whether all user tables are transactional and the workers serve no
-// other channel.
+// canInterruptApplier reports whether the applier can be interrupted safely: all user tables are
+// transactional, and there is no other replication channel that shares the worker threads.
 func canInterruptApplier(ctx context.Context, l *sqlbase.Connection) (bool, error) {
 	r, err := queryReplicaStatus(ctx, l)
 	if err != nil || len(r.NamedChannels) > 0 {

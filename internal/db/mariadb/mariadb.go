@@ -1,8 +1,8 @@
 // Package mariadb implements the interfaces of package db for MariaDB 10.5.9 and newer.
 //
-// It makes no failover decisions. It never starts a replication thread in GTID mode while both
-// threads are stopped and received transactions are unapplied, because MariaDB would discard its
-// relay log (see apply.go).
+// It makes no failover decisions. If both replication threads are stopped, MariaDB discards its
+// relay log when a thread starts in GTID mode. The package therefore never does such a start while
+// the relay log has unapplied transactions (see apply.go).
 package mariadb
 
 import (

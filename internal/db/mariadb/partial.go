@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// largePartialTransactionBytes is the size above which it is worth starting the rollback of a
-// partially received transaction early.
+// largePartialTransactionBytes is the size above which the driver starts early to roll back a
+// partially received transaction.
 const largePartialTransactionBytes = 1 << 20
 
 // hasLargePartialTransaction reports whether the applier's only remaining work is a large,
@@ -24,10 +24,10 @@ func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool 
 	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialTransactionBytes
 }
 
-// beginRollback stops the applier without waiting for its rollback, so the rollback runs during the
-// election. It returns when the server is executing the statement, so that the statement cannot run
-// after a later START SLAVE. A failure only costs time, because the next step stops the applier in
-// any case.
+// beginRollback sends STOP SLAVE SQL_THREAD, which rolls back the applier's partial transaction. It
+// does not wait for the rollback, so the rollback runs during the election. It does wait until the
+// server is executing the statement, so that the statement cannot run after a later START SLAVE. A
+// failure only costs time, because the next step stops the applier in any case.
 func (s *session) beginRollback(ctx context.Context) error {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {

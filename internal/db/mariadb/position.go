@@ -43,12 +43,13 @@ func newestGTIDByDomain(texts ...string) map[uint64]domainGTID {
 	return byDomain
 }
 
-// removeFromPosition removes the GTIDs that are in set from a position. A server that started to
-// replicate while it had its own transactions lists them in gtid_slave_pos.
+// removeFromPosition removes the GTIDs that are in set from a GTID position. This is needed if a
+// server had its own transactions when it started to replicate, because gtid_slave_pos then lists
+// them.
 func removeFromPosition(position string, set gtid.Set) string {
 	byDomain := newestGTIDByDomain(position)
 	maps.DeleteFunc(byDomain, func(_ uint64, p domainGTID) bool {
-		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // as a range, the GTID stands for this one transaction only
+		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // a one-element range means only this transaction, not all earlier ones
 		return err == nil && set.Contains(one)
 	})
 	return formatPosition(byDomain)
@@ -85,8 +86,9 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	if advanced, err := o.advance(state); advanced || err != nil {
 		return err
 	}
-	// On a busy server, another connection may have stored a newer state after the caller read this
-	// one. Only the current state shows whether the binary log was reset.
+	// On a busy server, another connection may have cached a newer gtid_binlog_state after the
+	// caller read its value. Read the variable again, because only the current value shows whether
+	// the binary log was reset.
 	state, err := l.QueryValue(ctx, "SELECT @@global.gtid_binlog_state")
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
@@ -123,8 +125,8 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	return nil
 }
 
-// advance stores the given gtid_binlog_state if it continues the previous state in the same domains.
-// It reports whether it did.
+// advance stores the given gtid_binlog_state if it has the same domains as the previous state and
+// contains all its transactions. It reports whether it stored the state.
 func (o *binlogStartCache) advance(state string) (bool, error) {
 	domains := newestGTIDByDomain(state)
 	continues := o.loaded && len(domains) == len(o.domains)
@@ -148,9 +150,9 @@ func (o *binlogStartCache) advance(state string) (bool, error) {
 // readOldestBinlogEvents reads the start of the oldest binary log. It also reports whether the
 // server responded, even with an error (no binary log, missing privilege).
 //
-// SHOW BINLOG EVENTS needs the binary log lock, which a commit holds while the previous commit
-// waits for an acknowledgement. The query therefore uses a separate connection and a short timeout.
-// If it blocked the observation, the agent could never release those commits.
+// SHOW BINLOG EVENTS needs the binary log lock. A commit holds that lock while the previous commit
+// waits for a semi-sync acknowledgement. The query therefore uses a separate connection and a short
+// timeout. If the query blocked Observe, the agent could never release the waiting commits.
 func readOldestBinlogEvents(ctx context.Context, server *sqlbase.Server) (events []map[string]string, responded bool) {
 	const maxEvents = 200 // the first GTID of a domain stays unknown if it comes after this many events
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)

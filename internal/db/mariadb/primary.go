@@ -52,9 +52,9 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 
 // SetSourceSemiSync implements db.PrimaryOps.
 //
-// Semi-sync replicas that are already connected count immediately and do not need to reconnect
-// (tested on 10.11). If source semi-sync stays enabled on a replica that logs its updates, it
-// blocks that replica's applier.
+// Semi-sync replicas that are already connected can acknowledge commits immediately, without
+// reconnecting (tested on 10.11). If source-side semi-sync stays enabled on a replica with
+// log_slave_updates, it blocks that replica's applier.
 func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 	return s.RunStep(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
 		if !on {

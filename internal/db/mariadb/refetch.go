@@ -14,9 +14,10 @@ import (
 // up.
 const maxApplierPause = 2 * time.Second
 
-// refetchRelayLog starts replication and pauses the applier until the discarded backlog has been
-// received again. Commits on the source wait for this, and a running applier makes the receiver
-// several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
+// refetchRelayLog starts replication and pauses the applier until the replica has again received
+// the transactions of its discarded relay log. Commits on the source wait until then, and a running
+// applier makes the receiver several times slower. The applier is paused with a row lock, so it
+// resumes even if the agent dies.
 func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
 	if lock, err := s.server.DialWithAgentAccount(ctx); err == nil { // if the applier cannot be paused, the backlog only arrives more slowly
 		defer lock.Close()
@@ -40,16 +41,18 @@ func (s *session) refetchRelayLog(ctx context.Context, backlog gtid.Set) error {
 	return nil
 }
 
-// applierStartDelay is how long the receiver runs alone. Even while its workers wait for a lock, the
-// applier fills their queues, which halves the receiver's speed. The delay must be much shorter than
-// timing.ack_leave, because a replica with a stopped applier counts as not acknowledging.
+// applierStartDelay is how long the receiver runs before the applier starts. Even an applier that
+// waits for a lock fills its workers' queues, which halves the receiver's speed. The delay must be
+// much shorter than timing.ack_leave, because a replica with a stopped applier counts as not
+// acknowledging.
 const applierStartDelay = 400 * time.Millisecond
 
-// startReceiverBeforeApplier starts the receiver, and the applier after applierStartDelay.
+// startReceiverBeforeApplier starts the receiver, and starts the applier after applierStartDelay.
 //
-// Baton does not restart a stopped applier, because an operator may have stopped it. The server
-// therefore runs both starts as one statement, which continues if the agent dies. If ctx ends, the
-// statement gets time to finish, because the next session would kill it.
+// The applier must start even if the agent dies in between: Baton does not restart a stopped
+// applier later, because an operator may have stopped it. Both starts are therefore one statement,
+// which the server completes without the agent. If ctx ends, the function still gives the statement
+// time to finish, because the next session would kill it.
 func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
 	extended, cancel := sqlbase.WithGracePeriod(ctx, 2*applierStartDelay)
 	defer cancel()

@@ -11,11 +11,15 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// Gtid_IO_Pos shows which complete transactions a replica has received. A restart clears this value
-// but keeps the relay log, which may contain acknowledged transactions. As long as no replication
-// thread is started, the driver can read them from the relay log and apply them (see apply.go). A
-// replica that receives by file and offset does not update Gtid_IO_Pos at all, so the driver reads
-// its relay log after the receiver has stopped.
+// This file finds the received transactions by reading the relay log. Normally Gtid_IO_Pos shows
+// which complete transactions a replica has received, but there are two exceptions.
+//
+// A server restart clears Gtid_IO_Pos but keeps the relay log, which may contain acknowledged
+// transactions. Until a replication thread is started, they can still be read and applied (see
+// apply.go).
+//
+// A replica that replicates by file and offset never updates Gtid_IO_Pos. Its relay log is read
+// after its receiver (I/O thread) has stopped.
 
 // Limits on the number of relay log events that one call reads.
 const (
@@ -162,9 +166,10 @@ func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int
 	return len(events), nil
 }
 
-// skipDeletedFiles checks a scan that has ended at a missing file. A running applier deletes each
-// file that it has finished, so the scan may have missed applied transactions, and may have ended
-// before the last file. In that case it continues at the applier's current position.
+// skipDeletedFiles checks a scan that has ended at a missing relay log file. A running applier
+// deletes each file that it has finished. The scan may therefore have missed applied transactions,
+// or ended before the last file. If it ended early, the scan continues at the applier's current
+// position.
 func (c *relayScan) skipDeletedFiles(ctx context.Context, l *sqlbase.Connection) error {
 	r, err := queryReplicaStatus(ctx, l)
 	if err != nil || r.relayFile == c.applierPos.file {

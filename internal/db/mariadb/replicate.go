@@ -13,8 +13,8 @@ import (
 
 // StopReceiver implements db.ReplicaOps.
 //
-// With semi-sync, a stopping receiver connects to its source once more to end its stream there.
-// Durations measured on 10.11:
+// With semi-sync, a receiver that is stopping connects to its source once more, to end its binary
+// log stream on the source. Stopping took this long on MariaDB 10.11:
 //
 //   - 5 ms if the source is alive, its process is gone, or the connection is rejected with a TCP
 //     reset.
@@ -36,8 +36,9 @@ func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) 
 // stopReceiverThread stops a running receiver.
 func (s *session) stopReceiverThread(ctx context.Context, r replicaStatus) error {
 	if !r.IsApplierRunning() {
-		// Starting the applier while the receiver is running keeps the relay log. Later it would
-		// need the workaround in apply.go. If the applier fails, WaitApplied reports it.
+		// Start the applier now, while the receiver is running, because the server then keeps the
+		// relay log. A later start would need the workaround in apply.go. If the applier fails,
+		// WaitApplied reports the error.
 		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && sqlbase.ErrorCode(err) == 0 {
 			return err
 		}
@@ -63,10 +64,10 @@ func (s *session) DetachFromSource(ctx context.Context) error {
 
 // ReplicateFrom implements db.ReplicaOps.
 //
-// Replication starts at gtid_slave_pos. On a former primary, that position does not include the
-// server's own writes, so it is first advanced to the binary log position.
-// MASTER_USE_GTID=current_pos would do the same at every start of replication, even after an
-// accidental write on the replica.
+// Replication starts at gtid_slave_pos. On a former primary, gtid_slave_pos does not include the
+// server's own writes, so ReplicateFrom first advances it to the binary log position. The driver
+// avoids MASTER_USE_GTID=current_pos, because that would advance the position at every start of
+// replication, even after an accidental write on the replica.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.replica.ReplicateFrom(ctx, source, func(replicaStatus) error {
 		if source.Lagging {
@@ -98,9 +99,9 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			err = s.Exec(ctx, changeMasterSQL(source))
 		}
 		if sqlbase.ErrorCode(err) == sqlbase.ErSourceInfoLost {
-			// A power loss destroyed the relay log, which the server does not sync to disk, so
-			// reset replication. The readable part has been applied, and the source will send the
-			// rest again.
+			// Reset replication, because a power loss has destroyed the relay log, which the server
+			// does not sync to disk. The readable part of the relay log has been applied, and the
+			// source will send the rest again.
 			err = s.Exec(ctx, "RESET SLAVE ALL", changeMasterSQL(source))
 		}
 		if err != nil {
@@ -138,8 +139,9 @@ func (s *session) advanceSlavePos(ctx context.Context) error {
 	return nil
 }
 
-// keepRelayLogClause returns the options that make CHANGE MASTER keep an existing relay log. START
-// SLAVE creates a new relay log in any case, and creating one twice costs four more disk syncs.
+// keepRelayLogClause returns the options that make CHANGE MASTER keep an existing relay log.
+// Without them, CHANGE MASTER and START SLAVE would each create a new relay log, which costs four
+// more disk syncs.
 func (r replicaStatus) keepRelayLogClause() string {
 	if r.relayFile == "" || r.relayPos == 0 {
 		return ""

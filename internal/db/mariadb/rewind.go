@@ -12,8 +12,8 @@ import (
 
 var _ db.Rewinder = (*session)(nil)
 
-// UndoTransactions implements db.Rewinder. It applies the row events with BINLOG statements, which are part of
-// the surrounding transaction. Foreign key checks are off, because the events restore the complete
+// UndoTransactions implements db.Rewinder. It applies the row events with BINLOG statements, which
+// all run in one transaction. Foreign key checks are off, because the events restore the complete
 // earlier state.
 func (s *session) UndoTransactions(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
 	return s.RunStep(ctx, "undo transactions", func() error {

@@ -6,16 +6,18 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// unsyncedRotateSize is the binary log size at which rotation is worthwhile even though a crash
-// could then require a reclone. Each MB of the file delays a connecting replica by one millisecond.
+// unsyncedRotateSize is the size at which the binary log is rotated if commits do not sync the redo
+// log. At this size, rotation is worth the risk that a crash requires a reclone: each MB of the
+// file delays a connecting replica by one millisecond.
 const unsyncedRotateSize = 32 << 20
 
 // RotateLargeBinlog implements db.PrimaryOps.
 //
-// If commits do not sync the redo log, a server that is killed within about a second of a rotation
-// loses the new file's transactions from its binary log, although their rows remain (tested on
-// 10.11 with init_rpl_role = SLAVE). It then cannot replicate and needs a reclone. Such a server
-// therefore uses a higher size threshold.
+// Rotation is risky if commits do not sync the redo log. If the server is then killed within about
+// a second of a rotation, the new file's transactions disappear from the binary log, although their
+// rows remain (tested on 10.11 with init_rpl_role = SLAVE). The server then cannot replicate and
+// needs a reclone. A server that does not sync the redo log therefore rotates only at the larger
+// size unsyncedRotateSize.
 func (s *session) RotateLargeBinlog(ctx context.Context) error {
 	return s.RotateBinlogIfLargerThan(ctx, func() (int, error) {
 		synced, err := s.Conn.QueryValue(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")

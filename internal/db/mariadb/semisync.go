@@ -19,9 +19,9 @@ func (s *session) setReplicaSemiSyncVariable(ctx context.Context, on bool) error
 // SetReplicaSemiSync implements db.ReplicaOps.
 func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 	return s.replica.SetSemiSync(ctx, on, s.setReplicaSemiSyncVariable, func() error {
-		// The applier must be running while the receiver is stopped, or starting the receiver
-		// discards the relay log. stopReceiverThread starts the applier, but the applier may have
-		// failed since.
+		// If both threads are stopped, starting the receiver discards the relay log, so the applier
+		// must be running. stopReceiverThread starts the applier, but the applier may have failed
+		// since.
 		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil {
 			return err
@@ -37,10 +37,11 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 
 // ResendAck implements db.ReplicaOps.
 //
-// A source treats the position with which a replica connects as acknowledged. With GTIDs, that
-// position is the start of a binary log file (tested on 10.11), so waiting commits are not
-// released. With AFTER_SYNC, at most two commit groups are in progress at a time, so no later
-// commit is sent and acknowledged either. Connecting once by file and offset releases all of them.
+// When a replica connects, the source treats the replica's start position as acknowledged. With
+// GTIDs, that position is the start of a binary log file (tested on 10.11), so commits that wait
+// for an acknowledgement are not released. No later commit can release them either: with
+// AFTER_SYNC, at most two commit groups are in progress at a time, so no later commit is sent to
+// the replica. Connecting once by file and offset releases all waiting commits.
 func (s *session) ResendAck(ctx context.Context) error {
 	connected, err := s.reconnectByFilePosition(ctx)
 	if err != nil || !connected {
@@ -62,9 +63,10 @@ func (s *session) ResendAck(ctx context.Context) error {
 }
 
 // ackSettleTime is how long a source needs to register a newly connected replica, even on a busy
-// host. If the only replica disconnects earlier, all replication from that source can hang
-// permanently (seen on 10.11.19). The thread that reads acknowledgements then waits for the next
-// replica to connect, and every connecting replica waits for that thread.
+// host. If the source's only replica disconnects before then, all replication from that source can
+// hang permanently (seen on 10.11.19). The cause is a deadlock: the source's thread that reads
+// acknowledgements waits for the next replica to connect, and every connecting replica waits for
+// that thread.
 const ackSettleTime = time.Second
 
 // reconnectByFilePosition reconnects to the source by file and offset, if this server is a
@@ -77,8 +79,9 @@ func (s *session) reconnectByFilePosition(ctx context.Context) (connected bool, 
 			return err
 		}
 
-		// The receiver may have stopped in the middle of a transaction. The replica acknowledges it
-		// when the rest arrives, so there is nothing to resend.
+		// If the positions differ, the receiver has stopped in the middle of a transaction. The
+		// replica acknowledges that transaction when the rest arrives, so there is nothing to
+		// resend.
 		if r.sourceFile == "" || r.appliedPos != r.sourcePos || r.appliedFile != r.sourceFile {
 			return s.restartWithGTIDs(ctx, r)
 		}
@@ -106,7 +109,7 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 	}
 
 	// The server updates the applier's file position shortly after it commits the transactions.
-	const timeoutSeconds = 1 // the wait times out if the position is inside a transaction
+	const timeoutSeconds = 1 // the wait times out if the receiver stopped inside a transaction
 	if _, err := s.Conn.QueryValue(ctx, "SELECT MASTER_POS_WAIT(?, ?, ?)", r.sourceFile, r.sourcePos, timeoutSeconds); err != nil {
 		return r, err
 	}
@@ -117,7 +120,8 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 }
 
 // waitForSourceData waits until the replica receives anything from its source, which shows that the
-// source has accepted the connection. It detects that by a change of the given receive token.
+// source has accepted the connection. Data has arrived when the status has a receive token that
+// differs from receiveToken.
 func (s *session) waitForSourceData(ctx context.Context, tick string) error {
 	for {
 		r, err := queryReplicaStatus(ctx, s.Conn)

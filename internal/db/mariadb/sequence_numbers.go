@@ -16,16 +16,19 @@ import (
 //
 // A server that was killed and recovers as a replica (init_rpl_role = SLAVE) discards the
 // transactions that it had not fully committed, although its replicas may have received them. It
-// then reuses the first discarded sequence number. Setting gtid_seq_no gives one transaction a
-// higher number, and the domain continues from there (tested on 10.11). With gtid_strict_mode, the
-// source then rejects a replica that has one of the skipped numbers (error 1236).
+// would then reuse the first discarded GTID sequence number. To prevent that, the method commits
+// one transaction with a higher gtid_seq_no, and the domain continues from that number (tested on
+// 10.11). With gtid_strict_mode, the source then rejects a replica that has one of the skipped
+// numbers (error 1236).
 //
 // This transaction writes the epoch marker, the row that records the start of the new primary's
-// epoch. Otherwise, a primary that crashes before writing that row would have no proof that its
-// data is newer than the last, unacknowledged transactions of the previous primary. Each server
-// would have transactions that the other lacks, and only the operator could decide between them. If
-// the server refuses the epoch marker, the transaction is a logged statement that has no lasting
-// effect and needs only the agent's privileges (BINLOG REPLAY, RELOAD).
+// epoch. If it did not, the primary could crash before it writes the marker. It would then have no
+// proof that its data is newer than the last, unacknowledged transactions of the previous primary.
+// Each server would have transactions that the other lacks, and only the operator could decide
+// between them.
+//
+// If the server refuses the epoch marker, the transaction is a logged statement instead. That
+// statement has no lasting effect and needs only the agent's privileges (BINLOG REPLAY, RELOAD).
 func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	node cluster.NodeName) (markerRefusal string, err error) {
 	err = s.RunStep(ctx, "skip GTID sequence numbers", func() error {
@@ -63,8 +66,8 @@ type gtidSkipTransaction struct {
 // commit commits the transaction. If the server refuses the epoch marker, it calls onMarkerRefused
 // and commits a transaction without the marker.
 func (to gtidSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
-	// Do not wait for the row lock. Only an earlier write of the same epoch marker can hold it,
-	// while that write waits for its semi-sync acknowledgement.
+	// Do not wait for the row lock. The only possible holder is an earlier write of the same epoch
+	// marker that is still waiting for its semi-sync acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
 		to.target.domain, to.target.seq) + sqlbase.InsertEpochMarkerSQL
 	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
@@ -95,10 +98,10 @@ func (s *session) binlogHasReachedSequence(ctx context.Context, next domainGTID)
 	return newestGTIDByDomain(is)[next.domain].seq >= next.seq, err
 }
 
-// skipGTIDsWithoutAckWait commits the transaction on a separate connection, for servers with
-// semi-sync enabled. The step cannot wait for the acknowledgement, so it returns as soon as the
-// transaction is in the binary log, which assigns the number. The connection's session keeps
-// waiting in the server, like a client's would.
+// skipGTIDsWithoutAckWait commits the transaction on a separate connection. It is for servers with
+// semi-sync enabled, because the caller cannot wait for the acknowledgement. It returns as soon as
+// the transaction is in the binary log, where it gets its sequence number. The commit keeps waiting
+// inside the server, as a client's commit would.
 func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransaction) (markerRefusal string, err error) {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
@@ -116,7 +119,8 @@ func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransa
 	poll := time.NewTicker(time.Millisecond)
 	defer poll.Stop()
 	for {
-		// A commit counts only if it ended before the position was read.
+		// Check whether the commit has ended before reading the position, so that the position
+		// includes an ended commit.
 		hasCommitted := false
 		select {
 		case err := <-ended:

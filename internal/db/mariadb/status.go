@@ -21,7 +21,7 @@ type replicaStatus struct {
 	relayPos      uint64
 	sourceFile    string // the receiver's position in the source's binary log
 	sourcePos     uint64
-	// The applier's position in the source's binary log.
+	// appliedFile and appliedPos are the applier's position in the source's binary log.
 	appliedFile     string
 	appliedPos      uint64
 	heartbeatPeriod string // interval of replication heartbeats, in seconds
@@ -82,8 +82,8 @@ func (s *Server) readPosition(ctx context.Context, l *sqlbase.Connection) (db.Re
 		return db.ReplicaPosition{}, r, err
 	}
 
-	// Read the executed GTID set after the received position, so that a transaction applied in
-	// between is in both.
+	// Read the executed GTID set after the received position. A transaction that is applied between
+	// the two reads then appears in both.
 	executed, err := s.executedGTIDs(ctx, l)
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
