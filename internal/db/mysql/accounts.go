@@ -40,7 +40,8 @@ func Privileges() sqlbase.Privileges {
 
 const fallbackWriteReason = "writing the epoch marker and the write probe if the server rejects the writer account"
 
-// setDefinerPrivilege exists since MySQL 8.2. Earlier versions use the broader SET_USER_ID.
+// setDefinerPrivilege is the privilege for naming another user as a definer. It exists since MySQL
+// 8.2. Earlier versions use the broader SET_USER_ID.
 const setDefinerPrivilege = "SET_ANY_DEFINER"
 
 // LeastPrivilegeSQL returns the statements that create Baton's accounts with the minimum

@@ -20,7 +20,7 @@ func (s *Server) CheckClonePlugin(ctx context.Context) error {
 }
 
 // requireClonePlugin returns an error if the clone plugin is not active. The driver does not
-// install it, because that is impossible on a read-only server, and only the primary is writable.
+// install the plugin, because that needs a writable server, and only the primary is writable.
 func requireClonePlugin(ctx context.Context, l *sqlbase.Connection) error {
 	if flavor.IsMySQL57(l.Version) {
 		return fmt.Errorf("%w: %s", db.ErrNoClonePlugin, flavor.NoCloneOnMySQL57)
@@ -87,8 +87,8 @@ func configureCloneTLS(ctx context.Context, l *sqlbase.Connection, source db.Sou
 	return " REQUIRE SSL", nil
 }
 
-// limitCloneBandwidth sets the speed limit for the next clone. Both limits are set on the receiving
-// server, in whole MiB per second.
+// limitCloneBandwidth sets the speed limit for the next clone. It sets both the data limit and the
+// network limit on the receiving server, in whole MiB per second.
 func limitCloneBandwidth(ctx context.Context, l *sqlbase.Connection, rate int64) error {
 	mib := (rate + 1<<20 - 1) >> 20
 	err := l.Exec(ctx, fmt.Sprintf("SET GLOBAL clone_max_data_bandwidth = %d", mib))

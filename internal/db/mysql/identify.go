@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// readServerIdentity reads the properties that do not change while the server process runs. It uses SHOW
-// VARIABLES, which tolerates missing variables, because MySQL has deprecated binlog_format and may
-// remove it.
+// readServerIdentity reads the server's properties that do not change while its process runs. It
+// uses SHOW VARIABLES, because that statement does not fail on a missing variable. MySQL has
+// deprecated binlog_format and may remove it.
 func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'log_slave_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
@@ -48,11 +48,11 @@ func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity
 	return id, nil
 }
 
-// readPersistedOptions returns the variables set with SET PERSIST as options. They override the
-// option files and the command line.
+// readPersistedOptions returns the variables that were set with SET PERSIST, written as
+// command-line options. They override the option files and the command line.
 func readPersistedOptions(ctx context.Context, l *sqlbase.Connection) ([]string, error) {
 	if flavor.IsMySQL57(l.Version) {
-		return nil, nil // it has no SET PERSIST
+		return nil, nil // MySQL 5.7 has no SET PERSIST
 	}
 	got, err := l.Query(ctx, "SELECT variable_name AS name, variable_value AS value FROM performance_schema.persisted_variables")
 	if err != nil {

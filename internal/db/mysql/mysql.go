@@ -1,9 +1,11 @@
 // Package mysql implements the interfaces of package db for Oracle MySQL. It is tested on 5.7, 8.0,
-// 8.4 and 9.7. Its statements use the current names, which flavor.Names translates.
+// 8.4 and 9.7. Its statements use the newest keywords and variable names, which flavor.Names
+// translates for older versions.
 //
-// It makes no failover decisions. It ensures that no client receives OK for an unacknowledged
-// commit. MySQL releases such commits only when semi-sync is turned off, and then returns OK, so
-// the driver first disconnects the client of every waiting session (see KillAckWaiters).
+// The package makes no failover decisions. It ensures that no client receives OK for a commit that
+// no replica has acknowledged. MySQL releases such a waiting commit only when semi-sync is turned
+// off, and then returns OK to the client. The driver therefore first disconnects the client of
+// every waiting session (see KillAckWaiters).
 package mysql
 
 import (
@@ -21,7 +23,7 @@ type Server struct {
 	*sqlbase.Server
 
 	// superReadOnlyMu is locked while the driver temporarily turns super_read_only off to write as
-	// an administrator. read_only stays on, and observations wait for the lock.
+	// an administrator. During that time read_only stays on, and Observe waits for the lock.
 	superReadOnlyMu sync.RWMutex
 
 	serverIDChange atomic.Pointer[serverIDChange] // nil if the driver has not changed the server_id
@@ -37,7 +39,7 @@ func newDialect() sqlbase.Dialect {
 		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
 
 		Flavor:           flavor.MySQL,
-		SessionVariables: map[string]string{"max_execution_time": "0"}, // Baton enforces its own deadlines
+		SessionVariables: map[string]string{"max_execution_time": "0"}, // no server-side limit, because Baton enforces its own deadlines
 		// One second is the shortest lock wait timeout that MySQL accepts.
 		ProbeVariables: map[string]string{"lock_wait_timeout": "1", "innodb_lock_wait_timeout": "1"},
 		RowLocksSQL: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM performance_schema.data_lock_waits w

@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// Exec runs statements with the names that the server accepts, and stops at the first error.
+// Exec runs statements and stops at the first error. It translates their keywords and variable
+// names for the server's version.
 func (s *session) Exec(ctx context.Context, statements ...string) error {
 	for _, q := range statements {
 		if err := s.withNames(func(n flavor.Names) error { return s.Conn.Exec(ctx, n.Translate(q)) }); err != nil {
@@ -17,7 +18,8 @@ func (s *session) Exec(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// readVariable returns the value of a global variable, given its current name.
+// readVariable returns the value of a global variable. name is the variable's name in the newest
+// MySQL version.
 func (s *session) readVariable(ctx context.Context, name string) (value string, err error) {
 	err = s.withNames(func(n flavor.Names) (err error) {
 		value, err = s.Conn.QueryValue(ctx, "SELECT @@global."+n.Translate(name))
@@ -26,9 +28,10 @@ func (s *session) readVariable(ctx context.Context, name string) (value string, 
 	return value, err
 }
 
-// withNames calls run with the names of the server's version. If the server does not know a
-// variable, it calls run again with the names of the old semi-sync plugins. The driver does not
-// cache which plugins the server has, because an operator can replace them without a restart.
+// withNames calls run with the keywords and variable names of the server's version. If the server
+// does not know a variable, it calls run again with the variable names of the old semi-sync
+// plugins. The driver does not cache which plugins the server has, because an operator can replace
+// them without a restart.
 func (s *session) withNames(run func(flavor.Names) error) error {
 	names := flavor.NamesOfVersion(s.Conn.Version)
 	err := run(names)

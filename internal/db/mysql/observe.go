@@ -22,9 +22,9 @@ type parsedGTIDCache struct {
 	readOnlyUnreliableUntil time.Time
 }
 
-// observeSQL reads an observation in one round trip. It reads the received set before the executed
-// set, so that a transaction applied in between is in both. The epoch marker query comes last,
-// because it fails and ends the batch if Baton's schema is missing.
+// observeSQL reads the server's state in one round trip. It reads the received GTID set before the
+// executed set, so that a transaction applied between the two reads is in both sets. The epoch
+// marker query comes last, because it fails and ends the batch if Baton's schema is missing.
 const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
 		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index,

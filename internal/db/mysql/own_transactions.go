@@ -10,16 +10,17 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// acceptOwnTransactions gives the server a new server_id if it could otherwise skip a transaction in
-// its relay log or in incoming. It must run before a replication thread starts.
+// acceptOwnTransactions gives the server a temporary server_id if replication could otherwise skip
+// a transaction in the relay log or in incoming. It must run before a replication thread starts.
 //
-// Both threads silently skip events that carry the server's own ID, and a server lacks such events
-// after a power loss or a restore. MySQL 5.7 cannot turn the skipping off, because it refuses
-// replicate_same_server_id together with log_slave_updates. A GTID does not show the server_id, and a
-// restored server has a new server_uuid, so every transaction counts that no other node wrote.
+// Both replication threads silently skip events that have the server's own server_id. After a power
+// loss or a restore, however, the server may lack those events. MySQL 5.7 cannot turn the skipping
+// off, because it refuses replicate_same_server_id together with log_slave_updates. A GTID does not
+// show the server_id, and a restored server has a new server_uuid. Every transaction that no other
+// node wrote is therefore treated as possibly this server's own.
 //
-// The new ID is random, because no transaction may carry it. It lasts until the server becomes
-// writable or restarts, and the server cannot lose a transaction before then.
+// The temporary ID is random, because no existing transaction may have it. It lasts until the
+// server becomes writable or restarts, and the server cannot lose a transaction before then.
 func (s *session) acceptOwnTransactions(ctx context.Context, incoming gtid.Set) error {
 	if !flavor.IsMySQL57(s.Conn.Version) {
 		return nil
@@ -41,7 +42,7 @@ func (s *session) acceptOwnTransactions(ctx context.Context, incoming gtid.Set) 
 	if err != nil || isTemporary {
 		return err
 	}
-	id := 1<<31 + rand.Uint32N(math.MaxInt32) // operators choose small numbers
+	id := 1<<31 + rand.Uint32N(math.MaxInt32) // use a large ID, because operators choose small ones
 	s.server.serverIDChange.Store(&serverIDChange{original: current, temporary: id})
 	if err := s.Conn.Exec(ctx, "SET GLOBAL server_id = ?", id); err != nil {
 		return err
@@ -52,18 +53,21 @@ func (s *session) acceptOwnTransactions(ctx context.Context, incoming gtid.Set) 
 	return nil
 }
 
-// serverIDChange is a change that acceptOwnTransactions has made.
+// serverIDChange records a temporary server_id that acceptOwnTransactions has set, and the original
+// ID.
 type serverIDChange struct{ original, temporary uint32 }
 
-// readServerID returns the server_id, and whether it is the one that acceptOwnTransactions has set.
+// readServerID returns the server_id, and whether it is the temporary ID that acceptOwnTransactions
+// has set.
 func (s *session) readServerID(ctx context.Context) (id uint32, isTemporary bool, err error) {
 	value, err := s.readVariable(ctx, "server_id")
 	id, change := uint32(sqlbase.ParseNumber(value)), s.server.serverIDChange.Load()
 	return id, change != nil && change.temporary == id, err
 }
 
-// restoreServerID undoes acceptOwnTransactions, so that a primary writes under its configured ID. A
-// restarted agent does not know that ID and leaves the temporary one, which is equally safe.
+// restoreServerID restores the server_id that acceptOwnTransactions replaced, so that a primary
+// writes with its configured ID. After an agent restart, the original ID is unknown and the
+// temporary ID stays, which is equally safe.
 func (s *session) restoreServerID(ctx context.Context) error {
 	change := s.server.serverIDChange.Load()
 	if change == nil {

@@ -20,9 +20,10 @@ import (
 // SetReadOnly implements db.PrimaryOps. It sets super_read_only, which also applies to
 // administrators.
 //
-// If a commit is waiting for an acknowledgement, SET GLOBAL super_read_only blocks ("Waiting for
-// commit lock") and blocks all other commits until it times out. The minimum timeout is one second
-// (tested on 9.7), so a shorter wait is ended with KILL QUERY.
+// If a commit is waiting for a semi-sync acknowledgement, SET GLOBAL super_read_only has to wait
+// ("Waiting for commit lock"). Until the statement times out, it blocks all other commits. The
+// server's minimum lock timeout is one second (tested on 9.7), so the driver enforces a shorter
+// lockWait with KILL QUERY.
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
 	return s.RunStep(ctx, fmt.Sprintf("set super_read_only to %t", on), func() error { return s.setReadOnly(ctx, on, lockWait) })
 }
@@ -38,9 +39,9 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		max(1, math.Ceil(lockWait.Seconds())))); err != nil {
 		return err
 	}
-	// While SET GLOBAL super_read_only waits for its lock, the variable already reads ON, and it
-	// reverts if the statement fails. If the client disconnects, the statement continues to wait in
-	// the server.
+	// While SET GLOBAL super_read_only waits for its lock, the variable already reads ON, although
+	// the server is still writable. The variable reverts to OFF if the statement fails. If the
+	// client disconnects, the statement continues to wait in the server.
 	was, err := s.Conn.QueryValue(ctx, "SELECT @@global.super_read_only")
 	if err != nil {
 		return err
@@ -90,9 +91,10 @@ func (s *Server) trustReadOnlyAgainWithin(d time.Duration) {
 	}
 }
 
-// EnableEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26 it also restarts the event
-// scheduler, which exits if an event is due while super_read_only is on, although event_scheduler
-// stays ON. Later versions restart it themselves, and on 5.7 it keeps running.
+// EnableEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26, it also restarts the event
+// scheduler. In those versions, the scheduler exits if an event is due while super_read_only is on,
+// although event_scheduler stays ON. Later versions restart the scheduler themselves, and on 5.7 it
+// keeps running.
 func (s *session) EnableEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	enabled, unknown, err = s.Session.EnableEvents(ctx)
 	if err != nil || !flavor.IsEarlyMySQL80(s.Conn.Version) {
@@ -107,9 +109,9 @@ func (s *session) EnableEvents(ctx context.Context) (enabled, unknown []string, 
 	})
 }
 
-// DisableEvents implements db.PrimaryOps. Events cannot be altered while super_read_only is on, so
-// it temporarily turns that off and leaves only read_only on. During that time the agent and other
-// administrators can write.
+// DisableEvents implements db.PrimaryOps. Scheduled events cannot be altered while super_read_only
+// is on, so DisableEvents temporarily turns super_read_only off and leaves only read_only on.
+// During that time the agent and other administrators can write.
 func (s *session) DisableEvents(ctx context.Context) (disabled []string, err error) {
 	super, err := s.isSuperReadOnly(ctx)
 	if err != nil {
@@ -185,11 +187,12 @@ func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
 	})
 }
 
-// listCommittingSessions lists the sessions whose commit is waiting for an acknowledgement, or may be
-// queued behind such a commit.
+// listCommittingSessions lists the sessions whose commit is waiting for a semi-sync
+// acknowledgement, or may be queued behind a waiting commit.
 //
-// MySQL 5.7 has no state for a queued commit. The session keeps the last state of its statement,
-// such as "query end" or "System lock", so every running statement counts.
+// MySQL 5.7 has no thread state for a queued commit. The session keeps the last state of its
+// statement, such as "query end" or "System lock". So on 5.7, the list includes every session with
+// a running statement.
 func (s *session) listCommittingSessions(ctx context.Context) (committing []db.AckWaiter, err error) {
 	if !flavor.IsMySQL57(s.Conn.Version) {
 		return sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState, "waiting for handler commit")
@@ -204,9 +207,10 @@ func (s *session) listCommittingSessions(ctx context.Context) (committing []db.A
 }
 
 // KillAckWaiters implements db.PrimaryOps. KILL CONNECTION disconnects the client, but the session
-// keeps waiting. Only turning semi-sync off releases the session, with an OK that no client
-// receives (both tested on 9.7). So the method disconnects every committing client, turns semi-sync
-// off, and turns it on again when all those sessions have ended.
+// keeps waiting for its acknowledgement. Only turning semi-sync off releases the session. The
+// commit then returns OK, which the disconnected client never receives (both tested on 9.7). So the
+// method disconnects every committing client, turns semi-sync off, and turns it on again when all
+// killed sessions have ended.
 func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
 	killed := map[uint64]bool{}
 	err = s.RunStep(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
@@ -233,9 +237,9 @@ func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) 
 	return len(killed), err
 }
 
-// maxSemiSyncPause returns how long semi-sync may stay off, because other sessions could meanwhile
-// commit without an acknowledgement. On MySQL 5.7, the killed sessions include statements that may
-// roll back for minutes, so the limit is reached in practice.
+// maxSemiSyncPause returns how long semi-sync may stay off while killed sessions end. The time is
+// limited because other sessions could meanwhile commit without an acknowledgement. On MySQL 5.7
+// the limit is reached in practice, because some killed statements may roll back for minutes.
 func (s *session) maxSemiSyncPause() time.Duration {
 	if flavor.IsMySQL57(s.Conn.Version) {
 		return 10 * time.Millisecond
@@ -243,8 +247,8 @@ func (s *session) maxSemiSyncPause() time.Duration {
 	return time.Second
 }
 
-// releaseKilledSessions turns semi-sync off until the sessions have ended, and reports whether they
-// have. It ignores cancellation, which would leave semi-sync off.
+// releaseKilledSessions turns semi-sync off until the killed sessions have ended, and reports
+// whether they ended in time. It turns semi-sync on again even if ctx is canceled.
 func (s *session) releaseKilledSessions(ctx context.Context, killed []db.AckWaiter) (haveEnded bool, err error) {
 	k, err := s.readVariable(ctx, "rpl_semi_sync_source_wait_for_replica_count")
 	if err != nil {
@@ -265,7 +269,8 @@ func (s *session) releaseKilledSessions(ctx context.Context, killed []db.AckWait
 	return haveEnded, errors.Join(err, s.enableSourceSemiSync(queries, int(sqlbase.ParseNumber(k))), ctx.Err())
 }
 
-// releaseTimeout limits releaseKilledSessions if the server stops responding.
+// releaseTimeout is the timeout for the statements of releaseKilledSessions, in case the server
+// stops responding.
 const releaseTimeout = 2 * time.Second
 
 // haveSessionsEnded reports whether none of the given sessions is still committing.

@@ -16,9 +16,10 @@ import (
 
 // StopReceiver implements db.ReplicaOps.
 //
-// On 9.7 it takes 15 ms, even if the source is frozen or traffic to it is rejected. It takes 2 s if
-// the receiver is connecting to a frozen source and waiting for its handshake. Rejecting traffic at
-// that point does not help, but destroying the connection reduces the time to 15 ms.
+// On MySQL 9.7, stopping takes 15 ms, even if the source is frozen or traffic to the source is
+// rejected. It takes 2 s if the receiver is connecting to a frozen source and waiting for the
+// handshake. In that case, rejecting traffic does not help, but destroying the connection reduces
+// the time to 15 ms.
 func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) {
 	return s.replica.StopReceiver(ctx, nil)
 }
@@ -34,9 +35,10 @@ const applierStopGracePeriod = 200 * time.Millisecond
 // killWorkersTimeout is the timeout for killing the applier's workers.
 const killWorkersTimeout = 2 * time.Second
 
-// stopApplier stops the applier. All completely received transactions must already be applied. If
-// the applier is in a partially received transaction, it rolls that back. With several workers it
-// first waits a minute for the rest (61 s on 9.7), unless a worker is killed (then 13 ms).
+// stopApplier stops the applier. All completely received transactions must already be applied. The
+// applier rolls back a partially received transaction. With several workers, the applier first
+// waits a minute for the rest of that transaction (61 s on 9.7); killing a worker reduces this to
+// 13 ms.
 //
 // The server continues to stop the applier after the client has disconnected, and refuses all other
 // replication statements in the meantime. So if ctx ends, the workers are killed immediately.
@@ -119,7 +121,8 @@ func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress 
 		case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
 			return fmt.Errorf("%w: missing transactions: %s", db.ErrNotReceived, want.Subtract(held.Received))
 		case r.Delay > 0:
-			// The caller cannot wait for the replication delay, so restart the applier without it.
+			// The caller cannot wait for the configured replication delay, so restart the applier
+			// with a delay of 0.
 			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+defaultChannelClause, "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0"+defaultChannelClause,
 				"START REPLICA SQL_THREAD"+defaultChannelClause); err != nil {
 				return err
@@ -155,8 +158,9 @@ func (s *session) DetachFromSource(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		// The next session would kill a canceled statement. The server could then lose its default
-		// channel, and refuse all replication statements with error 1794 until it restarts.
+		// Let the statement finish even if ctx ends. Otherwise the next session would kill it. The
+		// server could then lose its default channel, and refuse all replication statements with
+		// error 1794 until it restarts.
 		extended, cancel := sqlbase.WithGracePeriod(ctx, resetGracePeriod)
 		defer cancel()
 		return s.Exec(extended, "RESET REPLICA ALL"+defaultChannelClause)
@@ -166,8 +170,8 @@ func (s *session) DetachFromSource(ctx context.Context) error {
 // resetGracePeriod is how long a running RESET REPLICA ALL may continue after its step is canceled.
 const resetGracePeriod = 3 * time.Second
 
-// ReplicateFrom implements db.ReplicaOps. The two servers determine the start position from their
-// GTID sets, regardless of which server wrote the transactions.
+// ReplicateFrom implements db.ReplicaOps. The replica and its source determine the start position
+// from their GTID sets, regardless of which server wrote the transactions.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.replica.ReplicateFrom(ctx, source, func(r replicaStatus) (err error) {
 		if source.Lagging {
@@ -205,9 +209,9 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	})
 }
 
-// applyBacklog applies all transactions that the stopped receiver has received. The driver never
-// discards a backlog on MySQL, because killing the workers is safe only after all complete
-// transactions are applied.
+// applyBacklog applies all transactions that the stopped receiver has received. On MySQL, the
+// driver never discards received transactions, because killing the applier's workers is safe only
+// after all complete transactions are applied.
 func (s *session) applyBacklog(ctx context.Context) error {
 	held, _, err := s.readPosition(ctx)
 	if err != nil {
@@ -217,14 +221,14 @@ func (s *session) applyBacklog(ctx context.Context) error {
 }
 
 // repointReceiver connects the receiver to another source while the applier keeps running on the
-// same relay log. If the applier is stopped, the server creates a new relay log. That takes ten
-// times as long (15 ms instead of 1.5 ms on 9.7), and clients are waiting for the first replica. A
-// backlog stays in the relay log, and the applier rolls back a partially received transaction when
-// it reaches the new source's first event.
+// same relay log. This is faster, which matters because clients are waiting for the first replica:
+// with a stopped applier, the server creates a new relay log (15 ms instead of 1.5 ms on 9.7).
+// Unapplied transactions stay in the relay log. The applier rolls back a partially received
+// transaction when it reaches the new source's first event.
 //
-// It returns false if the applier must be stopped. That is the case if the server requires it, or
-// if the applier is in the middle of a transaction and no commit waits for this replica. The first
-// event of a backfill would not end that transaction.
+// It returns false in two cases, in which the caller must stop the applier. First, the server may
+// require a stopped applier. Second, the applier may be in the middle of a transaction while no
+// commit waits for this replica. The first event of a backfill would not end that transaction.
 func (s *session) repointReceiver(ctx context.Context, source db.Source) (done bool, err error) {
 	owned, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_owned")
 	if err != nil || owned != "" && !source.Lagging && !source.SemiSync {
@@ -239,11 +243,12 @@ func (s *session) repointReceiver(ctx context.Context, source db.Source) (done b
 
 // startReplication starts replication from source.
 //
-// A server that was killed while several workers were applying permanently refuses to change its
-// source, even with GTIDs, so the function resets the channel. This discards no data, because all
+// If a server was killed while several workers were applying, it refuses every later change of
+// source, even with GTIDs. The function then resets the channel. This discards no data, because all
 // received transactions are applied (see RequireAllApplied). Transactions that the workers had not
-// reached are missing from the GTID set, and the source sends them again. The same applies to a
-// server that lost its relay log in a power failure, which it may report only at START REPLICA.
+// reached are missing from the GTID set, and the source sends them again. The channel is also reset
+// if the server lost its relay log in a power failure; the server may report that only at START
+// REPLICA.
 func (s *session) startReplication(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, s.changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	switch sqlbase.ErrorCode(err) {

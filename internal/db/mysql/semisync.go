@@ -29,14 +29,15 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 
 // ResendAck implements db.ReplicaOps.
 //
-// A source treats the position with which a replica connects as acknowledged. With GTIDs, that
-// position is the start of a binary log file (tested on 8.0, 8.4 and 9.7). Waiting commits then
-// stay blocked until a later commit is acknowledged, but the client that would write it may itself
-// be waiting. Connecting by file and position releases them.
+// When a replica connects, the source treats the replica's start position as acknowledged. With
+// GTIDs, that position is the start of a binary log file (tested on 8.0, 8.4 and 9.7). Waiting
+// commits then stay blocked until a later commit is acknowledged. There may be no later commit,
+// because the client that would write it may itself be waiting. Connecting by file and position
+// releases the waiting commits.
 //
-// The replica stays in this mode until the next ReplicateFrom. Reconnecting with GTIDs immediately
-// would lose the acknowledgements of transactions that arrived in the meantime, so a client that
-// keeps writing would complete only one commit per call.
+// The replica stays connected by file and position until the next ReplicateFrom. Reconnecting with
+// GTIDs immediately would lose the acknowledgements of transactions that arrived in the meantime. A
+// client that keeps writing would then complete only one commit per call.
 func (s *session) ResendAck(ctx context.Context) error {
 	connected := false
 	readEnabled := func() (string, error) { return s.readVariable(ctx, "rpl_semi_sync_replica_enabled") }
@@ -69,14 +70,15 @@ func (s *session) ResendAck(ctx context.Context) error {
 	return nil
 }
 
-// isReceiverAtEndOfLog waits for the next heartbeat, and reports whether the receiver's position has
-// stayed the same and the applier has reached it. While a source skips the transactions that a replica
-// has, its heartbeats can move both positions into the middle of a transaction (seen on 5.7).
-// Connecting there by file and position would break replication.
+// isReceiverAtEndOfLog waits for the next heartbeat, and reports whether the receiver's position is
+// unchanged and the applier has reached it. The check is needed because a source first skips the
+// transactions that the replica already has. During that time, heartbeats can move both positions
+// into the middle of a transaction (seen on 5.7). Connecting by file and position at that point
+// would break replication.
 func (s *session) isReceiverAtEndOfLog(ctx context.Context) (bool, error) {
 	const countSQL = "SELECT count_received_heartbeats FROM performance_schema.replication_connection_status WHERE channel_name = ''"
 	before, err := queryReplicaStatus(ctx, s.Conn)
-	if err != nil || !before.autoPosition { // the source skips nothing for a replica that connects by position
+	if err != nil || !before.autoPosition { // a source skips no transactions for a replica that connects by position
 		return err == nil, err
 	}
 	first, err := s.Conn.QueryValue(ctx, countSQL)
@@ -90,7 +92,7 @@ func (s *session) isReceiverAtEndOfLog(ctx context.Context) (bool, error) {
 		}
 		now, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil || now.receivedGTIDs != before.receivedGTIDs {
-			return false, err // the acknowledgement of a new transaction releases the earlier commits
+			return false, err // a new transaction arrived; its acknowledgement releases the earlier commits
 		}
 		if count != first && now.receiverPosition == before.receiverPosition && now.Positions.Applied == now.Positions.Received {
 			return true, nil
@@ -105,13 +107,13 @@ func (s *session) isReceiverAtEndOfLog(ctx context.Context) (bool, error) {
 	return false, ctx.Err()
 }
 
-// heartbeatWaitLimit is how long ResendAck waits for the source to become idle. The agent calls it
-// again if commits still wait.
+// heartbeatWaitLimit is how long ResendAck waits for the source to become idle. If commits are
+// still waiting afterwards, the agent calls ResendAck again.
 const heartbeatWaitLimit = 2 * time.Second
 
 // ackSettleTime is how long a source needs to read the acknowledgement of a reconnected replica.
-// The source checks for new connections once per second (measured on 8.0, 8.4 and 9.7).
-// Reconnecting earlier would only delay the acknowledgement again.
+// The source checks for new connections once per second (measured on 8.0, 8.4 and 9.7). If the
+// replica reconnected again before then, it would only delay the acknowledgement further.
 const ackSettleTime = 1200 * time.Millisecond
 
 // drainAndStopReplica stops the receiver, waits until all received transactions are applied, and

@@ -58,12 +58,13 @@ func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStat
 // ownerThreadSuffix matches the thread ID that follows a GTID in gtid_owned.
 var ownerThreadSuffix = regexp.MustCompile(`#\d+`)
 
-// executedSet returns the transactions that are part of the server's data.
+// executedSet returns the transactions that are part of the server's data: gtid_executed and,
+// except on a replica, gtid_owned.
 //
-// A commit that is waiting for an acknowledgement is already in the binary log and has been sent to
-// the replicas, and a restart would complete it. It is not in gtid_executed yet, but it is in
-// gtid_owned. On a replica, gtid_owned is ignored, because the applier owns transactions before it
-// has applied them.
+// A commit that is waiting for a semi-sync acknowledgement is in gtid_owned, but not yet in
+// gtid_executed. It is included because it is already in the binary log and has been sent to the
+// replicas, and a restart would complete it. On a replica, gtid_owned is ignored, because it lists
+// transactions that the applier has not applied yet.
 func (m *parsedGTIDCache) executedSet(executed, owned string, replica bool) (gtid.Set, error) {
 	if replica {
 		owned = ""
@@ -105,8 +106,8 @@ func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replica
 	if err != nil {
 		return db.ReplicaPosition{}, r, fmt.Errorf("parse the received GTID set: %w", err)
 	}
-	// Read the executed set after the received set, so that a transaction applied in between is in
-	// both.
+	// Read the executed GTID set after the received set. A transaction that is applied between the
+	// two reads then appears in both sets.
 	executed, err := s.executedGTIDs(ctx, r.Configured)
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
