@@ -27,7 +27,8 @@ import (
 const (
 	maxBodyBytes = 256 << 10 // bytes to read per event; a longer row event contains only one row
 	maxTables    = 3         // maximum number of table names to report
-	// rowSampleInterval is how many row events of a table share one sample of the average row size.
+	// rowSampleInterval is how often the average row size of a table is measured: once in this many
+	// row events.
 	rowSampleInterval = 16
 )
 
@@ -59,8 +60,8 @@ type Scanner struct {
 	tables          map[uint64]*tableInfo
 }
 
-// NewScanner returns a scanner that starts at the applier's position in a relay log file. That
-// position may be older than the executed GTID set.
+// NewScanner returns a scanner that starts at the applier's position in a relay log file.
+// Transactions after that position may already be in the executed GTID set; the scanner skips them.
 func NewScanner(path string, offset uint64, executed, received gtid.Set) *Scanner {
 	return &Scanner{path: path, offset: int64(offset), executed: executed, received: received, tables: map[uint64]*tableInfo{}}
 }
@@ -68,8 +69,9 @@ func NewScanner(path string, offset uint64, executed, received gtid.Set) *Scanne
 // errTransactionEnd stops a scan at the end of the transaction.
 var errTransactionEnd = errors.New("reached the end of the transaction")
 
-// Scan continues until the transaction ends. If ctx ends first, it returns ctx's error and can be
-// called again.
+// Scan reads the relay log up to the end of the first unapplied transaction, and describes that
+// transaction. If ctx ends first, Scan returns ctx's error, and the next call continues from the
+// same position.
 func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 	for {
 		err := s.scanFile(ctx)
@@ -149,7 +151,8 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 }
 
 // readFormatDescription rejects an encrypted file and determines whether events end with a
-// checksum. It reads this from the source's format description, which is one of the first events.
+// checksum. The checksum setting comes from the source's format description event, which is one of
+// the first events in the file.
 func (s *Scanner) readFormatDescription(file io.ReaderAt) error {
 	start := make([]byte, 4096)
 	n, _ := file.ReadAt(start, 0) // for a short file, use the bytes that were read

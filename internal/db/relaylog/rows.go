@@ -14,7 +14,8 @@ type rowLayout struct {
 	hasExtraData bool // row event version 2, which MySQL writes, has an extra data field
 }
 
-// rowEventLayouts maps the write, update and delete events of both versions to their layout.
+// rowEventLayouts maps the event types for write, update and delete rows (versions 1 and 2) to
+// their layout.
 var rowEventLayouts = map[binlog.Kind]rowLayout{
 	23: {1, false}, 24: {2, false}, 25: {1, false},
 	30: {1, true}, 31: {2, true}, 32: {1, true},
@@ -71,7 +72,8 @@ var fixedColumnSizes = map[byte]int{1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10
 // seconds.
 var temporalColumnSizes = map[byte]int{17: 4, 18: 5, 19: 3}
 
-// readColumnSize reads the metadata of one column.
+// readColumnSize reads the metadata of one column from a table map event, and returns the size of
+// the column's values.
 func readColumnSize(kind byte, meta *eventCursor) (col columnSize, known bool) {
 	if size, ok := fixedColumnSizes[kind]; ok {
 		return columnSize{fixedBytes: size}, true
@@ -82,12 +84,12 @@ func readColumnSize(kind byte, meta *eventCursor) (col columnSize, known bool) {
 	switch kind {
 	case 4, 5: // column types FLOAT and DOUBLE
 		return columnSize{fixedBytes: int(meta.readUint(1))}, true
-	case 15, 141, 253: // VARCHAR, compressed VARCHAR and VAR_STRING
+	case 15, 141, 253: // column types VARCHAR, compressed VARCHAR and VAR_STRING
 		return stringColumnSize(meta.readUint(2)), true
 	case 16: // column type BIT
 		extraBits, bytes := meta.readUint(1), meta.readUint(1)
 		return columnSize{fixedBytes: int(bytes + min(extraBits, 1))}, true
-	case 140, 242, 245, 252, 255: // compressed BLOB, VECTOR, JSON, BLOB, GEOMETRY
+	case 140, 242, 245, 252, 255: // column types compressed BLOB, VECTOR, JSON, BLOB and GEOMETRY
 		width := int(meta.readUint(1))
 		return columnSize{prefixBytes: width}, width >= 1 && width <= 4
 	case 246: // column type DECIMAL
