@@ -17,8 +17,8 @@ type RequiredPrivilege struct {
 	Why          string
 	// Optional means that Baton can work without the privilege, so its absence is not reported.
 	Optional bool
-	// NameSQL, if set, is an SQL expression for the privilege's name, which depends on the version.
-	// It requires OnMySQL57.
+	// NameSQL is an optional SQL expression that returns the privilege's name, for a name that
+	// depends on the server version. If NameSQL is set, OnMySQL57 must be set too.
 	NameSQL string
 	// OnMySQL57 is the global privilege that replaces this one on MySQL 5.7, or NoPrivilege. It is
 	// empty if MySQL 5.7 has this privilege.
@@ -47,7 +47,8 @@ type Privileges struct {
 	SocketAuthClause string
 }
 
-// ForVersion returns the privileges that a server of the given version has.
+// ForVersion adapts the required privileges to a server version. For MySQL 5.7, it replaces the
+// privileges that do not exist there.
 func (p Privileges) ForVersion(version string) Privileges {
 	if !flavor.IsMySQL57(version) {
 		return p
@@ -88,7 +89,7 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountF
 	var found []db.AccountFinding
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
 		account, has, err := queryGrants(ctx, l)
-		if err == nil { // assign only on success, because Use may retry this callback
+		if err == nil { // set found only on success, because Use may retry this callback
 			found = missingPrivileges(account, has, p.ForVersion(l.Version).agentPrivileges())
 		}
 		return err

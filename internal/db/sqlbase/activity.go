@@ -61,7 +61,8 @@ func parseActivity(sessions, transactions, status []map[string]string) db.Server
 		v[strings.ToLower(strings.TrimPrefix(row["Variable_name"], "Innodb_"))] = ParseNumber(row["Value"])
 	}
 	// Each sum adds a MariaDB status variable and its MySQL equivalent; a server reports only one
-	// of them. Both flavors stall writers when the redo log is more than two thirds full.
+	// of the two. Both MariaDB and MySQL stall writes when the redo log is more than two thirds
+	// full.
 	used, capacity := v["checkpoint_age"]+v["redo_log_logical_size"], v["checkpoint_max_age"]+v["redo_log_capacity_resized"]
 	a.RedoFull = capacity > 0 && 3*used >= 2*capacity
 	a.PagesFlushed, a.FreePageWaits = v["buffer_pool_pages_flushed"]+v["pages_written"], v["buffer_pool_wait_free"]

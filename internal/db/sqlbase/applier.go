@@ -53,8 +53,8 @@ type LogPositions struct {
 	RelayBytes        uint64              // total size of all relay log files
 }
 
-// ReadLogPositions parses a row of the replication status. source is the word that the flavor uses
-// in the column names: "Master" or "Source".
+// ReadLogPositions parses the log positions from a row of the replication status. columnPrefix is
+// the word that the flavor uses in the column names: "Master" or "Source".
 func ReadLogPositions(row map[string]string, source string) LogPositions {
 	at := func(file, offset string) cluster.LogPosition {
 		return cluster.LogPosition{File: row[file], Offset: ParseNumber(row[offset])}
@@ -66,9 +66,11 @@ func ReadLogPositions(row map[string]string, source string) LogPositions {
 	}
 }
 
-// unappliedBytes returns the number of bytes between the applier and the receiver. It uses the
-// lower of two estimates, because each can be too high: applied relay logs may not have been purged
-// yet, and after a change of source the applied position is at the start of the file.
+// unappliedBytes estimates how many bytes the replica has received but not applied. It returns the
+// lower of two estimates, because each can be too high. The estimate from the relay log size may
+// include applied files that are not purged yet. The estimate from the source's binary log
+// positions is too high after a change of source, when the applied position is at the start of the
+// file.
 func (p LogPositions) unappliedBytes() uint64 {
 	bytes := p.RelayBytes - min(p.Relay.Offset, p.RelayBytes)
 	if p.Received.File == p.Applied.File && p.Received.Offset > p.Applied.Offset {

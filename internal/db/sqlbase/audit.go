@@ -78,8 +78,8 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (t d
 	return t, nil
 }
 
-// BinlogRotateSize is the binary log size above which reading the file takes longer than starting a
-// new one.
+// BinlogRotateSize is the size above which the binary log is rotated. Above this size, reading the
+// file for a connecting replica takes longer than starting a new file.
 const BinlogRotateSize = 4 << 20
 
 // RotateLargeBinlog implements db.PrimaryOps.
@@ -87,9 +87,9 @@ func (s *Session) RotateLargeBinlog(ctx context.Context) error {
 	return s.RotateBinlogIfLargerThan(ctx, func() (int, error) { return BinlogRotateSize, nil })
 }
 
-// RotateBinlogIfLargerThan starts a new binary log file if the current one has reached the size that
-// threshold returns. Clients are waiting during the rotation, so it calls threshold only if the
-// file has reached BinlogRotateSize.
+// RotateBinlogIfLargerThan starts a new binary log file if the current one has reached the size
+// that threshold returns. Clients are waiting during this step, so to save time it calls threshold
+// only if the file has reached BinlogRotateSize.
 func (s *Session) RotateBinlogIfLargerThan(ctx context.Context, threshold func() (int, error)) error {
 	return s.RunStep(ctx, "rotate the binary log", func() error {
 		logs, err := s.Conn.Query(ctx, "SHOW BINARY LOGS")

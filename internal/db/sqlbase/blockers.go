@@ -21,17 +21,17 @@ type processEntry struct {
 	isInternal     bool // the session belongs to the server, replication or Baton
 }
 
-// isKillable reports whether the session may be treated as a blocker and killed. A commit that is
-// waiting for a replica is excluded: it does not block others for long, and its client would not
-// learn the result.
+// isKillable reports whether the session may be treated as a blocker and killed. Internal sessions
+// are excluded. So is a commit that is waiting for a semi-sync acknowledgement: it does not block
+// others for long, and after a kill its client would not learn the result.
 func (c processEntry) isKillable() bool {
 	return !c.isInternal && !strings.HasPrefix(c.state, strings.TrimSuffix(AckWaitState, "%"))
 }
 
 // ListBlockers implements db.Server. The server reports which sessions wait for a lock, but reports
 // the holder only for row locks. For other locks, the method returns the sessions that could hold
-// the lock, which are few for a global lock. If all is true, it returns every client session in
-// that case.
+// the lock; for a global lock there are few of them. If the caller asks for all possible holders,
+// it returns every client session for these other locks.
 func (s *Server) ListBlockers(ctx context.Context, all bool) (db.BlockingSessions, error) {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {

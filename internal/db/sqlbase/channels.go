@@ -30,8 +30,8 @@ func (s *Server) splitChannelsBySource(named []NamedChannel) (outside []cluster.
 	return outside, fromNodes
 }
 
-// checkNamedChannels returns an error if a named channel replicates from a cluster node. Baton does
-// not configure replication in that case.
+// checkNamedChannels returns an error if a named replication channel replicates from a cluster
+// node. Baton does not configure replication while such a channel exists.
 func (s *Server) checkNamedChannels(named []NamedChannel) error {
 	if _, fromNodes := s.splitChannelsBySource(named); len(fromNodes) > 0 {
 		return RefusalError(fromNodes[0] + " replicates from a cluster node, but Baton uses only the default channel: remove the named channel")

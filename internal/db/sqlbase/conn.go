@@ -32,7 +32,8 @@ type Connection struct {
 // Close closes the connection.
 func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.Close()) }
 
-// Translate returns a statement with the names that the server's version accepts.
+// Translate replaces the keywords and variable names in a statement with those that the server's
+// version accepts.
 func (l *Connection) Translate(statement string) string {
 	return flavor.NamesOfVersion(l.Version).Translate(statement)
 }
@@ -68,12 +69,13 @@ var sessionVariables = map[string]string{
 // SessionVariables returns a copy of the session variables that every Baton connection sets.
 func SessionVariables() map[string]string { return maps.Clone(sessionVariables) }
 
-// setTransactionSQL sets the transaction characteristics. It is a statement because the variable
-// names differ between flavors.
+// setTransactionSQL sets the isolation level and the access mode of transactions. It is a statement
+// rather than part of sessionVariables, because the variable names differ between flavors.
 const setTransactionSQL = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE"
 
-// newDialer returns a function that connects through the Unix socket, or through the extra port if
-// the connection limit is reached. settings override the dialect's session variables.
+// newDialer returns a function that connects through the Unix socket. If the server's connection
+// limit is reached, the function tries the server's extra (administrative) port. settings override
+// the dialect's session variables.
 func (s *Server) newDialer(account db.Account, multiStatements bool, settings map[string]string) dialFunc {
 	all := SessionVariables()
 	all["wait_timeout"] = "31536000" // persistent connections can be idle for a long time
@@ -110,8 +112,9 @@ func (s *Server) withCurrentPassword(account db.Account) db.Account {
 	return account
 }
 
-// explainUnknownVariable returns a better error for a server that does not know one of the
-// dialect's variables. The usual cause is that the server has a different flavor.
+// explainUnknownVariable returns a clearer error than cause for a server that does not know one of
+// the dialect's variables. This usually means that the server is not of the configured flavor
+// (MySQL or MariaDB).
 func (s *Server) explainUnknownVariable(ctx context.Context, account db.Account, cause error) error {
 	l, err := connect(ctx, account, false, nil, "unix", s.Socket, nil)
 	if err != nil {
@@ -207,8 +210,9 @@ func newSharedConn(d dialFunc) *SharedConn {
 }
 
 // Use calls f with the connection. If f returns an error that did not come from the server, Use
-// drops the connection, because its state is unknown. The failure of an old connection does not
-// show that the server has failed, so Use then calls f once more with a new connection.
+// drops the connection, because its state is unknown. If the connection was opened before this
+// call, its failure does not prove that the server has failed. Use then calls f once more with a
+// new connection.
 func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 	select {
 	case <-h.idleToken:

@@ -9,8 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// readConnectedReplicas adds the registered replicas to the server state f if at least one
-// semi-sync replica is connected. If the server refuses the statement, the replicas stay unknown.
+// readConnectedReplicas adds the replicas that have registered with the server to f, if at least
+// one semi-sync replica is connected. If the server refuses to list them, f.ConnectedKnown stays
+// false.
 func (s *Server) readConnectedReplicas(ctx context.Context, l *Connection, f *cluster.ServerFact) error {
 	if f.SemiSyncSource.Clients == 0 {
 		return nil

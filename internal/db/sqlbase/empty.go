@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// The schemas and accounts that a fresh installation of MariaDB or MySQL has, including those that
+// These are the schemas and accounts of a fresh MariaDB or MySQL installation, including those that
 // distribution packages add.
 var (
 	systemSchemas = []string{"information_schema", "mysql", "performance_schema", "sys"}
@@ -19,9 +19,10 @@ var (
 		"mysql.session", "mysql.sys", "root"}
 )
 
-// UserDataQueries returns queries of which at least one returns a row if the server has user data:
-// a user schema, or an account other than the system accounts and the given ones. The check uses
-// schemas before tables, so its cost does not depend on the number of tables.
+// UserDataQueries returns queries that detect user data: at least one of them returns a row if the
+// server has any. User data is a user schema, or an account other than the system accounts and the
+// given accounts. The queries look for schemas first, so their cost does not depend on the number
+// of tables.
 func UserDataQueries(accounts ...string) []string {
 	return []string{
 		"SELECT 1 FROM information_schema.schemata WHERE schema_name NOT IN (" +

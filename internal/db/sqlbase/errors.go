@@ -27,7 +27,7 @@ const (
 	ErTableFull         = 1114
 	ErTableAccessDenied = 1142
 	ErUnknownVariable   = 1193
-	ErSourceInfoLost    = 1201 // ER_MASTER_INFO
+	ErSourceInfoLost    = 1201 // ER_MASTER_INFO: the server cannot initialize its replication metadata
 	ErNoSuchTable       = 1146
 	ErNoSuchSlaveLog    = 1220
 	ErLockWaitTimeout   = 1205
@@ -67,7 +67,8 @@ func IsConnectionBroken(err error) bool {
 	return false
 }
 
-// VerdictOf classifies an error as a db.Verdict.
+// VerdictOf classifies an error by its cause, such as a lock wait, a full disk or a lost
+// connection.
 func VerdictOf(err error) db.Verdict {
 	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); refused || isAuthNegotiationError(err) {
 		return db.VerdictDenied
@@ -97,8 +98,8 @@ func VerdictOf(err error) db.Verdict {
 		return db.VerdictConnectionLost
 	}
 
-	// Match the texts that the C library and the servers use for ENOSPC, EROFS and EIO. Any
-	// statement can fail with them.
+	// Detect disk errors by their text, because any statement can fail with them. These are the
+	// texts that the C library and the servers use for ENOSPC, EROFS and EIO.
 	original, _ := errors.AsType[*mysql.MySQLError](err) // use the original MySQL error, because the text of err may be redacted
 	text := original.Message
 	has := func(fragments ...string) bool {
@@ -117,7 +118,8 @@ func VerdictOf(err error) db.Verdict {
 }
 
 // isStatementError reports whether the SQLSTATE of err attributes the error to the statement's
-// syntax, names or values. A table that is missing in the storage engine counts as a server error.
+// syntax, names or values. A table that is missing in the storage engine is the server's fault, not
+// the statement's.
 func isStatementError(err error) bool {
 	var e *mysql.MySQLError
 	if !errors.As(err, &e) || e.Number == ErNoTableInEngine {

@@ -14,8 +14,8 @@ import (
 // A replica stores every event as SLAVESIDE_DISABLED (REPLICA_SIDE_DISABLED since MySQL 8.2),
 // whether or not it is enabled on the primary, and keeps this status after promotion. The primary
 // therefore records the enabled events in Baton's schema, and the next primary reads them from
-// there. A replicated ALTER EVENT … ENABLE again arrives as SLAVESIDE_DISABLED, also on the old
-// primary. Tested on MariaDB 10.11 and MySQL 9.7.
+// there. When the new primary runs ALTER EVENT … ENABLE, its replicas again store the event as
+// SLAVESIDE_DISABLED, and so does the old primary. Tested on MariaDB 10.11 and MySQL 9.7.
 
 type scheduledEvent struct{ schema, name, definer, status string }
 

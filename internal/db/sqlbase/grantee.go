@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ManagedSchema names a schema that does not exist. A privilege on it identifies an account as
-// created by Baton. That privilege permits nothing, is copied with the server's data, and
-// disappears with the account.
+// ManagedSchema names a schema that does not exist. Baton marks the accounts that it creates by
+// granting them a privilege on this schema. That privilege permits nothing, is copied with the
+// server's data, and disappears with the account.
 const ManagedSchema = "baton-managed"
 
 // ManagedAccountPrivilege is the privilege that marks an account as created by Baton.
@@ -27,8 +27,9 @@ type Grantee struct {
 // String returns the account name in SQL syntax, as 'user'@'host'.
 func (g Grantee) String() string { return Quote(g.User) + "@" + Quote(g.Host) }
 
-// Grantees returns every account that a server needs. An account with several roles appears once,
-// unless the roles have different passwords.
+// Grantees returns every account that Baton needs on a server. An account that has several purposes
+// (agent, writer, probe, replication) appears once per host, unless the purposes have different
+// passwords.
 func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 	add := func(account db.Account, host string, needs ...RequiredPrivilege) {
 		i := slices.IndexFunc(all, func(g Grantee) bool { return g.Account == account && g.Host == host })
@@ -59,7 +60,7 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 	return all
 }
 
-// sqlStatement is SQL text or, if computed is true, an SQL expression that produces the text.
+// sqlStatement is SQL text or, if isExpression is true, an SQL expression that produces the text.
 type sqlStatement struct {
 	text         string
 	isExpression bool
@@ -89,7 +90,7 @@ func (p Privileges) CreateUserSQL(g Grantee) string {
 // comes first.
 func (g Grantee) grantStatements() (statements []sqlStatement) {
 	var scopes []string
-	var names, namesOnMySQL57 []string // the privileges that depend on the version; all of them are global
+	var names, namesOnMySQL57 []string // these lists hold the version-dependent privileges, which are all global
 	byScope := map[string][]string{}
 	for _, n := range append([]RequiredPrivilege{ManagedAccountPrivilege}, g.Required...) {
 		if n.OnMySQL57 != "" {
@@ -133,9 +134,9 @@ func (p Privileges) LeastPrivilegeSQL(a db.Accounts) (statements []string) {
 }
 
 // AccountScript returns a script that creates the accounts on any server. The script skips and
-// reports every user name that already has an account without ManagedAccountPrivilege. A grant
-// would change that account, and a new account with a more specific host would take over its
-// logins.
+// reports every user name that already has an account that Baton did not create (one without
+// ManagedAccountPrivilege). A GRANT would change the existing account, and a new account with a
+// more specific host would take over its logins.
 func (p Privileges) AccountScript(a db.Accounts) string {
 	var statements []string
 	grantees := p.Grantees(a)

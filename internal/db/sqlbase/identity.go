@@ -38,18 +38,18 @@ func (s *Server) readIdentity(ctx context.Context, l *Connection) (db.Identity, 
 	if err != nil {
 		return db.Identity{}, err
 	}
-	if l.PID > 1 { // PID 1 means that systemd listens on the socket for the server
+	if l.PID > 1 { // PID 1 is not the server: systemd listens on the socket in its place
 		id.PID = l.PID
 	}
 	id.Incarnation = processIncarnationID(id.PID)
-	if started, err := proc.StartTime(id.PID); err == nil { // The start time is only displayed.
+	if started, err := proc.StartTime(id.PID); err == nil { // The start time is used only for display.
 		id.StartedAt = started.UnixMilli()
 	}
 	return id, nil
 }
 
-// checkFlavor returns an error if the server is unsupported or has a different flavor than the
-// dialect. The driver would misinterpret the responses of such a server.
+// checkFlavor returns an error if the server is unsupported, or if its flavor (MySQL or MariaDB)
+// differs from the dialect's. In both cases, the driver would misinterpret the server's responses.
 func (d Dialect) checkFlavor(ctx context.Context, l *Connection) error {
 	got, err := l.Query(ctx, flavor.IdentifyQuery)
 	if err != nil {
@@ -126,8 +126,8 @@ func NonDurableSettings(syncBinlog, flushLog string) (settings []string) {
 	if syncBinlog != "1" {
 		settings = append(settings, "sync_binlog="+syncBinlog)
 	}
-	// On MariaDB, innodb_flush_log_at_trx_commit=3 is as durable as 1. It adds a flush between
-	// prepare and commit.
+	// On MariaDB, innodb_flush_log_at_trx_commit=3 is as durable as 1. The value 3 only adds a
+	// flush between prepare and commit.
 	if flushLog != "1" && flushLog != "3" {
 		settings = append(settings, "innodb_flush_log_at_trx_commit="+flushLog)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Load implements db.Observer. It uses the read probe's connection, so that a long process list
-// does not delay observations.
+// Load implements db.Observer: it reads the server's connection counts and lock waits. It uses the
+// read probe's connection, so that a long process list does not delay Observe.
 func (s *Server) Load(ctx context.Context) (db.Load, error) {
 	var load db.Load
 	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {
@@ -33,9 +33,9 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 			}
 		}
 
-		// This matches "Waiting for table metadata lock", "… backup lock", "… global read lock"
-		// and "… table flush". It does not match row locks, which only the storage engine
-		// reports.
+		// The query matches the states "Waiting for table metadata lock", "… backup lock", "…
+		// global read lock" and "… table flush". It does not match waits for row locks, which only
+		// the storage engine reports.
 		waits, err := l.Query(ctx, `SELECT COUNT(*) AS locked, COALESCE(MAX(time), 0) AS longest FROM information_schema.processlist
 			WHERE state LIKE 'Waiting for % lock' OR state = 'Waiting for table flush'`)
 		if err != nil {

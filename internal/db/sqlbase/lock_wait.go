@@ -13,9 +13,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RunWithLockDiagnosis runs a statement that times out after limit if it cannot get a lock. On a
-// timeout, it adds the possible lock holders to the error. It queries them while the statement is
-// waiting, because the server reports the wait only then.
+// RunWithLockDiagnosis runs a statement that times out after limit if it cannot get a lock. After a
+// timeout, the error lists the sessions that may hold the lock. These sessions are queried while
+// the statement is still waiting, because the server reports the lock wait only during that time.
 func (s *Session) RunWithLockDiagnosis(ctx context.Context, limit time.Duration, statement func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -45,8 +45,8 @@ func (s *Session) RunWithLockDiagnosis(ctx context.Context, limit time.Duration,
 	return err
 }
 
-// ExecWithKillTimeout runs a statement and interrupts it from another connection after limit. It is
-// for servers whose lock timeouts are whole seconds.
+// ExecWithKillTimeout runs a statement and interrupts it with KILL QUERY from another connection
+// after limit. This is needed on servers that accept only whole seconds as a lock timeout.
 func (s *Session) ExecWithKillTimeout(ctx context.Context, limit time.Duration, statement string) error {
 	id, err := s.Conn.QueryValue(ctx, "SELECT CONNECTION_ID()")
 	if err != nil {
@@ -80,9 +80,9 @@ const diagnosisTimeout = 100 * time.Millisecond
 const maxListedItems = 3
 
 // describeLockHolders describes the lock that Baton's session is waiting for and the sessions that
-// may hold it. Servers do not distinguish the holder of LOCK TABLES from other users of the table.
-// The holder is usually the session that has been idle longest, so the longest times are listed
-// first.
+// may hold it. The server does not distinguish the holder of LOCK TABLES from other sessions that
+// use the table. The holder is usually the session that has been idle longest, so the sessions are
+// sorted by age, oldest first.
 func (s *Server) describeLockHolders(ctx context.Context) string {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {

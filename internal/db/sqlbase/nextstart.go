@@ -10,16 +10,17 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// StartOptionsPredictor predicts the options with which a server starts once an option file has
-// been written. The server's own --print-defaults cannot, because the file does not exist yet.
+// StartOptionsPredictor predicts the options with which a server will start after a new option file
+// has been written. The server's own --print-defaults cannot predict them, because the file does
+// not exist yet.
 type StartOptionsPredictor struct {
 	PID       int
 	Variables map[string]string // variables of the running server
-	Persisted []string          // variables set with SET PERSIST, as options
+	Persisted []string          // variables set with SET PERSIST, written as command-line options
 	File      string            // the option file that will be written; empty if none
 	Text      string
-	// IncludeInMainFile predicts the options after a line that includes File has been appended to the
-	// main option file.
+	// IncludeInMainFile makes the prediction assume that a line that includes File has been
+	// appended to the main option file.
 	IncludeInMainFile bool
 }
 
@@ -29,19 +30,20 @@ type StartOptions struct {
 	MainFile string   // the first option file that the server reads; empty if none
 	// IncludedDirs are the directories that the option files name with !includedir, in that order.
 	IncludedDirs []string
-	// GroupSuffix is the server's --defaults-group-suffix. An instance reads the option group
-	// [mysqld] and the group with this suffix, such as [mysqld.billing].
+	// GroupSuffix is the server's --defaults-group-suffix. The server reads the option group
+	// [mysqld] and also the group with this suffix, such as [mysqld.billing].
 	GroupSuffix string
-	ReadsFile   bool // the server reads the option file that will be written
+	ReadsFile   bool // true if the server will read StartOptionsPredictor.File
 }
 
-// RestartOptions returns the effective restart options. readOnly is the name of the flavor's
-// read-only option.
+// RestartOptions returns the options that are in effect after a restart. readOnlyOption is the name
+// of the flavor's read-only option.
 func (o StartOptions) RestartOptions(readOnly string) db.RestartOptions {
 	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
 }
 
-// Options reads the server's option files, command line and persisted variables.
+// Options predicts the start options from the server's option files, command line and persisted
+// variables.
 func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
 	command, err := ReadCommandLine(n.PID)
 	if err != nil {
@@ -86,8 +88,8 @@ func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
 // !includedir.
 const maxIncludeDepth = 10
 
-// readOptionFile adds the options from the server's groups in an option file to o. Like the server,
-// it skips a file that cannot be read.
+// readOptionFile adds the options of one option file to o. It reads only the option groups that
+// apply to the server, such as [mysqld]. Like the server, it skips a file that cannot be read.
 func (n StartOptionsPredictor) readOptionFile(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
 	content, _ := os.ReadFile(file)
 	text := string(content)

@@ -16,8 +16,8 @@ type ObservationSample struct {
 	Observation db.Observation
 	Replica     Replica
 	Received    gtid.Set // received GTIDs; used only if replication is configured
-	// ReplicaSemiSync is true if replica semi-sync is enabled or still active. After it is disabled,
-	// the replica still acknowledges until its receiver restarts.
+	// ReplicaSemiSync is true if replica-side semi-sync is enabled or still active. After semi-sync
+	// is disabled, the replica still acknowledges transactions until its receiver thread restarts.
 	ReplicaSemiSync bool
 	// MarkerResult contains the result of SelectEpochMarkerSQL. It is empty if that query failed
 	// because Baton's schema is missing.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// AdditionalPorts implements db.Observer. It uses the connection of Observe.
+// AdditionalPorts implements db.Observer. It uses the same connection as Observe.
 func (s *Server) AdditionalPorts(ctx context.Context) (ports []uint16, err error) {
 	add := func(text string) {
 		if port, err := strconv.ParseUint(text, 10, 16); err == nil && port != 0 {
@@ -27,8 +27,8 @@ func (s *Server) AdditionalPorts(ctx context.Context) (ports []uint16, err error
 			return nil
 		}
 
-		// Several servers on a host have the same mysqlx_port by default, and only the first can
-		// bind it. The status variable is UNDEFINED on the others.
+		// By default, all servers on a host have the same mysqlx_port, and only the first server
+		// can bind that port. On the other servers, the status variable Mysqlx_port is UNDEFINED.
 		rows, err = l.Query(ctx, "SHOW GLOBAL STATUS LIKE 'Mysqlx_port'")
 		if len(rows) > 0 {
 			add(rows[0]["Value"])

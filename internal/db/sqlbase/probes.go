@@ -34,13 +34,13 @@ func (s *Server) ReadProbe(ctx context.Context) db.ProbeResult {
 	}))
 }
 
-// writeProbe allows at most one probe write in progress. It never abandons a commit that is waiting
-// for an acknowledgement: closing the connection would not end the commit, and the next probe would
-// only queue behind it.
+// writeProbe runs test writes, at most one at a time. It never abandons a commit that is waiting
+// for a semi-sync acknowledgement. Closing the connection would not end that commit, and the next
+// write would only wait behind it.
 type writeProbe struct {
 	conn *SharedConn
-	// fallbackConn runs the probe write if the server rejects the account that conn uses, so that a
-	// problem with one account does not hide whether writes work. If nil, there is no fallback.
+	// fallbackConn runs the probe write if the server rejects the account that conn uses. The probe
+	// can then still tell whether writes work. If fallbackConn is nil, there is no fallback.
 	fallbackConn  *SharedConn
 	fallbackWrite func(context.Context, *Connection) error
 
@@ -56,7 +56,7 @@ type pendingWrite struct {
 	done         chan struct{} // closed when the write has finished and its errors are set
 
 	err        error
-	refusalErr error // why the writer account was rejected; nil if it was not
+	refusalErr error // why the server rejected the writer account; nil if it accepted the account
 }
 
 // probeResult builds the probe result of the write, with the duration measured from began.
@@ -71,9 +71,9 @@ func (p *pendingWrite) probeResult(began time.Time, err error) db.ProbeResult {
 // WriteProbe implements db.Prober.
 func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 	return s.runWriteProbe(ctx, &s.builtinProbe, func(ctx context.Context, l *Connection) error {
-		// Each connection writes its own row. So a hanging write, even one from an earlier agent,
-		// is not mistaken for a lock that another client holds. If two connections map to the same
-		// row, the next row is tried.
+		// Each connection writes its own row. So the probe does not wait for the row lock of a
+		// hanging probe write, even one from an earlier agent, and does not report it as another
+		// client's lock. If two connections map to the same row, the probe tries the next row.
 		row := l.ID % maxProbeRows
 		err := commitProbeRow(ctx, l, row)
 		if VerdictOf(err) == db.VerdictLockWait {
@@ -138,7 +138,7 @@ func (w *writeProbe) getOrStartWrite(write func(context.Context, *Connection) er
 	return p, true
 }
 
-// runWrite executes a probe write. Its context is canceled only when the server handle is closed or
+// runWrite executes a probe write. Its context is canceled only when the Server is closed or when
 // connecting takes too long. The write itself has no timeout.
 func (w *writeProbe) runWrite(ctx context.Context, p *pendingWrite, write func(context.Context, *Connection) error) {
 	defer close(p.done)
@@ -161,15 +161,16 @@ func (w *writeProbe) runWrite(ctx context.Context, p *pendingWrite, write func(c
 // maxProbeRows is the maximum number of rows in the probe table.
 const maxProbeRows = 250
 
-// commitProbeRow commits a probe row. It waits for locks only as long as the flavor requires,
-// because a lock held by a backup is a valid probe result.
+// commitProbeRow writes and commits one row of the probe table. It waits for locks only for the
+// minimum time that the flavor allows, because "blocked by a lock", for example of a backup, is a
+// valid probe result.
 func commitProbeRow(ctx context.Context, l *Connection, row uint64) error {
 	return l.Exec(ctx, "INSERT INTO baton.probe (id, writes) VALUES (?, 1) ON DUPLICATE KEY UPDATE writes = writes + 1",
 		row)
 }
 
-// commitProbeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
-// account, which may bypass read_only.
+// commitProbeRowIfWritable commits a row of the probe table only if read_only is off. The agent's
+// account needs this check, because it may have the privilege to bypass read_only.
 func commitProbeRowIfWritable(ctx context.Context, l *Connection) error {
 	return execIfWritable(ctx, l, "INSERT INTO baton.probe (id, writes) SELECT ?, 1"+ifWritableClause+
 		" ON DUPLICATE KEY UPDATE writes = writes + 1", l.ID%maxProbeRows)
@@ -240,8 +241,8 @@ func (p *pendingWrite) isDone() bool {
 	}
 }
 
-// diagnoseStuckWrite distinguishes a commit that is waiting for an acknowledgement or a lock from a
-// server that cannot write.
+// diagnoseStuckWrite finds out why a probe write has not finished: the commit is waiting for a
+// semi-sync acknowledgement, it is waiting for a lock, or the server cannot write.
 func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
 	thread := w.connectionIDOf(p)
 	if thread == 0 {

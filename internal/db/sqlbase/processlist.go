@@ -16,8 +16,8 @@ const AckWaitState = "Waiting for semi-sync ACK%"
 // these sessions.
 const systemUsers = "'system user', 'event_scheduler', 'mysql.session'"
 
-// OpenTransactions implements db.PrimaryOps. MariaDB refreshes the list at most ten times per
-// second.
+// OpenTransactions implements db.PrimaryOps. MariaDB refreshes its list of open transactions at
+// most ten times per second.
 func (s *Session) OpenTransactions(ctx context.Context) (open []db.Transaction, err error) {
 	err = s.RunStep(ctx, "list open transactions", func() error {
 		got, err := s.Conn.Query(ctx, `SELECT t.trx_id AS trx, t.trx_mysql_thread_id AS id, p.user AS user, p.host AS host, p.command AS command, p.info AS info,
@@ -43,9 +43,9 @@ func (s *Session) OpenTransactions(ctx context.Context) (open []db.Transaction, 
 // RunningStatements implements db.PrimaryOps.
 func (s *Session) RunningStatements(ctx context.Context) (running []db.Statement, err error) {
 	err = s.RunStep(ctx, "list running statements", func() error {
-		// A session that has not authenticated yet has the command Connect. A session whose
-		// statement was interrupted is shown as Killed, without a statement, until its client sends
-		// the next one.
+		// In the process list, a session that has not authenticated yet has the command Connect. A
+		// session whose statement was interrupted has the command Killed and no statement, until
+		// its client sends the next statement.
 		got, err := s.Conn.Query(ctx, `SELECT id AS id, user AS user, host AS host, time AS age, info AS info FROM information_schema.processlist
 			WHERE user NOT IN (`+systemUsers+`, ?, ?) AND id <> CONNECTION_ID()
 			AND command NOT IN ('Sleep', 'Connect', 'Daemon') AND command NOT LIKE 'Binlog Dump%' AND info <> '' ORDER BY time DESC, id`,
@@ -140,8 +140,8 @@ func ListSessionsInState(ctx context.Context, l *Connection, states ...string) (
 	return waiters, nil
 }
 
-// ListReplicas implements db.Observer. It returns the binary log streams from the process list, and
-// the registered replicas from the dialect's statement.
+// ListReplicas implements db.Observer. It reads the binary log dump threads from the process list,
+// and the registered replicas with Dialect.ListReplicasSQL.
 func (s *Server) ListReplicas(ctx context.Context) (db.Replicas, error) {
 	var found db.Replicas
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
@@ -168,9 +168,10 @@ func (s *Server) ListReplicas(ctx context.Context) (db.Replicas, error) {
 	return found, nil
 }
 
-// QueryBatch runs several statements in one round trip and requires at least atLeast result sets.
-// If Baton's schema is missing, the results end early without an error. For an account without
-// privileges on that schema, the server reports this as access denied.
+// QueryBatch runs several statements in one round trip and requires at least minResults result
+// sets. If Baton's schema is missing, it returns the result sets read so far, without an error.
+// "Access denied" after the required result sets is treated in the same way, because the server
+// reports a missing schema like this to an account without privileges on it.
 func QueryBatch(ctx context.Context, l *Connection, statements string, atLeast int) (results [][]map[string]string, err error) {
 	r, err := l.Conn.QueryContext(ctx, statements)
 	if err != nil {

@@ -21,8 +21,9 @@ func (e redactedError) Error() string {
 
 func (e redactedError) Unwrap() error { return e.original }
 
-// redactInternalSQLError redacts the error of one of Baton's statements, which may contain a password or
-// the rows that a rewind restores.
+// redactInternalSQLError removes data values from the error of one of Baton's own statements. These
+// statements may contain a password, or the rows that a rewind (the undoing of errant transactions)
+// restores.
 func redactInternalSQLError(err error) error {
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && redact.IsDataError(int(e.Number), string(e.SQLState[:])) {
 		return redactedError{e}
@@ -30,7 +31,8 @@ func redactInternalSQLError(err error) error {
 	return err
 }
 
-// redactUserSQLError redacts the error of a user's statement, which may read any row.
+// redactUserSQLError removes data values from the error of a user-defined statement, because that
+// statement may read any row.
 func redactUserSQLError(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
 	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); !ok || refused {

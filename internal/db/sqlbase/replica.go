@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Replica contains the replication status fields that all flavors report for the default channel,
-// the only one that Baton uses.
+// Replica contains the replication status fields that all flavors report for the default
+// replication channel. Baton uses no other channel.
 type Replica struct {
 	Configured    bool
 	Host          string
@@ -70,8 +70,8 @@ func (r Replica) IsReceiverStopped() bool { return r.Receiver == "No" || !r.Conf
 // IsApplierRunning reports whether the applier thread is running.
 func (r Replica) IsApplierRunning() bool { return r.Applier == "Yes" }
 
-// toReplicaFact converts the status to a cluster.ReplicaFact. conflicting lists the named channels
-// whose source is a node. The caller sets the Received field.
+// toReplicaFact converts the replication status to a cluster.ReplicaFact. conflicting lists the
+// named replication channels whose source is a cluster node. The caller sets the Received field.
 func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool), conflicting []string, semiSync bool) cluster.ReplicaFact {
 	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(conflicting, ", ")}
 	if !r.Configured {
@@ -111,8 +111,8 @@ func (r Replica) verifyReceiverStopped() error {
 	return nil
 }
 
-// CanSourceResendUnapplied reports whether err means only that the replica has unapplied transactions that
-// the given source will send again.
+// CanSourceResendUnapplied reports whether err is an UnappliedTransactionsError and the given
+// source has all of the unapplied transactions. The source will then send them again.
 func CanSourceResendUnapplied(err error, source db.Source) bool {
 	var unapplied *db.UnappliedTransactionsError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)

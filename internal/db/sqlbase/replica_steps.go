@@ -12,8 +12,8 @@ import (
 // ReplicaStatus is a driver's replication status: a struct that embeds Replica.
 type ReplicaStatus interface{ commonStatus() Replica }
 
-// ReplicaSteps runs the parts of the db.ReplicaOps steps that are the same for all flavors. The
-// driver provides the flavor-specific operations.
+// ReplicaSteps implements the logic of db.ReplicaOps that is the same for MySQL and MariaDB. Each
+// driver provides its flavor-specific operations in the function fields.
 type ReplicaSteps[R ReplicaStatus] struct {
 	Session *Session
 	// ReadStatus reads the replication status.
@@ -22,7 +22,7 @@ type ReplicaSteps[R ReplicaStatus] struct {
 	ReadPosition func(context.Context) (db.ReplicaPosition, R, error)
 	// StopReceiverThread stops a receiver that is running according to the given status.
 	StopReceiverThread func(context.Context, R) error
-	// WaitApplied waits until the transactions are applied.
+	// WaitApplied waits until the replica has applied the transactions in want.
 	WaitApplied func(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error
 }
 
@@ -44,8 +44,8 @@ func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.Replica
 }
 
 // Detach runs the step that removes the replication source. It calls reset if replication is
-// configured and all received transactions are applied. If some are unapplied, it returns an error
-// that names the given statement.
+// configured and all received transactions are applied. If a received transaction is not applied,
+// Detach returns an error that names statement as the refused operation.
 func (s ReplicaSteps[R]) Detach(ctx context.Context, statement string, reset func() error) error {
 	return s.Session.RunStep(ctx, "remove the replication source", func() error {
 		r, err := s.RequireAllApplied(ctx, statement)
@@ -56,8 +56,9 @@ func (s ReplicaSteps[R]) Detach(ctx context.Context, statement string, reset fun
 	})
 }
 
-// ReplicateFrom runs the step that changes the replication source. It calls change with the current
-// status, unless a named channel replicates from a cluster node.
+// ReplicateFrom runs the step that changes the replication source, by calling change with the
+// current replication status. If a named replication channel replicates from a cluster node,
+// ReplicateFrom returns an error instead.
 func (s ReplicaSteps[R]) ReplicateFrom(ctx context.Context, source db.Source, change func(R) error) error {
 	return s.Session.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
 		r, err := s.ReadStatus(ctx, s.Session.Conn)
@@ -131,7 +132,7 @@ func (s ReplicaSteps[R]) StopReceiverAndVerify(ctx context.Context) error {
 }
 
 // StopReceiverIfRunning stops the replication receiver if it is running. Every election of a new
-// primary waits for this call.
+// primary waits for this call, so its duration adds to the failover time.
 func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
 	r, err := s.ReadStatus(ctx, s.Session.Conn)
 	if err != nil || r.commonStatus().IsReceiverStopped() {
@@ -141,9 +142,11 @@ func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
 }
 
 // RequireAllApplied stops the replication receiver, and returns an error if a received transaction
-// is not applied. In that case a running receiver keeps running, unless the transactions arrived
-// while it was being stopped. The returned status was read before the executed GTID set, so if it
-// shows a stopped receiver, nothing has arrived since.
+// is not applied. After this error, a receiver that was running is still running, unless the
+// unapplied transactions arrived while it was being stopped.
+//
+// The returned status was read before the executed GTID set. If the status shows a stopped
+// receiver, no transaction has arrived since.
 func (s ReplicaSteps[R]) RequireAllApplied(ctx context.Context, step string) (R, error) {
 	r, err := s.checkNoBacklog(ctx, step)
 	if err != nil || r.commonStatus().IsReceiverStopped() {

@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// readRestartOptions determines how a server would start after a restart. It runs the server's
-// binary with --print-defaults, which only prints the contents of the option files, and adds the
-// server's command line. The server's variables are not sufficient, because they include later
-// changes and do not show where a value came from.
+// readRestartOptions determines the options that a server would have after a restart. It runs the
+// server's binary with --print-defaults, which only prints the contents of the option files, and
+// adds the server's command line. The server's variables are not sufficient, because they include
+// changes made since the start and do not show where a value came from.
 func readRestartOptions(ctx context.Context, pid int, persisted []string, readOnly string) db.RestartOptions {
 	if pid == 0 {
 		return db.RestartOptions{Detail: "the server's process ID is unknown"}
@@ -38,7 +38,7 @@ func readRestartOptions(ctx context.Context, pid int, persisted []string, readOn
 // CommandLine is the command line of a running server.
 type CommandLine struct {
 	pid            int
-	Launcher       []string // the arguments of the dynamic loader, if one was started explicitly
+	Launcher       []string // the dynamic loader's arguments, if the server was started through ld.so
 	Program        string
 	OptionFileArgs []string // the arguments that select option files, such as --defaults-file
 	Options        []string // all other arguments
@@ -66,8 +66,9 @@ func (c CommandLine) PrintDefaults(ctx context.Context) ([]string, error) {
 	return parsePrintedDefaults(out), nil
 }
 
-// splitDynamicLoaderArgs separates the arguments of an explicitly started dynamic loader (see ld.so(8))
-// from the server's arguments. A server with its own C library is started this way.
+// splitDynamicLoaderArgs separates the dynamic loader's arguments from the server's arguments, if
+// the server was started by running the loader explicitly (see ld.so(8)). A server that comes with
+// its own C library is started this way.
 func splitDynamicLoaderArgs(args []string) (launcher, server []string) {
 	if !strings.HasPrefix(filepath.Base(args[0]), "ld-linux") {
 		return nil, args
@@ -99,16 +100,16 @@ func splitOptionFileArgs(args []string) (files, others []string) {
 }
 
 // parsePrintedDefaults parses the output of --print-defaults: one sentence, followed by a line with
-// all options. It splits values that contain spaces, but none of the relevant options has such a
-// value.
+// all options. A value that contains spaces is split incorrectly, but none of the options that
+// Baton checks has spaces in its value.
 func parsePrintedDefaults(out []byte) []string {
 	_, options, _ := bytes.Cut(out, []byte("following arguments:\n"))
 	return strings.Fields(string(options))
 }
 
-// effectiveRestartOptions applies the options in order, so the last one wins. It accepts every
-// spelling that the server accepts. readOnly is the option that disables writes, including those of
-// administrators if the flavor supports that.
+// effectiveRestartOptions evaluates the options in order, so the last occurrence of an option wins.
+// It accepts every spelling that the server accepts. readOnly is the name of the option that
+// disables writes, including administrators' writes if the flavor supports that.
 func effectiveRestartOptions(args []string, readOnly string) db.RestartOptions {
 	var r db.RestartOptions
 	for _, a := range args {

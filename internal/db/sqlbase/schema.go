@@ -9,8 +9,9 @@ import (
 
 // createTableStatements creates the tables of Baton's schema, in this order.
 var createTableStatements = [...]string{
-	// One row per epoch, written by the transaction that starts the epoch. The writes column
-	// increases each time the epoch marker is written again.
+	// This table has one row per epoch (the term of one primary). The row is written by the epoch
+	// marker, the primary's first transaction. The writes column increases each time the marker is
+	// written again.
 	`CREATE TABLE IF NOT EXISTS baton.epochs (
 		epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY,
 		node VARCHAR(255) NOT NULL,
@@ -23,7 +24,7 @@ var createTableStatements = [...]string{
 		writes BIGINT UNSIGNED NOT NULL,
 		at TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6)
 	) ENGINE=InnoDB COMMENT='Baton: proves that writes work'`,
-	// The enabled state of each scheduled event on the primary.
+	// This table records whether each scheduled event is enabled on the primary.
 	`CREATE TABLE IF NOT EXISTS baton.events (
 		schema_name VARCHAR(64) NOT NULL,
 		event_name VARCHAR(64) NOT NULL,

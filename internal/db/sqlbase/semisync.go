@@ -14,8 +14,8 @@ import (
 const minSemiSyncTimeout = 24 * time.Hour
 
 // WeakSemiSyncSettings describes the source-side semi-sync settings that allow a commit to return
-// with fewer than acks acknowledgements. It accepts the variable names of both flavors. It returns
-// "" if there are no such settings or semi-sync is disabled.
+// before acks replicas have acknowledged it. It accepts the variable names of MySQL and MariaDB. It
+// returns "" if all settings are safe or semi-sync is disabled.
 func WeakSemiSyncSettings(enabled bool, settings map[string]string, acks int) string {
 	if !enabled {
 		return ""
@@ -43,8 +43,8 @@ func WeakSemiSyncSettings(enabled bool, settings map[string]string, acks int) st
 }
 
 // VerifySemiSync reads the named semi-sync variables and returns their values. It returns an error
-// if any of them allows a commit to return with fewer than acks acknowledgements. names can also
-// include unrelated variables.
+// if a value allows a commit to return before acks replicas have acknowledged it. names can also
+// include variables that are unrelated to semi-sync.
 func VerifySemiSync(ctx context.Context, l *Connection, acks int, names ...string) (map[string]string, error) {
 	columns := make([]string, 0, len(names))
 	for _, n := range names {

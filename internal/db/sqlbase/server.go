@@ -22,8 +22,8 @@ type Dialect struct {
 	// SessionVariables are set on every connection, in addition to the variables that all dialects
 	// share.
 	SessionVariables map[string]string
-	// ProbeVariables are set on the write probe's connection. They limit how long it waits for a
-	// lock.
+	// ProbeVariables are set on the write probe's connection. They limit how long the probe waits
+	// for a lock.
 	ProbeVariables map[string]string
 	// LockWaitStates lists the thread states of lock waits that can last longer than the probe's
 	// deadline.
@@ -39,7 +39,7 @@ type Dialect struct {
 	// DisableOnReplicaClause is the ALTER EVENT clause that stops an event from running on a
 	// replica and changes nothing else in the event.
 	DisableOnReplicaClause string
-	// Identify reads the properties that do not change while the server process runs.
+	// Identify reads the server's properties that do not change while its process runs.
 	Identify func(context.Context, *Connection) (db.Identity, error)
 	// ReadOnlyOption is the option that makes the server start read-only.
 	ReadOnlyOption string
@@ -53,7 +53,8 @@ type Dialect struct {
 	GroupCommitWait, GroupCommitCount string
 }
 
-// Server is the part of a driver that all dialects share.
+// Server is the handle for one database server. It implements the part of a driver that MySQL and
+// MariaDB share.
 type Server struct {
 	db.Config
 	ObserveConn   *SharedConn // connection for reading the server's state and other sessions
@@ -120,8 +121,9 @@ func (s *Server) dialAndWriteEpochMarker(ctx context.Context, open dialFunc, wri
 }
 
 // InsertEpochMarkerSQL writes the epoch marker: a row with the epoch number and the name of its
-// primary. It increments a counter, so that a repeated write is a new transaction that needs its
-// own acknowledgement. The first write may be in the data without having been acknowledged.
+// primary. The statement increments a counter, so a repeated write is a new transaction that needs
+// its own semi-sync acknowledgement. This matters because the first write may be in the data
+// although no replica acknowledged it.
 const InsertEpochMarkerSQL = "INSERT INTO baton.epochs (epoch, node) VALUES (?, ?)" + epochMarkerUpsertClause
 
 const (

@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// sessionLockName is the user lock (GET_LOCK) that a session holds on its server. The server
-// releases it only after the session's last statement has ended. So the next holder knows that no
-// statement of an earlier session can still run. The lock also identifies the previous session
-// without any naming scheme.
+// sessionLockName is the name of the user lock (GET_LOCK) that a Session holds on its server. The
+// server releases the lock only after the session's last statement has ended. So the next holder
+// knows that no statement of an earlier session can still run. The lock also lets Baton find the
+// previous session: it is the current holder.
 const sessionLockName = "baton.session"
 
 // Session is the connection on which failover and switchover steps run.
@@ -22,7 +22,7 @@ type Session struct {
 	brokenErr error // why the session is unusable; nil while it is usable
 }
 
-// Session opens a session with the guarantees that db.Server describes.
+// Session opens a Session, after it has killed the previous one. See db.Server for the guarantees.
 func (s *Server) Session(ctx context.Context) (*Session, error) {
 	l, err := s.newDialer(s.Agent, false, nil)(ctx)
 	if err != nil {
@@ -35,10 +35,10 @@ func (s *Server) Session(ctx context.Context) (*Session, error) {
 	return &Session{server: s, Conn: l}, nil
 }
 
-// acquireSessionLock kills the current holder of the session lock, repeatedly if necessary, until
-// it gets the lock.
+// acquireSessionLock acquires the session lock. It kills the connection that holds the lock, and
+// repeats this until it gets the lock.
 func acquireSessionLock(ctx context.Context, l *Connection) error {
-	const timeoutSeconds = 1 // MySQL accepts only whole seconds; the loop then checks the lock holder again
+	const timeoutSeconds = 1 // MySQL accepts only whole seconds; after a timeout, the loop checks the holder again
 	for {
 		holder, err := l.QueryValue(ctx, "SELECT IS_USED_LOCK(?)", sessionLockName)
 		if err != nil {
@@ -79,8 +79,9 @@ func (s *Session) Close() error {
 	return s.Conn.Close()
 }
 
-// RunStep runs one failover or switchover step unless the session is broken. It marks the session
-// as broken if the connection fails or ctx ends during a failed step.
+// RunStep runs f as one step of a failover or switchover. If the session is already broken, it
+// returns an error instead. The session becomes broken if f fails with a connection error, or if f
+// fails and ctx has ended.
 func (s *Session) RunStep(ctx context.Context, what string, f func() error) error {
 	if s.brokenErr != nil {
 		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, s.brokenErr)
@@ -110,8 +111,8 @@ func ignoreClientSideRefusal(err error) error {
 	return err
 }
 
-// RefusalError is an error with which the database driver refuses an operation. Callers do not
-// handle it specially, and the session stays usable.
+// RefusalError is the error that Baton's database driver, rather than the server, returns when it
+// refuses an operation. Callers do not handle it specially, and the session stays usable.
 type RefusalError string
 
 func (r RefusalError) Error() string { return string(r) }

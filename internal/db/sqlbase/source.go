@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// NetTimeoutSeconds returns the number of seconds without data after which the receiver reconnects.
+// NetTimeoutSeconds returns how many seconds the replication receiver waits for data before it
+// reconnects.
 func NetTimeoutSeconds(source db.Source) int {
 	return int(max(2, math.Ceil(orDefault(source.NetTimeout, 4*time.Second).Seconds())))
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// ChannelTLS reads the TLS options from a replica's status, whose columns begin with prefix.
+// ChannelTLS reads the TLS options from a row of the replication status. prefix is the start of the
+// column names: "Master" or "Source".
 func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	column := func(name string) string { return row[prefix+"_SSL_"+name] }
 	if column("Allowed") != "Yes" {
@@ -46,8 +47,8 @@ func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
 	return options
 }
 
-// Certificates implements db.ConnectivityChecker. It uses the Unix socket, which neither the gate
-// nor the server's host cache affects.
+// Certificates implements db.ConnectivityChecker. It uses the Unix socket, which neither Baton's
+// firewall rules nor the server's host cache can block.
 func (s *Server) Certificates(ctx context.Context) ([]*x509.Certificate, error) {
 	chain, err := dbtls.FetchCertificates(ctx, driverConfig(s.withCurrentPassword(s.Agent), "unix", s.Socket))
 	if err != nil {
