@@ -49,8 +49,8 @@ func PreferContextError(ctx context.Context, err error) error {
 	return err
 }
 
-// TryEachServer calls do for each server in order, until a call succeeds or returns an error that
-// isFinal accepts.
+// TryEachServer calls do for each server in order, until a call succeeds or returns an error for
+// which isFinal is true.
 func TryEachServer[S any](ctx context.Context, servers []S, do func(context.Context, S) error, isFinal func(error) bool) error {
 	var errs []error
 	for i, server := range servers {

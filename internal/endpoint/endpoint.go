@@ -28,8 +28,8 @@ import (
 
 // Target is the node that an endpoint points to, or should point to.
 type Target struct {
-	// Epoch is the epoch that requests this target. Observe leaves it 0 if the endpoint cannot
-	// store an epoch, as with an ARP table.
+	// Epoch is the epoch (a primary's term) in which this target is requested. Observe leaves it 0
+	// if the endpoint cannot store an epoch. An ARP table, for example, cannot.
 	Epoch cluster.Epoch
 	// Node is the primary. It is empty if clients are routed to no node.
 	Node cluster.NodeName
@@ -40,7 +40,8 @@ type Target struct {
 	// Planned is true in a switchover. The old primary is alive and cooperates, so the endpoint may
 	// be set up on the new primary before it is removed from the old one.
 	Planned bool
-	// Previous is the primary before Node, if there was one. Observe leaves it empty.
+	// Previous is the node that was the primary before Node, if there was one. Observe leaves it
+	// empty.
 	Previous cluster.NodeName
 	// Replicas lists the healthy replicas, if the endpoint publishes them.
 	Replicas ReplicaList
@@ -78,8 +79,9 @@ type Endpoint interface {
 // A PeriodicMaintainer is an Endpoint that needs periodic work while it points to the correct target, such
 // as restoring the normal DNS TTL some time after a failover or switchover.
 type PeriodicMaintainer interface {
-	// Maintain is called after every Observe call that returns target. It must not change the
-	// target, and it follows the same rules as Set.
+	// Maintain does the periodic work. It is called after every Observe call that confirms the
+	// given target. It must not change where the endpoint points, and it follows the same rules as
+	// Set.
 	Maintain(ctx context.Context, target Target) error
 }
 
@@ -87,22 +89,24 @@ type PeriodicMaintainer interface {
 // route announced to a router. While this host has no desired target, clients are routed to another
 // host or to none.
 type HostLocalEndpoint interface {
-	// EnsureStandbyState stops routing clients to this host and keeps the endpoint ready to be set. It is
-	// idempotent and is called repeatedly while the host is on standby. It returns an error if
-	// clients could not be routed here when needed, or if they are wrongly routed here now.
+	// EnsureStandbyState stops routing clients to this host and keeps the endpoint ready for a
+	// later Set. It is idempotent and is called repeatedly while the host is on standby. It returns
+	// an error if a later Set could not route clients to this host, or if clients are wrongly
+	// routed to this host now.
 	EnsureStandbyState(ctx context.Context) error
 }
 
-// A StatusReporter is an Endpoint that can report more about its target, such as a load balancer
-// that runs health checks, or a DNS endpoint that sees its updates propagate.
+// A StatusReporter is an Endpoint that can describe its state to the operator. Examples are a load
+// balancer that runs health checks, and a DNS endpoint that tracks the propagation of its updates.
 type StatusReporter interface {
 	// StatusText describes for the operator what the last Observe or Maintain call found. It is
 	// empty if there is nothing to report.
 	StatusText() string
 }
 
-// A BackgroundRunner is an Endpoint with background work, such as sessions with routers. Its owner calls Run
-// once, concurrently with the other methods, and waits for it. Run returns when ctx ends.
+// A BackgroundRunner is an Endpoint with background work, such as sessions with routers. The
+// endpoint's owner calls Run once, concurrently with the other methods, and waits for Run to
+// return. Run returns when ctx ends.
 type BackgroundRunner interface {
 	Run(ctx context.Context)
 }
@@ -128,8 +132,8 @@ func (e *StaleEpochError) Error() string {
 }
 
 // EpochGuard rejects epochs that are older than the newest one it has seen. An endpoint that can
-// store the epoch (a key in a store) uses the stored epoch instead, because it survives a restart.
-// EpochGuard is not safe for concurrent use.
+// persist the epoch, such as a key in a key-value store, does not use EpochGuard, because a
+// persisted epoch survives a restart. EpochGuard is not safe for concurrent use.
 type EpochGuard struct {
 	Endpoint string // endpoint name in the configuration
 	newest   cluster.Epoch

@@ -8,10 +8,9 @@ import (
 	"sync"
 )
 
-// ForEachInstance calls the function do concurrently for each instance of one endpoint, such as
-// several load balancers of the same kind. A failure on one instance does not affect the others.
-// The argument at lists the addresses of the instances, and kind names their type in error
-// messages.
+// ForEachInstance calls the function do concurrently for the address of each instance of one
+// endpoint, such as several load balancers of the same kind. A failure on one instance does not
+// affect the others. kind names the type of the instances in error messages.
 func ForEachInstance(kind string, at []string, do func(i int, at string) error) error {
 	errs := make([]error, len(at))
 	var all sync.WaitGroup
@@ -27,8 +26,8 @@ func ForEachInstance(kind string, at []string, do func(i int, at string) error) 
 }
 
 // JoinErrors is like errors.Join but formats the errors on one line. The result matches
-// ErrUnmanagedTarget only if all errors do, because a proxy instance in an unknown state takes
-// precedence over an instance with a wrong target.
+// ErrUnmanagedTarget only if all errors match it. If one proxy instance has a wrong target and the
+// state of another is unknown, the combined state is unknown.
 func JoinErrors(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(errs) < 2 {

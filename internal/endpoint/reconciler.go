@@ -20,7 +20,8 @@ type Timing struct {
 	// RetryDelay is the initial delay between two attempts to set or poll the endpoint. The delay
 	// doubles up to PollInterval, and is reset when the endpoint's state changes.
 	RetryDelay time.Duration
-	// Jitter randomizes every pause. The first attempt for a target is never delayed.
+	// Jitter randomizes every pause between calls. The first attempt to set a new target is never
+	// delayed.
 	Jitter clock.Jitter
 }
 
@@ -67,8 +68,9 @@ func (r *Reconciler) timedCall(ctx context.Context, call CallKind, what string, 
 }
 
 // SetTarget sets the desired target and cancels the work for the previous one. With the zero
-// Target, the endpoint keeps its last setting, and a HostLocalEndpoint endpoint goes on standby. A
-// change of only the replicas cancels nothing: it is published after the call in progress.
+// Target, the endpoint keeps its last setting, and a HostLocalEndpoint goes on standby. If only the
+// list of replicas has changed, nothing is canceled, and the new list is published after the
+// current endpoint call.
 func (r *Reconciler) SetTarget(target Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,7 +139,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
 	pauses := newSchedule(r.Timing, r.Endpoint)
 	var failingSince time.Time // time of the first Observe failure since the last success
-	var lastSequence int64     // sequence number of the replicas in the previous attempt
+	var lastSequence int64     // This is the sequence number of the replica list in the previous attempt.
 	for {
 		r.takeNewestReplicas(&state)
 		want, before := state.Want, state
@@ -149,7 +151,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		}
 
 		state.Problem = setErr
-		if RetryAfter(setErr) == 0 { // a server that throttles would reject the read too
+		if RetryAfter(setErr) == 0 { // If the server rate-limited Set, it would reject Observe too.
 			r.readEndpointTarget(ctx, &state)
 		}
 		retryAfter := max(RetryAfter(setErr), RetryAfter(state.Problem))
@@ -175,7 +177,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 			state.SetUnverified, state.Problem = setErr == nil, nil
 		}
 		if setErr != nil && !state.Converged {
-			state.Problem = setErr // report why Set failed; the wrong target is only a symptom
+			state.Problem = setErr // Report why Set failed, because the wrong target is only a symptom.
 		}
 		r.reportState(before, state)
 		var old *StaleEpochError
@@ -204,7 +206,8 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	}
 }
 
-// keepReadyButInactive keeps a host-local endpoint inactive but ready until ctx ends.
+// keepReadyButInactive keeps a host-local endpoint on standby until ctx ends. On standby, the
+// endpoint routes no clients to this host but is ready to be set.
 func (r *Reconciler) keepReadyButInactive(ctx context.Context, local HostLocalEndpoint) {
 	state := State{Name: r.Name, Kind: r.Kind}
 	for pause := r.Timing.RetryDelay; ; pause = min(2*pause, r.Timing.PollInterval) {
@@ -223,8 +226,8 @@ func (r *Reconciler) keepReadyButInactive(ctx context.Context, local HostLocalEn
 	}
 }
 
-// waitForNextCall waits for the total pause. After the part that the server has requested, a new
-// list of replicas ends the wait. It returns false if ctx ends.
+// waitForNextCall waits for the duration total. A new list of replicas ends the wait early, but not
+// before the delay that the server has requested. It returns false if ctx ends.
 func (r *Reconciler) waitForNextCall(ctx context.Context, total, requested time.Duration) bool {
 	timer := time.NewTimer(total)
 	defer timer.Stop()
@@ -239,8 +242,8 @@ func (r *Reconciler) waitForNextCall(ctx context.Context, total, requested time.
 	return ctx.Err() == nil
 }
 
-// takeNewestReplicas puts the newest list of replicas into state.Want, and skips all lists between.
-// The endpoint must then be set again, which is not a repair.
+// takeNewestReplicas copies the newest list of replicas into state.Want, and skips any intermediate
+// lists. The endpoint must then be set again. That Set call does not count as a repair.
 func (r *Reconciler) takeNewestReplicas(state *State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -254,8 +257,8 @@ func (r *Reconciler) takeNewestReplicas(state *State) {
 	}
 }
 
-// readEndpointTarget reads the endpoint's target into state. If the read fails, state keeps the last known
-// target, so a failed read never causes a change.
+// readEndpointTarget reads the endpoint's target into state. If the read fails, state keeps the
+// last known target, so a failed read never causes a change to the endpoint.
 func (r *Reconciler) readEndpointTarget(ctx context.Context, state *State) {
 	var got Target
 	state.Problem = r.timedCall(ctx, CallObserve, "read target", func(ctx context.Context) (err error) {
@@ -274,8 +277,8 @@ func (r *Reconciler) readEndpointTarget(ctx context.Context, state *State) {
 	state.Got, state.Observed, state.Converged = got, true, state.Problem == nil && got.HasSameNode(state.Want)
 }
 
-// callWithTimeout runs one endpoint call with Timing.CallTimeout. It waits even if the call
-// overruns its deadline, because two concurrent calls could take effect in the wrong order.
+// callWithTimeout runs one endpoint call with Timing.CallTimeout. It waits for the call to return
+// even after the deadline, because two concurrent calls could take effect in the wrong order.
 func (r *Reconciler) callWithTimeout(ctx context.Context, what string, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, r.Timing.CallTimeout, fmt.Errorf("no response within %s", r.Timing.CallTimeout))
 	defer cancel()

@@ -2,7 +2,8 @@ package endpoint
 
 import "fmt"
 
-// State is the status of an endpoint, shown to the operator and on the timeline.
+// State is the status of an endpoint. It is shown to the operator and in the timeline of a failover
+// or switchover.
 type State struct {
 	Name string
 	Kind Kind
@@ -18,17 +19,17 @@ type State struct {
 	// Converged is true once the endpoint is observed to point to the desired target. It is reset
 	// when Want changes or a wrong target is observed.
 	Converged bool
-	// SetUnverified is true if the endpoint accepted Want but cannot be read back
-	// (ErrUnobservable).
+	// SetUnverified is true if Set has succeeded for Want, but the endpoint's target cannot be read
+	// back (ErrUnobservable).
 	SetUnverified bool
 	// Problem explains why the endpoint does not point to Want, or why its target is unknown. It is
 	// nil otherwise.
 	Problem error
-	// Attempts counts the Set calls since the endpoint last converged.
+	// Attempts counts the Set calls since the endpoint last reached the desired target.
 	Attempts int
 	// StatusText is the status that a StatusReporter endpoint gave at the last poll.
 	StatusText string
-	// RepairCount counts how often the endpoint pointed to a wrong target after it had converged.
+	// RepairCount counts how often the endpoint changed from the desired target to a wrong one.
 	RepairCount int
 }
 

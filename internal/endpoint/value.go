@@ -11,7 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Value is the JSON document that Baton writes to a key in any key-value store.
+// Value is the JSON document that describes a target. Baton writes it to a key in any type of
+// key-value store.
 type Value struct {
 	Cluster string           `json:"cluster"`
 	Epoch   cluster.Epoch    `json:"epoch"`
@@ -30,7 +31,8 @@ func NewValue(cluster string, target Target) Value {
 	return v
 }
 
-// NewTemplateData returns the template data for target. all lists the servers of all data nodes.
+// NewTemplateData returns the template data for target. servers lists the servers of all data
+// nodes.
 func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error) {
 	value := NewValue(cluster, target)
 	text, err := json.Marshal(value)
@@ -59,7 +61,7 @@ func (v Value) Target() Target {
 	return t
 }
 
-// satisfies reports whether a stored value needs no update.
+// satisfies reports whether the stored document v already matches want, and so needs no update.
 func (v Value) satisfies(want Value) bool {
 	return v.Cluster == want.Cluster && v.Epoch == want.Epoch && v.Node == want.Node && v.Address == want.Address &&
 		v.Port == want.Port && v.ReplicaList.Satisfies(want.ReplicaList)
@@ -69,14 +71,14 @@ func (v Value) satisfies(want Value) bool {
 type CASValue interface {
 	// Read returns the current value, or nil if there is none, and the revision to pass to Swap.
 	Read(ctx context.Context) (text []byte, revision int64, err error)
-	// Swap replaces the value that has the given revision. It returns false if the value has
-	// changed since then.
+	// Swap writes text if the key still has the given revision. It returns false if the key has
+	// changed since that revision.
 	Swap(ctx context.Context, text []byte, revision int64) (bool, error)
 }
 
-// CASEndpoint is an endpoint that stores its Value in a CASValue. It never overwrites the value of
-// a newer epoch, because the comparison and the write are one atomic swap. For the same reason, a
-// delayed write never replaces a later list of replicas.
+// CASEndpoint is an endpoint that writes its target as JSON to one key, by compare-and-swap. It
+// never overwrites the value of a newer epoch, because the comparison and the write are atomic. For
+// the same reason, a delayed write never replaces a newer list of replicas.
 type CASEndpoint struct {
 	Name    string // endpoint name
 	Key     string // key name, for messages
@@ -84,8 +86,8 @@ type CASEndpoint struct {
 	Store   CASValue
 }
 
-// Observe implements Endpoint. An empty key gives the zero Target. A value that Baton did not write
-// gives an *UnmanagedValueError.
+// Observe implements Endpoint. It returns the zero Target if the key has no value, and an
+// *UnmanagedValueError if Baton did not write the value.
 func (c *CASEndpoint) Observe(ctx context.Context) (Target, error) {
 	v, _, err := c.readValue(ctx)
 	if err != nil {
@@ -138,7 +140,7 @@ func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 		have, revision, err := c.readValue(ctx)
 		var foreign *UnmanagedValueError
 		switch {
-		case errors.As(err, &foreign): // the key is reserved for Baton, so overwrite it
+		case errors.As(err, &foreign): // The key is reserved for Baton, so overwrite a value that Baton did not write.
 		case err != nil:
 			return err
 		case have.Epoch > want.Epoch:
