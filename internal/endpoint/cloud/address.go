@@ -20,7 +20,7 @@ type Address interface {
 	// route has one attachment per route table.
 	Attachments(ctx context.Context) ([]Attachment, error)
 	// Move attaches the address to the instance or interface with the given ID. It returns when the
-	// address is attached or ctx ends. have is the latest result of Attachments.
+	// address is attached or ctx ends. The last argument is the latest result of Attachments.
 	Move(ctx context.Context, id string, have []Attachment) error
 }
 
@@ -30,8 +30,9 @@ type Attachment struct {
 	// IDs identify what the IP address or route is attached to, such as an instance and its network
 	// interface. IDs is empty if it is not attached.
 	IDs []string
-	// UnmanagedReason explains why the IP address or route does not point to a cluster node,
-	// regardless of IDs. Error messages put this text after ResourceName.
+	// UnmanagedReason, if not empty, explains why the IP address or route does not count as
+	// pointing to a cluster node, whatever IDs contains. Error messages put this text after
+	// ResourceName.
 	UnmanagedReason string
 	// BusyReason explains why the target of the IP address or route is not known yet. Error
 	// messages put this text after ResourceName.
@@ -42,10 +43,10 @@ type Attachment struct {
 
 // AddressEndpoint manages one cloud IP address or route. It implements endpoint.Endpoint.
 //
-// It only calls the vendor's API. If the host also needs the address on a local interface, it must
-// be configured as a VIP. The address is only ever moved to the instance or interface that is
-// configured for the primary. These APIs have no compare-and-swap, so an older epoch is rejected
-// only within this process.
+// It only calls the vendor's API. If the host also needs the address on a local interface, the
+// address must also be configured as a VIP. The address is only ever moved to the instance or
+// interface that is configured for the primary. The vendors' APIs have no compare-and-swap, so a
+// request from an older epoch is rejected only if this process has seen the newer epoch.
 type AddressEndpoint struct {
 	address    Address
 	ids        map[cluster.NodeName]string
@@ -141,9 +142,9 @@ func nonEmptyIDs(ids ...string) []string {
 // done. If it is not done, the string result describes what is still pending.
 type pollStep func(ctx context.Context) (done bool, waits string, err error)
 
-// pollUntilDone calls next repeatedly, with a pause between calls, until it is done or fails. It is
-// for vendors that execute requests asynchronously. If the deadline of ctx passes during a pause,
-// the error says what was still pending.
+// pollUntilDone calls next repeatedly, with a pause between calls, until next reports that the
+// operation is done or returns an error. It is for vendors that execute requests asynchronously. If
+// the deadline of ctx passes during a pause, the error says what was still pending.
 func pollUntilDone(ctx context.Context, pause time.Duration, next pollStep) error {
 	pause = cmp.Or(pause, 500*time.Millisecond)
 	for {

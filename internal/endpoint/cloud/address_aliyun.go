@@ -24,7 +24,7 @@ func withAliyunTarget(params url.Values, id string) url.Values {
 type AliyunEIP struct {
 	Aliyun
 	AllocationID     string
-	PrivateAddresses map[string]string // the private IP address that the elastic IP maps to, by interface ID
+	PrivateAddresses map[string]string // For each interface ID, the private IP that the elastic IP maps to.
 	PollInterval     time.Duration     // poll interval during an operation; default 500 ms
 }
 
@@ -124,8 +124,9 @@ func (a *AliyunHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
 // maxHAVIPInstances is the number of instances per HAVIP that every region allows.
 const maxHAVIPInstances = 2
 
-// Move implements Address. If the instance limit allows, it associates the new instance before it
-// removes the others, so that the address always has an instance.
+// Move implements Address. It associates the new instance before it removes the other instances,
+// unless that would exceed maxHAVIPInstances. This order avoids a moment in which the address has
+// no instance.
 func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error {
 	return pollUntilDone(ctx, a.PollInterval, func(ctx context.Context) (done bool, waits string, err error) {
 		v, err := a.describe(ctx)
@@ -139,7 +140,7 @@ func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error
 		case v.Status != "InUse" && v.Status != "Available":
 		case len(have) == 1 && other < 0:
 			return true, "", nil
-		case len(have) >= maxHAVIPInstances: // instance limit reached; the target may already be one of the instances
+		case len(have) >= maxHAVIPInstances: // No more instances are allowed. The target may be one of them.
 			params.Set("Force", "True") // Force is required to remove the instance that receives the traffic
 			err = a.callVPC(ctx, "UnassociateHaVip", withAliyunTarget(params, have[other]), nil)
 		default:

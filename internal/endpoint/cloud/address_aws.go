@@ -26,7 +26,7 @@ func withAWSTarget(params url.Values, id string) url.Values {
 type ElasticIP struct {
 	AWS
 	AllocationID     string
-	PrivateAddresses map[string]string // private IP to map to, by instance or interface ID; default: its first IP
+	PrivateAddresses map[string]string // Private IP for each instance or interface ID; the default is its first IP.
 }
 
 // Attachments implements Address.
@@ -59,8 +59,8 @@ func (a *ElasticIP) Move(ctx context.Context, id string, _ []Attachment) error {
 type SecondaryIP struct {
 	AWS
 	Address netip.Addr
-	// Nodes are the IDs of the nodes' network interfaces. They are needed because an interface in
-	// another network may have the same address.
+	// Nodes are the IDs of the nodes' network interfaces. They identify the right interface if an
+	// interface in another network has the same address.
 	Nodes []string
 }
 

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// TencentHAVIP is a highly available virtual IP address of Tencent Cloud. No API request moves it:
-// the network assigns it to the host that announces it by ARP, as Baton's VIPs do. This type only
-// ensures that the primary's instance is allowed to have the address, and polls which instance has
-// it.
+// TencentHAVIP is a highly available virtual IP address of Tencent Cloud. No API request moves the
+// address. Instead, the network assigns it to the host that announces it by ARP, which Baton does
+// for every VIP. This type only ensures that the primary's instance is allowed to have the address,
+// and polls which instance has it.
 type TencentHAVIP struct {
 	Tencent
 	ID           string

@@ -41,7 +41,7 @@ func parseAliyunError(answer []byte) (apiError, bool) {
 		Code, Message      string
 		AccessDeniedDetail struct{ AuthAction string }
 	}
-	_ = json.Unmarshal(answer, &e) // a body that is not JSON has no error code
+	_ = json.Unmarshal(answer, &e) // Ignore the error: a body that is not JSON has no API error code.
 	return apiError{Vendor: "Alibaba Cloud", Code: e.Code, Message: e.Message, Permission: e.AccessDeniedDetail.AuthAction},
 		e.Code != ""
 }

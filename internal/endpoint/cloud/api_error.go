@@ -10,7 +10,7 @@ import (
 // apiError is an error returned by a vendor's API.
 type apiError struct {
 	Vendor string
-	Action string // the API action; its permission has the same name
+	Action string // The API action that failed. The required permission has the same name.
 	Status int    // HTTP status; 0 for an error in a 200 response
 	Code   string // the vendor's error code
 	// Message is the vendor's error message, with secrets removed.
@@ -21,7 +21,7 @@ type apiError struct {
 	retryAfter time.Duration
 }
 
-// errorKind classifies an apiError by its remedy.
+// errorKind groups API errors that have the same remedy.
 type errorKind int
 
 // The kinds of API errors.
@@ -57,7 +57,7 @@ var errorCodePatterns = [...]struct {
 // kind classifies the error by its message, code and HTTP status.
 func (f *apiError) kind() errorKind {
 	if strings.Contains(f.Message, "Signature expired") || strings.Contains(f.Message, "Signature not yet current") {
-		return kindClockSkew // AWS uses the same error code for clock skew and for a wrong secret
+		return kindClockSkew // Use the message: AWS has one code for clock skew and a wrong secret.
 	}
 	for _, s := range errorCodePatterns {
 		for _, code := range s.codes {
@@ -68,7 +68,7 @@ func (f *apiError) kind() errorKind {
 	}
 
 	switch {
-	case f.Code == "Forbidden": // exact match: Alibaba Cloud's Forbidden.* codes have many meanings
+	case f.Code == "Forbidden": // Match exactly, because Alibaba Cloud's Forbidden.* codes have many meanings.
 		return kindPermissionDenied
 	case f.Status == 429:
 		return kindThrottled

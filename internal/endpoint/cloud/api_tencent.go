@@ -45,7 +45,7 @@ func parseTencentError(answer []byte) (apiError, bool) {
 			Error struct{ Code, Message string }
 		}
 	}
-	_ = json.Unmarshal(answer, &e) // a body that is not JSON has no error code
+	_ = json.Unmarshal(answer, &e) // Ignore the error: a body that is not JSON has no API error code.
 	apiErr := e.Response.Error
 	return apiError{Vendor: "Tencent Cloud", Code: apiErr.Code, Message: apiErr.Message}, apiErr.Code != ""
 }

@@ -37,7 +37,7 @@ func (a APIClient) now() time.Time {
 	return a.WallClock()
 }
 
-// baseURL returns the URL that requests are sent to, and the host that they are signed for.
+// baseURL returns the URL that requests are sent to, and the host name to use in their signatures.
 func (a APIClient) baseURL(defaultURL string) (base, host string) {
 	base = strings.TrimSuffix(defaultURL, "/")
 	if a.URL != "" {

@@ -47,9 +47,9 @@ type InstanceRole struct {
 	URL string
 	// DefaultURL is the URL of the metadata service. RolesPath is the path that lists the roles.
 	DefaultURL, RolesPath string
-	// TokenPath is the path that issues a session token, TokenTTLHeader is the header that requests
-	// it, and TokenHeader is the header that presents it. All are empty if the service needs no
-	// token.
+	// TokenPath is the path that issues a session token. TokenTTLHeader is the header that sets the
+	// token's lifetime in that request. TokenHeader is the header that carries the token in later
+	// requests. All three are empty if the service needs no token.
 	TokenPath, TokenTTLHeader, TokenHeader string
 	WallClock                              func() time.Time
 
@@ -58,28 +58,29 @@ type InstanceRole struct {
 	expiry time.Time
 }
 
-// NewEC2Role returns the keyring of an AWS instance. It uses version 2 of the metadata service.
+// NewEC2Role returns the credentials provider for the role of an AWS instance. It uses version 2 of
+// the metadata service.
 func NewEC2Role() *InstanceRole {
 	return &InstanceRole{Vendor: "AWS", DefaultURL: "http://169.254.169.254", RolesPath: "/latest/meta-data/iam/security-credentials/",
 		TokenPath: "/latest/api/token", TokenTTLHeader: "X-aws-ec2-metadata-token-ttl-seconds", TokenHeader: "X-aws-ec2-metadata-token"}
 }
 
-// NewECSRole returns the keyring of an Alibaba Cloud instance. It uses the hardened mode of the
-// metadata service.
+// NewECSRole returns the credentials provider for the role of an Alibaba Cloud instance. It uses
+// the hardened mode of the metadata service, which requires a session token.
 func NewECSRole() *InstanceRole {
 	return &InstanceRole{Vendor: "Alibaba Cloud", DefaultURL: "http://100.100.100.200",
 		RolesPath: "/latest/meta-data/ram/security-credentials/",
 		TokenPath: "/latest/api/token", TokenTTLHeader: "X-aliyun-ecs-metadata-token-ttl-seconds", TokenHeader: "X-aliyun-ecs-metadata-token"}
 }
 
-// NewCVMRole returns the keyring of a Tencent Cloud instance.
+// NewCVMRole returns the credentials provider for the role of a Tencent Cloud instance.
 func NewCVMRole() *InstanceRole {
 	return &InstanceRole{Vendor: "Tencent Cloud", DefaultURL: "http://metadata.tencentyun.com",
 		RolesPath: "/latest/meta-data/cam/security-credentials/"}
 }
 
-// expiryMargin is how long before their expiry cached credentials are no longer used. It allows for
-// request latency and clock skew.
+// expiryMargin is a safety margin for request latency and clock skew. Cached credentials are
+// fetched again this long before they expire.
 const expiryMargin = 2 * time.Minute
 
 // AccessKeys implements CredentialsProvider.
@@ -134,7 +135,8 @@ func (i *InstanceRole) fetchKeys(ctx context.Context) (Keys, time.Time, error) {
 		ExpiredTime                                   int64
 	}
 
-	// Include neither the decoder's error nor the response, because both may contain a secret.
+	// The error must include neither the decoder's error nor the response, because both may contain
+	// a secret.
 	if json.Unmarshal(answer, &got) != nil {
 		return Keys{}, none, errors.New("the metadata service's response for the instance role has an unexpected format")
 	}

@@ -40,16 +40,18 @@ type DNSOptions struct {
 type Zone interface {
 	// Records returns the zone's records for a name.
 	Records(ctx context.Context, name string) ([]Record, error)
-	// Apply executes a plan. It returns false if steps remain or if another writer changed the
-	// records first. The caller must then read the records again.
+	// Apply makes the planned changes in the zone. It returns false if some changes are still to be
+	// made, or if another writer changed the records first. The caller must then read the records
+	// again.
 	Apply(ctx context.Context, p Plan) (done bool, err error)
 }
 
-// An atomicZone is a Zone that changes a name and its epoch record in one conditional request, and
-// that can read both in one request.
+// An atomicZone is a DNS zone that changes a name's records and its epoch TXT record in one
+// conditional request. It can also read both in one request.
 type atomicZone interface {
-	// listNameAndEpoch returns records that include those of the name and of its epoch record,
-	// unless isComplete is false.
+	// listNameAndEpoch lists the records of the name and its epoch TXT record in one request. The
+	// result may also contain other records. If isComplete is false, some of the wanted records may
+	// be missing.
 	listNameAndEpoch(ctx context.Context, name string) (all []Record, isComplete bool, err error)
 }
 
@@ -77,7 +79,8 @@ type Record struct {
 	raw any // the DNS record in the vendor's own format
 }
 
-// Plan describes the changes to make in a zone. Its IDs refer to existing records.
+// Plan describes the changes to make in a DNS zone. Every record ID in it identifies an existing
+// record.
 type Plan struct {
 	// ToDelete lists the address and CNAME records of the name that must be deleted.
 	ToDelete []Record
@@ -85,10 +88,10 @@ type Plan struct {
 	// AddressUpToDate is true if that record needs no change.
 	Address         Record
 	AddressUpToDate bool
-	// ExistingTXT lists the TXT records with an epoch number that were read. EpochTXT is the only
-	// one that should remain; if it has an ID, it replaces the existing record with that ID.
-	// StaleTXT lists the other existing TXT records. EpochUpToDate is true if the record that
-	// EpochTXT replaces needs no change.
+	// ExistingTXT lists the epoch TXT records that were read from the zone. EpochTXT is the desired
+	// record, and no other should remain. If EpochTXT has an ID, it replaces the existing record
+	// with that ID. StaleTXT lists the other existing records. EpochUpToDate is true if the record
+	// that EpochTXT replaces needs no change.
 	ExistingTXT, StaleTXT []Record
 	EpochTXT              Record
 	EpochUpToDate         bool
@@ -109,12 +112,13 @@ type DNSEndpoint struct {
 	options      DNSOptions
 	// observed holds the result of the last Observe call until Maintain or Set is called.
 	observed atomic.Pointer[record.Records]
-	// isListTooLong is true if other records have filled the response to a combined read.
+	// isListTooLong is true if unrelated records have filled the response of listNameAndEpoch. The
+	// name and its epoch TXT record are then read separately.
 	isListTooLong atomic.Bool
 }
 
-// propagationDelay is how long after its TTL an old record may still be found in a resolver. The
-// vendor's name servers lag behind its API by up to a minute.
+// propagationDelay is how long a resolver may still return an old record after the record's TTL has
+// passed. The vendor's name servers lag behind its API by up to a minute.
 const propagationDelay = time.Minute
 
 // OpenDNSEndpoint returns an endpoint for a DNS name. It does not connect to the vendor.
@@ -144,14 +148,16 @@ func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return e.Name.Target(current)
 }
 
-// Set implements endpoint.Endpoint. Unlike Maintain, it never relies on an earlier read.
+// Set implements endpoint.Endpoint. Unlike Maintain, it always reads the records again instead of
+// using the result of the last Observe call.
 func (e *DNSEndpoint) Set(ctx context.Context, target endpoint.Target) error {
 	e.observed.Store(nil)
 	return e.ManagedName.Set(ctx, target)
 }
 
-// RecheckDelays implements endpoint.MeteredEndpoint. Only a zone without conditional updates needs
-// the early check, because a delayed write of the old primary can succeed there.
+// RecheckDelays implements endpoint.MeteredEndpoint. A zone without conditional updates gets an
+// additional check after 2 s, because a delayed write of the old primary can succeed in such a
+// zone.
 func (e *DNSEndpoint) RecheckDelays() []time.Duration {
 	if _, isAtomic := e.options.Zone.(atomicZone); isAtomic {
 		return []time.Duration{30 * time.Second}
@@ -159,7 +165,7 @@ func (e *DNSEndpoint) RecheckDelays() []time.Duration {
 	return []time.Duration{2 * time.Second, 30 * time.Second}
 }
 
-// maxWriteAttempts limits how often one write reads the DNS records and tries to change them.
+// maxWriteAttempts limits how often writeRecords reads the DNS records and tries to change them.
 const maxWriteAttempts = 8
 
 func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
@@ -188,8 +194,8 @@ func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.DesiredRecor
 	return fmt.Errorf("set %s: the name or its epoch record changed between read and write in each of %d attempts", e.options.Name, maxWriteAttempts)
 }
 
-// findNewerEpoch returns the highest epoch that the given TXT values store for this cluster, and
-// whether it is higher than the given epoch.
+// findNewerEpoch searches the TXT values for an epoch of the same cluster that is higher than the
+// given epoch. It returns the highest epoch, and whether it has found a higher one.
 func findNewerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, newer bool) {
 	epoch = than.Epoch
 	for _, text := range texts {
@@ -203,8 +209,9 @@ func findNewerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, 
 // zoneRecords holds the DNS records of a name, and those at _baton.NAME, where the epoch is stored.
 type zoneRecords struct{ name, epoch []Record }
 
-// readRecords fetches the DNS records of the name and its epoch TXT record. It uses one request if
-// possible, to save quota, and otherwise two parallel ones, because each API call is slow.
+// readRecords fetches the DNS records of the name and its epoch TXT record. If possible it uses one
+// request, to save quota. Otherwise it sends two requests in parallel, because each API call is
+// slow.
 func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	if zone, isAtomic := e.options.Zone.(atomicZone); isAtomic && !e.isListTooLong.Load() {
 		all, isComplete, err := zone.listNameAndEpoch(ctx, e.options.Name)
@@ -258,8 +265,9 @@ func summarizeRecords(have zoneRecords) record.Records {
 	return h
 }
 
-// buildPlan returns the changes that turn the existing records into the desired ones. It reuses
-// existing records where possible, because a record that is updated in place is never missing.
+// buildPlan returns the changes that turn the existing records into the desired ones. It updates
+// existing records where possible, because deleting and adding would leave a moment without a
+// record.
 func buildPlan(name string, have zoneRecords, want record.DesiredRecords) Plan {
 	kind := "A"
 	if want.Address.Is6() {
@@ -287,9 +295,9 @@ func buildPlan(name string, have zoneRecords, want record.DesiredRecords) Plan {
 	return p
 }
 
-// reuseRecord chooses the existing record that want replaces, preferably one with the same value.
-// It returns the remaining records, and whether the chosen record is already up to date. The TTL is
-// compared only for address records.
+// reuseRecord chooses the existing record to update to want, preferably one with the same value,
+// and stores its ID in want. It returns the remaining records, and whether the chosen record is
+// already up to date. The TTL is compared only for address records.
 func reuseRecord(existing []Record, want *Record) (rest []Record, upToDate bool) {
 	kept := slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) && r.Value == want.Value })
 	if kept < 0 {
@@ -313,8 +321,9 @@ type recordWriter interface {
 	remove(ctx context.Context, r Record) error
 }
 
-// applyOneRecordAtATime executes a plan one record at a time. It writes the epoch record first and returns
-// false, so that the caller reads the records again before the address is changed.
+// applyOneRecordAtATime makes the planned changes with one request per record. If the epoch TXT
+// record must change, it changes only that record and returns false. The caller then reads the
+// records again before the address is changed.
 func applyOneRecordAtATime(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
 	drop, put, upToDate, done := p.ToDelete, p.Address, p.AddressUpToDate, true
 	if !p.EpochUpToDate || len(p.StaleTXT) > 0 {

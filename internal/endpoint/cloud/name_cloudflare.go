@@ -33,7 +33,8 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 	return recordsNamed(all, name), err
 }
 
-// listNameAndEpoch implements atomicZone. The name of the epoch record ends with the name.
+// listNameAndEpoch implements atomicZone. One suffix filter finds both NAME and its epoch TXT
+// record, _baton.NAME.
 func (z *CloudflareZone) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
 	all, err := z.list(ctx, "name.endswith", name)
 	return all, len(all) < cloudflarePageSize, err

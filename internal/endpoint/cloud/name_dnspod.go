@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// DNSPod is a zone of Tencent Cloud's DNSPod. It changes one record at a time, by its ID. A new
-// record appears in the record list only after about half a minute. Until then it is fetched by its
-// ID.
+// DNSPod is a zone of Tencent Cloud's DNSPod. Records are changed one at a time, by ID. A new
+// record appears in the API's record list only after about half a minute. Until then, the record is
+// fetched by its ID.
 type DNSPod struct {
 	Tencent
 	Zone string // domain name of the zone
@@ -21,8 +21,9 @@ type DNSPod struct {
 	unlistedRecords []notYetListedRecord
 }
 
-// notYetListedRecord is a record that has been added but is not yet in the record list. It has no ID if
-// another writer added it, because the vendor then only reports that an identical record exists.
+// notYetListedRecord is a record that has been added but does not appear in the API's record list
+// yet. Its ID is unknown if another writer added it first, because DNSPod then only reports that an
+// identical record exists.
 type notYetListedRecord struct {
 	Record
 	addedAt time.Time
@@ -120,7 +121,7 @@ func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool,
 		return r, false, nil
 	}
 	if f := (*apiError)(nil); errors.As(err, &f) && f.kind() == kindPermissionDenied {
-		return r, true, nil // the credentials can only list DNS records; assume that this one is unchanged
+		return r, true, nil // The credentials allow only listing, so assume that the record is unchanged.
 	}
 	info := answer.RecordInfo
 	r.Type, r.Value, r.TTL, r.Line, r.Disabled = info.RecordType, unquoteTXT(info.Value), info.TTL,

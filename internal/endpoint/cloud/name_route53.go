@@ -10,14 +10,15 @@ import (
 )
 
 // Route53 is a hosted zone of AWS Route 53. A batch of changes is atomic, and a deletion must
-// specify the exact record set. The epoch record is therefore replaced only if it is unchanged
-// since it was read.
+// specify the exact record set. A batch therefore replaces the epoch TXT record only if that record
+// has not changed since it was read.
 type Route53 struct {
 	AWS
 	Zone string // hosted zone ID
 }
 
-// rrset is a resource record set. It keeps its inner XML, because a deletion must repeat it.
+// rrset is a Route 53 resource record set. It keeps its original XML, because a request to delete
+// the set must repeat that XML.
 type rrset struct {
 	Inner           string `xml:",innerxml"`
 	Name            string
@@ -34,8 +35,8 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	return recordsNamed(all, name), err
 }
 
-// listNameAndEpoch implements atomicZone. Route 53 sorts by the labels from right to left, so the
-// names below a name follow it directly.
+// listNameAndEpoch implements atomicZone. Route 53 sorts names by their labels from right to left,
+// so the subdomains of NAME, including _baton.NAME, are listed directly after NAME.
 func (z *Route53) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
 	var answer struct {
 		NextRecordName string  // the first name of the next page; empty on the last page

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// request is an HTTP request to be signed. Signing is pure: the time and the nonce are arguments.
-// The request must be sent exactly as signed, with the returned headers and with the query as
-// encodeQuery formats it.
+// request is an HTTP request to be signed. The signing functions are pure: they take the time and
+// the nonce as arguments. The request must be sent exactly as signed, with the headers that signing
+// returns and the query string from encodeQuery.
 type request struct {
 	Method string
 	Host   string
@@ -25,7 +25,8 @@ type request struct {
 	Body   []byte
 }
 
-// signature holds a request signature and the intermediate values that the vendors document.
+// signature holds a request signature, and the intermediate values of the calculation that the
+// vendors' documentation describes.
 type signature struct {
 	Canonical    string // the canonical request
 	StringToSign string
