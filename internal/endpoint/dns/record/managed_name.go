@@ -9,15 +9,16 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/resolver"
 )
 
-// ManagedName points a DNS name to a target by writing its records. Together with an Observe method
-// it implements endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.StatusReporter.
+// ManagedName points a DNS name to a target by writing its records. A type that embeds it and adds
+// an Observe method implements endpoint.Endpoint, endpoint.PeriodicMaintainer and
+// endpoint.StatusReporter.
 type ManagedName struct {
 	Name
 	TTLs            TTLPolicy
 	ResolverChecker resolver.Checker
 	Now             func() cluster.Instant
-	// Write writes the desired records to the zone, unless isSatisfied accepts the existing
-	// records.
+	// Write writes the desired records to the zone, unless isSatisfied returns true for the
+	// existing records.
 	Write func(ctx context.Context, want DesiredRecords, isSatisfied func(Records) bool) error
 }
 
@@ -30,7 +31,8 @@ func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
 	err := l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool {
-		// A failover within a site does not shorten the TTL, because the address stays the same.
+		// After a failover within a site, the name still points to the same site VIP, so the TTL
+		// need not be shortened.
 		keepsNormalTTL := len(want.interchangeableNodes) > 0 && time.Duration(have.TTL)*time.Second == l.TTLs.Normal
 		return have.Matches(want) && (have.TTL == want.TTL || keepsNormalTTL)
 	})

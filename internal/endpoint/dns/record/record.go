@@ -19,7 +19,8 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// EpochTXT is the content of the TXT record that stores which cluster, epoch and node set a name.
+// EpochTXT is the content of the TXT record at _baton.NAME. It stores the cluster, the epoch and
+// the node for which the DNS name was last set.
 type EpochTXT struct {
 	Cluster string
 	Epoch   cluster.Epoch
@@ -74,13 +75,16 @@ type DesiredRecords struct {
 	Address  netip.Addr
 	TTL      uint32 // time to live in seconds
 
-	interchangeableNodes []cluster.NodeName // the nodes whose records also lead to this primary
+	interchangeableNodes []cluster.NodeName // An existing TXT record that names one of these nodes may stay.
 }
 
-// AcceptsEpochTXT reports whether an existing TXT record may stay. After a failover within a site,
-// the record of an earlier primary of that site stays, so that the zone does not change. Its epoch
-// still rejects every earlier primary of another site. A new generation always writes its epoch,
-// because a primary of the lost site that finds it there must stop.
+// AcceptsEpochTXT reports whether an existing epoch TXT record may stay unchanged. After a failover
+// within a site, the record of an earlier primary of that site stays, so that the zone does not
+// change. The epoch in that record is still high enough to reject every earlier primary of another
+// site.
+//
+// After "baton recover" has started a new generation, the record is always rewritten. A primary of
+// the lost site must stop when it finds the new epoch there.
 func (w DesiredRecords) AcceptsEpochTXT(stored EpochTXT) bool {
 	want := w.EpochTXT
 	return stored == want || stored.Cluster == want.Cluster && slices.Contains(w.interchangeableNodes, stored.Node) &&
@@ -155,9 +159,9 @@ func (e *UnmanagedRecordError) Error() string { return e.Name + " " + e.Reason }
 // Unwrap returns endpoint.ErrUnmanagedTarget.
 func (e *UnmanagedRecordError) Unwrap() error { return endpoint.ErrUnmanagedTarget }
 
-// TTLPolicy chooses the TTL of a DNS record. The TTL is usually Normal. After this process first
-// sets the record for an epoch, the TTL is limited to AfterFailover until FailoverWindow has
-// passed.
+// TTLPolicy chooses the TTL of a DNS record. The TTL is usually the value of Normal. When this
+// process first sets the record for a new epoch, the TTL is at most AfterFailover for the duration
+// FailoverWindow.
 type TTLPolicy struct {
 	Normal, AfterFailover, FailoverWindow time.Duration
 

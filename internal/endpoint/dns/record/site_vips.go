@@ -8,16 +8,17 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// SiteVIPs tells a name which nodes it reaches through the VIP of their site. With the zero value,
-// the name points to the nodes' own addresses.
+// SiteVIPs describes which nodes a DNS name reaches through the VIP of their site. With the zero
+// value, the DNS name points to each node's own address.
 type SiteVIPs struct {
-	// ByNode has the VIP that the name points to while a node is the primary.
+	// ByNode maps a node to the VIP that the DNS name points to while that node is the primary.
 	ByNode map[cluster.NodeName]netip.Addr
-	// Self is the node that manages the name, which it does only while it is the primary.
+	// Self is the local node. It manages the DNS name only while it is the primary.
 	Self cluster.NodeName
 }
 
-// publishedTarget returns target with the address that the name must point to.
+// publishedTarget returns target with the address to publish in DNS: the site VIP of the target's
+// node, if the node has one.
 func (s SiteVIPs) publishedTarget(target endpoint.Target) endpoint.Target {
 	if vip, ok := s.ByNode[target.Node]; ok {
 		target.Addresses = []netip.Addr{vip}
@@ -25,8 +26,9 @@ func (s SiteVIPs) publishedTarget(target endpoint.Target) endpoint.Target {
 	return target
 }
 
-// nodeBehind returns the node that clients reach at a site VIP. In the local site, that is this
-// node. In another site, only the node that last wrote the name is known.
+// nodeBehind returns the node that clients reach at a site VIP. For the VIP of the local site, it
+// returns the local node. For the VIP of another site, it returns lastWriter, the node that last
+// wrote the DNS records, if that node uses this VIP.
 func (s SiteVIPs) nodeBehind(address netip.Addr, lastWriter cluster.NodeName) (cluster.NodeName, bool) {
 	for _, n := range []cluster.NodeName{s.Self, lastWriter} {
 		if s.ByNode[n] == address {
@@ -36,9 +38,12 @@ func (s SiteVIPs) nodeBehind(address netip.Addr, lastWriter cluster.NodeName) (c
 	return "", false
 }
 
-// interchangeableNodes returns the nodes that share the target's site VIP, if the previous primary
-// was one of them. A primary that takes over from another site gets none: that site may have an
-// update in flight, which only a newer epoch in the TXT record rejects.
+// interchangeableNodes returns the nodes that share the target's site VIP. An existing epoch TXT
+// record of one of these nodes need not be rewritten.
+//
+// It returns nil unless the previous primary was one of these nodes. After a failover from another
+// site, a DNS update from that site may still be in flight, and only a newer epoch in the TXT
+// record makes that update fail.
 func (s SiteVIPs) interchangeableNodes(target endpoint.Target) (nodes []cluster.NodeName) {
 	for n, vip := range s.ByNode {
 		if vip == s.ByNode[target.Node] {
