@@ -34,8 +34,9 @@ type Checker struct {
 	updatedAfter map[netip.AddrPort]time.Duration // how long each resolver took to return the new target
 }
 
-// earlyQueryTimeout limits queries while the resolvers may still cache the old record. No error is
-// reported in that period, so an unresponsive resolver must not delay the caller.
+// earlyQueryTimeout is the timeout of queries while the resolvers may still cache the old record.
+// No error is reported in that period, so waiting longer for an unresponsive resolver would only
+// delay the caller.
 const earlyQueryTimeout = 200 * time.Millisecond
 
 // Check queries all resolvers and returns an error if any of them does not return target. It
@@ -78,8 +79,8 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 	return fmt.Errorf("check DNS resolvers: %s", strings.Join(problems, "; "))
 }
 
-// cacheState reports whether cached records of the previous epoch must have expired, and whether
-// all resolvers are known to return the current target.
+// cacheState reports whether the TTL of cached records from the previous epoch has certainly
+// passed, and whether all resolvers are known to return the current target.
 func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (cachesExpired, allUpdated bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -168,8 +169,8 @@ func addressOf(rr dns.RR) netip.Addr {
 	return a.Unmap()
 }
 
-// query queries a resolver as clients do: over UDP, and then over TCP if the response is missing or
-// truncated.
+// query sends a DNS query to a resolver in the same way as clients do. It uses UDP first, and then
+// TCP if the response is missing or truncated.
 func query(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), kind)
@@ -185,7 +186,7 @@ func query(ctx context.Context, resolver netip.AddrPort, name string, kind uint1
 func exchange(ctx context.Context, network string, resolver netip.AddrPort, m *dns.Msg) (*dns.Msg, error) {
 	client := dns.Client{Net: network}
 	if end, ok := ctx.Deadline(); ok {
-		client.Timeout = time.Until(end) // the library's default timeout would ignore the time available
+		client.Timeout = time.Until(end) // The library's default timeout would ignore the deadline of ctx.
 	}
 	answer, _, err := client.ExchangeContext(ctx, m, resolver.String())
 	return answer, err
