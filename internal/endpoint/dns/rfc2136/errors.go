@@ -16,7 +16,7 @@ import (
 type RefusedError struct {
 	Operation string // the rejected operation, for example "update db.example.org"
 	Server    netip.AddrPort
-	Code      int // response code (RFC 6895), from the TSIG record if that has one
+	Code      int // The response code (RFC 6895), or the TSIG record's error code if it has one.
 	Advice    string
 }
 

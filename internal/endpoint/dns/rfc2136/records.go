@@ -30,8 +30,8 @@ func buildUpdate(o Options, w record.DesiredRecords, have authoritativeRecords) 
 		m.Used(read)
 	}
 
-	// Remove the records of both address families and any CNAME. Otherwise a client that prefers
-	// one of them would still connect to the wrong host.
+	// Remove the A, AAAA and CNAME records. A client that prefers a remaining record of another
+	// type would still connect to the wrong host.
 	var all []dns.RR
 	for _, kind := range []uint16{dns.TypeCNAME, dns.TypeA, dns.TypeAAAA} {
 		all = append(all, &dns.ANY{Hdr: rrHeader(o.Name, kind, 0)})

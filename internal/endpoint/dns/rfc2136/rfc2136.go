@@ -1,11 +1,13 @@
 // Package rfc2136 implements an endpoint that points a name in an external DNS zone to the primary,
 // using dynamic updates (RFC 2136) signed with TSIG (RFC 8945).
 //
-// It reads the name from the zone's authoritative servers and never from a resolver, whose response
-// may be as old as the record's TTL. An older epoch never overwrites a name that a newer epoch has
-// set. The epoch is stored in a TXT record at _baton.NAME. One update sets both records, and its
-// prerequisite is that the TXT record is unchanged since it was read, so the comparison and the
-// write are atomic.
+// It reads the name from the zone's authoritative servers. It never reads from a resolver, whose
+// response may be as old as the record's TTL.
+//
+// A primary of an older epoch never overwrites a name that was set in a newer epoch. The epoch is
+// stored in a TXT record at _baton.NAME. One update sets both the address record and the TXT
+// record. The update has the prerequisite that the TXT record has not changed since it was read, so
+// the comparison and the write are atomic.
 package rfc2136
 
 import (
@@ -111,15 +113,15 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return e.Name.Target(have.Records)
 }
 
-// inFlightMargin is how long after its TTL an old record may still be found in a resolver, because
-// a query was in flight during the update.
+// inFlightMargin is how long a resolver may still return an old record after the record's TTL has
+// passed. It allows for a query that was in flight during the update.
 const inFlightMargin = 2 * time.Second
 
 // maxUpdateAttempts limits how often one call tries the DNS update when other writers interfere.
 const maxUpdateAttempts = 8
 
-// compareAndSwap updates the name on condition that its epoch record has not changed since it was
-// read.
+// compareAndSwap updates the DNS name's records, on the condition that its epoch TXT record has not
+// changed since it was read.
 func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.DesiredRecords, isSatisfied func(record.Records) bool) error {
 	for range maxUpdateAttempts {
 		var have authoritativeRecords
@@ -128,7 +130,7 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 		}
 		stored, err := have.EpochTXT()
 		switch {
-		case err != nil || stored.Cluster != want.EpochTXT.Cluster: // overwrite the DNS records: the configuration assigns the name to this cluster
+		case err != nil || stored.Cluster != want.EpochTXT.Cluster: // Overwrite the records: the configuration gives this cluster the name.
 		case stored.Epoch > want.EpochTXT.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.EpochTXT.Epoch, Known: stored.Epoch}
 		case want.AcceptsEpochTXT(stored):

@@ -26,8 +26,8 @@ type session struct {
 	o      Options
 }
 
-// withSession calls do with a session to each server in turn, until one call succeeds or finds a
-// newer epoch.
+// withSession connects to each DNS server in turn and calls do with the session. It stops when a
+// call succeeds or returns a StaleEpochError.
 func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) error {
 	return endpoint.TryEachServer(ctx, e.options.Servers, func(ctx context.Context, server netip.AddrPort) error {
 		conn, err := endpoint.Dial(ctx, server.String())
@@ -129,12 +129,12 @@ func (s *session) update(m *dns.Msg) error {
 	return nil
 }
 
-// exchange sends a signed message and returns the response. The response has a valid signature,
-// unless it is an error that servers do not sign.
+// exchange sends a signed message and returns the response. It accepts only a response with a valid
+// signature, or an unsigned error response, because servers do not sign some errors.
 func (s *session) exchange(m *dns.Msg) (*dns.Msg, error) {
 	m.SetTsig(s.o.Key.Name, s.o.Key.Algorithm, tsigFudgeSeconds, s.o.WallClock().Unix())
-	// Use a new dns.Conn for every exchange. The library signs a second message on the same Conn as
-	// a continuation of the first.
+	// Use a new dns.Conn for every exchange. On a reused Conn, the library would sign the second
+	// message as a continuation of the first.
 	c := dns.Conn{Conn: s.conn, TsigSecret: map[string]string{s.o.Key.Name: s.o.Key.Secret}}
 	if err := c.WriteMsg(m); err != nil {
 		return nil, fmt.Errorf("send request to DNS server %s: %w", s.server, err)
