@@ -11,16 +11,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-// The number of attempts to notify a secondary of a change, and the first and the longest timeout
-// of an attempt. All attempts together take about 75 seconds.
+// The number of attempts to notify a secondary name server of a zone change, the timeout of the
+// first attempt, and the maximum timeout. All attempts together take about 75 seconds.
 const (
 	maxNotifyAttempts    = 8
 	initialNotifyTimeout = time.Second
 	maxNotifyTimeout     = 15 * time.Second
 )
 
-// RunNotifier notifies the secondaries of every change of the zone (NOTIFY, RFC 1996) until ctx
-// ends.
+// RunNotifier sends a NOTIFY message (RFC 1996) to the secondary name servers after every change of
+// the zone, until ctx ends.
 func (s *Server) RunNotifier(ctx context.Context) {
 	var all sync.WaitGroup
 	for i, secondary := range s.options.Secondaries {
@@ -53,9 +53,9 @@ func (s *Server) RunNotifier(ctx context.Context) {
 	all.Wait()
 }
 
-// notifyWithRetry sends NOTIFY for the current zone until the secondary acknowledges it. If the
-// zone changes again, it returns and leaves the signal in the channel, so that the caller starts
-// over.
+// notifyWithRetry sends NOTIFY for the current zone until the secondary name server acknowledges
+// it, at most maxNotifyAttempts times. If the zone changes again, it returns early and leaves the
+// signal in the channel changes, so that the caller starts over.
 func (s *Server) notifyWithRetry(ctx context.Context, secondary netip.AddrPort, changes chan struct{}) (err error) {
 	wait := initialNotifyTimeout
 	for range maxNotifyAttempts {

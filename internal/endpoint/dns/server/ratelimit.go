@@ -10,9 +10,10 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// The sustained query rate and the burst size. The DNS server runs in the process that renews the
-// lease, so a flood of queries must not make the primary lose its role. Resolvers that cache
-// responses for a second send far fewer queries.
+// The limits on the sustained query rate and on the burst size. The DNS server runs in the process
+// that renews the primary's lease. Without a limit, a flood of queries could delay the renewal and
+// make the primary lose its role. Resolvers that cache responses for a second stay far below these
+// limits.
 const (
 	maxQueriesPerSecond = 5000
 	maxQueryBurst       = 1000

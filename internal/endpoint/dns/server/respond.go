@@ -19,7 +19,7 @@ const maxUDPSize = 1232
 type query struct {
 	msg           *dns.Msg
 	overTCP       bool
-	fromSecondary bool // the sender may transfer the zone
+	fromSecondary bool // True if the sender is a secondary name server and may transfer the zone.
 	receivedAt    cluster.Instant
 }
 
@@ -89,14 +89,14 @@ func (z Zone) respond(q query, c *zoneContents) (*dns.Msg, rejectReason) {
 	found, exists := c.lookup(name, question.Qtype)
 	switch {
 	case question.Qtype == dns.TypeANY && len(c.names[name]) > 0:
-		// RFC 8482, section 4.2: do not return all records for ANY, which attackers use to get
-		// large responses.
+		// Do not return all records for an ANY query, because attackers use such queries to get
+		// large responses (RFC 8482, section 4.2).
 		m.Answer = []dns.RR{&dns.HINFO{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeHINFO, Class: dns.ClassINET,
 			Ttl: c.soa.Hdr.Ttl}, Cpu: "RFC8482"}}
 	case len(found) > 0:
 		m.Answer = rotateRecords(found, q.msg.Id)
 		m.Extra = c.additionalRecords(found)
-	default: // negative response (RFC 2308)
+	default: // No record matches, so send a negative response (RFC 2308).
 		m.Ns = []dns.RR{c.soa}
 		if !exists {
 			m.Rcode = dns.RcodeNameError
@@ -123,8 +123,8 @@ func (c *zoneContents) transferRecords(q query) []dns.RR {
 	return append(append([]dns.RR{c.soa}, c.records...), c.soa)
 }
 
-// rotateRecords changes the first record from query to query, to spread clients that always use the
-// first one.
+// rotateRecords returns the records rotated by offset, which differs from query to query. This
+// spreads the load of clients that always use the first record.
 func rotateRecords(records []dns.RR, by uint16) []dns.RR {
 	n := int(by) % len(records)
 	return slices.Concat(records[n:], records[:n])
@@ -150,8 +150,8 @@ func (c *zoneContents) additionalRecords(records []dns.RR) (more []dns.RR) {
 	return more
 }
 
-// addEDNS adds an EDNS record to the response if the query has one. For errors it includes the
-// reason (RFC 8914).
+// addEDNS adds an EDNS record to the response if the request has one. In an error response, the
+// record includes the reason as an extended DNS error (RFC 8914).
 func addEDNS(m, q *dns.Msg, code uint16, text string) {
 	edns := q.IsEdns0()
 	if edns == nil || m.IsEdns0() != nil {

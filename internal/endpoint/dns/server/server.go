@@ -23,7 +23,8 @@ import (
 // Options configures a Server.
 type Options struct {
 	Zone Zone
-	// Secondaries are the servers that may transfer the zone. They are notified when it changes.
+	// Secondaries are the secondary name servers, which may transfer the zone. They are notified
+	// when the zone changes.
 	Secondaries []netip.AddrPort
 	// NotifySource is the source address of NOTIFY messages to secondaries of the same address
 	// family. If it is the zero value, the kernel chooses the address.
@@ -33,7 +34,7 @@ type Options struct {
 	Now func() cluster.Instant
 }
 
-// Server responds to DNS queries from the latest snapshot.
+// Server responds to DNS queries with the data of the latest Snapshot of the cluster state.
 type Server struct {
 	options     Options
 	contents    atomic.Pointer[zoneContents] // the served DNS records; nil until the first snapshot
@@ -85,7 +86,7 @@ func (s *Server) CurrentSnapshot() *Snapshot {
 const maxTCPConnections = 256
 
 // Serve serves DNS on an address, over UDP and TCP, until ctx ends or one of the listeners fails.
-// It calls listening when both are open.
+// It calls onListening when both listeners are open.
 func (s *Server) Serve(ctx context.Context, address string, listening func()) error {
 	operation := fmt.Sprintf("serve DNS on %s", address)
 	packets, err := (&net.ListenConfig{}).ListenPacket(ctx, "udp", address)

@@ -26,7 +26,8 @@ type Zone struct {
 	Name    string // zone name, for example shop.example.org
 	Cluster string
 	Nodes   []Node
-	// SiteVIPs has the VIP that is published in place of a node's address while it is the primary.
+	// SiteVIPs maps a node to its site's VIP. While the node is the primary, the zone publishes
+	// that VIP instead of the node's address.
 	SiteVIPs map[cluster.NodeName]netip.Addr
 	// NameServers are the names in the NS records. The first one is also used in the SOA record. If
 	// the list is empty, the nodes' names in the zone are used.
@@ -60,16 +61,18 @@ type Snapshot struct {
 	Primary cluster.NodeName
 	// Replicas is the sorted list of nodes that read-only clients connect to.
 	Replicas []cluster.NodeName
-	// ReaderVIPs has the addresses that are published for a node of Replicas in place of its own. A
-	// node with an empty list is left out, because another node of its site has the reader VIPs.
+	// ReaderVIPs maps a node in Replicas to the reader VIPs that the zone publishes instead of the
+	// node's own address. If a node's list is empty, no address is published for it, because
+	// another node of its site holds the reader VIPs.
 	ReaderVIPs map[cluster.NodeName][]netip.Addr
 }
 
-// WithSerial returns s with a serial number derived from the previous snapshot. If the zone's
-// contents are unchanged, so is the serial. Otherwise the serial is the newest store revision that
-// s is based on, and always greater than before. Nodes with the same data therefore have the same
-// serial, and a node with newer data has a greater one, regardless of their clocks. Serials are
-// compared as in RFC 1982.
+// WithSerial returns s with its SOA serial number set. If the zone's contents are the same as in
+// the previous snapshot, the serial stays the same. Otherwise the serial is the newest store
+// revision that s is based on, and is always greater than the previous serial.
+//
+// Nodes with the same data therefore have the same serial, and a node with newer data has a greater
+// one, regardless of their clocks. Serials are compared as in RFC 1982.
 func (s Snapshot) WithSerial(before *Snapshot, newest cluster.Revision) Snapshot {
 	s.Serial = uint32(newest)
 	switch {
@@ -83,8 +86,9 @@ func (s Snapshot) WithSerial(before *Snapshot, newest cluster.Revision) Snapshot
 	return s
 }
 
-// The timers of the SOA record, in seconds. Secondaries learn of changes by NOTIFY, so the refresh
-// only covers a lost NOTIFY. They discard the zone after one hour without contact with any node.
+// The timers of the SOA record, in seconds. Secondary name servers learn of changes by NOTIFY, so
+// the refresh timer matters only if a NOTIFY is lost. They discard the zone after one hour without
+// contact with any node.
 const (
 	soaRefresh = 10
 	soaRetry   = 5
@@ -179,8 +183,8 @@ func (c *zoneContents) indexRecord(rr dns.RR) {
 	c.names[name] = append(c.names[name], rr)
 }
 
-// addName registers a name and its ancestors in the zone. An intermediate name exists even if it
-// has no records (RFC 8020).
+// addName records that a name and its parent names within the zone exist. A parent name exists even
+// if it has no records (RFC 8020).
 func (c *zoneContents) addName(name string) {
 	for strings.HasSuffix(name, "."+c.origin) || name == c.origin {
 		if _, known := c.names[name]; !known {
