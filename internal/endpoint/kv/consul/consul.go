@@ -25,7 +25,7 @@ type Options struct {
 	URLs       []string // URLs of the Consul servers, tried in order
 	Key        string
 	Token      string // ACL token; empty for anonymous access
-	Datacenter string // default: the datacenter of the contacted server
+	Datacenter string // If empty, the datacenter of the contacted Consul server is used.
 	Client     httpclient.Client
 	Cluster    string // cluster name, stored in the key's value
 }
@@ -43,8 +43,8 @@ func Open(name string, o Options) *Endpoint {
 	return e
 }
 
-// Read implements endpoint.CASValue. It uses a consistent read, for which the Consul leader
-// verifies its leadership. A missing key has revision 0.
+// Read implements endpoint.CASValue. It uses Consul's "consistent" read mode, in which the leader
+// first verifies that it is still the leader. A missing key has revision 0.
 func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	answer, err := e.request(ctx, http.MethodGet, "consistent", nil)
 	var status *httpclient.StatusError
