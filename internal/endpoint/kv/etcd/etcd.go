@@ -1,9 +1,9 @@
 // Package etcd implements an endpoint that publishes the primary in a key of an external etcd, for
 // applications and templates that watch the key.
 //
-// This etcd is not the cluster's own store (package store), and no decision is based on it. A value
-// of a newer epoch is never overwritten, regardless of which node wrote it: the comparison and the
-// write are one transaction.
+// This etcd is not the cluster's own store (package store), and Baton bases no decision on it. A
+// value of a newer epoch is never overwritten, regardless of which node wrote it, because the
+// comparison and the write are one transaction.
 package etcd
 
 import (
@@ -28,8 +28,8 @@ type Options struct {
 	Password string
 	TLS      *tls.Config // nil disables TLS
 	Cluster  string      // cluster name, stored in the key's value
-	// CallTimeout is the approximate time limit of one call. A connection that does not respond for
-	// longer is reopened.
+	// CallTimeout is the approximate time limit of one call. A connection that does not respond
+	// within this time is reopened.
 	CallTimeout time.Duration
 }
 
@@ -49,8 +49,8 @@ func Open(name string, o Options) *Endpoint {
 	return e
 }
 
-// getClient returns the client and creates it on first use. If a user is configured, creating the
-// client requests an auth token, which takes one call.
+// getClient returns the etcd client and creates it on first use. If a user is configured, creating
+// the client sends one request to etcd, to get an auth token.
 func (e *Endpoint) getClient(ctx context.Context) (*clientv3.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
