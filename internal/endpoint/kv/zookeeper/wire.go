@@ -89,7 +89,8 @@ func readFrame(from io.Reader) (*frameReader, error) {
 	return &frameReader{unread: b}, nil
 }
 
-// frameReader decodes a received frame. After a read past the end, truncated remains set.
+// frameReader decodes a received frame. A read past the end of the frame sets the field truncated,
+// which then stays set.
 type frameReader struct {
 	unread    []byte
 	truncated bool
@@ -118,7 +119,7 @@ func (a *frameReader) readBuffer() []byte {
 }
 
 // readVersion reads the data version from the Stat structure that follows a znode's data. It skips
-// the two transaction IDs and the two timestamps before it.
+// the two transaction IDs and the two timestamps that precede the version.
 func (a *frameReader) readVersion() int64 {
 	a.readBytes(4 * 8)
 	return int64(a.readInt())

@@ -1,10 +1,10 @@
 // Package zookeeper implements an endpoint that publishes the primary in a ZooKeeper znode, for
 // applications that watch the znode.
 //
-// Each call opens and closes its own session. The endpoint therefore keeps no connection, creates
-// no ephemeral znodes, and queues no request that could reach a recovered server long after its
-// epoch has ended. A value of a newer epoch is never overwritten: every write is conditional on the
-// version that was read.
+// Each call opens and closes its own session, so the endpoint keeps no connection and creates no
+// ephemeral znodes. It also queues no requests. A queued request could reach a recovered ZooKeeper
+// server long after the request's epoch has ended. A value of a newer epoch is never overwritten:
+// every write is conditional on the version that was read.
 package zookeeper
 
 import (
@@ -23,7 +23,7 @@ import (
 type Options struct {
 	Servers  []string // host:port of each ZooKeeper server, tried in order
 	Node     string   // path of the znode
-	User     string   // user for the digest scheme; may be empty
+	User     string   // The user for digest authentication. It may be empty.
 	Password string
 	TLS      *tls.Config // nil disables TLS
 	Cluster  string      // cluster name, stored in the znode's value
@@ -42,8 +42,8 @@ func Open(name string, o Options) *Endpoint {
 	return e
 }
 
-// Read implements endpoint.CASValue. It first syncs the server with its leader, to avoid reading a
-// stale value.
+// Read implements endpoint.CASValue. It first makes the ZooKeeper server sync with the ZooKeeper
+// leader, to avoid reading a stale value.
 func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err error) {
 	version = noNodeVersion
 	err = e.withSession(ctx, func(s *session) error {
@@ -190,7 +190,8 @@ func (s *session) exchange(id, op int32, body packet) (*frameReader, error) {
 	}
 }
 
-// ACL permissions: read only, and all of read, write, create, delete and admin.
+// ACL permissions. permRead allows only reading. permAll allows read, write, create, delete and
+// admin.
 const (
 	permRead = 1
 	permAll  = 31
