@@ -1,10 +1,12 @@
 // Package haproxy implements an endpoint that routes HAProxy backends to the primary through the
 // runtime API. It writes no HAProxy configuration file and causes no reload.
 //
-// A backend has either one server, whose address is changed, or one server per node, of which
-// exactly one is ready. The package never adds or removes servers. They are defined in HAProxy's
-// own configuration, which also determines the state after a restart. The servers of two nodes are
-// never made ready at the same time: the others are put into maintenance first. A server becomes
+// A backend has one of two layouts. Either it has a single server, and the package changes that
+// server's address. Or it has one server per node, and exactly one of them is in the state "ready".
+//
+// The package never adds or removes servers. They are defined in HAProxy's own configuration, which
+// also determines their state after HAProxy restarts. The servers of two nodes are never made ready
+// at the same time, because the other servers are put into maintenance first. A server becomes
 // ready at a new address only after the sessions to the old address have ended.
 package haproxy
 
@@ -32,12 +34,14 @@ type Options struct {
 	Server string
 	// Servers maps a node to its HAProxy server name, if that differs from the node name.
 	Servers map[cluster.NodeName]string
-	// ShutdownSessions closes the sessions of a server when clients are routed away from it.
+	// If ShutdownSessions is true, the sessions to a server are closed when the endpoint stops
+	// routing clients to that server.
 	ShutdownSessions bool
 	// Nodes maps each node to the address of its database server.
 	Nodes map[cluster.NodeName]netip.AddrPort
-	// LostNodes are the nodes that were declared lost. Their servers are kept in maintenance, because
-	// such a node may still accept writes. The backend need not have them.
+	// LostNodes are the nodes that the operator has declared lost with "baton recover". Their
+	// HAProxy servers are kept in maintenance, because a lost node may still accept writes. The
+	// backend need not have servers for these nodes.
 	LostNodes []cluster.NodeName
 }
 
@@ -106,7 +110,8 @@ func (e *Endpoint) forEachSocket(do func(i int, socket string) error) error {
 	return endpoint.ForEachInstance("HAProxy", e.o.Sockets, do)
 }
 
-// currentBackendTarget returns the node that a backend with the given servers routes to.
+// currentBackendTarget returns the target that the backend routes clients to, judging by the given
+// states of its servers.
 func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoint.Target, error) {
 	if e.o.Server != "" {
 		s, err := e.findServer(servers, e.o.Server)
@@ -145,7 +150,9 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
-// managedNodes returns the nodes whose servers the endpoint sets in a backend with one server per node.
+// managedNodes returns the nodes whose HAProxy servers the endpoint enables or disables. These are
+// the cluster's nodes, and any lost nodes that have a server. It applies to a backend with one
+// server per node.
 func (e *Endpoint) managedNodes(servers map[string]serverState) []cluster.NodeName {
 	nodes := slices.Sorted(maps.Keys(e.o.Nodes))
 	for _, n := range e.o.LostNodes {
@@ -161,8 +168,8 @@ func (e *Endpoint) targetForNode(n cluster.NodeName) endpoint.Target {
 	return endpoint.Target{Node: n, Addresses: []netip.Addr{at.Addr()}, Port: int(at.Port())}
 }
 
-// checkServerUp returns an error if HAProxy's health checks mark a ready server as down, so that it
-// receives no clients.
+// checkServerUp returns an error if HAProxy's health checks mark a server as down. Such a server
+// receives no clients, even in the state "ready".
 func (e *Endpoint) checkServerUp(s serverState) error {
 	if s.down {
 		return endpoint.WrongTargetErrorf("server %s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,

@@ -11,10 +11,11 @@ import (
 )
 
 // changeAddress gives the backend's single server the target's address. The server is in
-// maintenance during the change, for two reasons. If the agent crashes halfway, the next call finds
-// the server in maintenance at the target's address and knows that old sessions may remain. Also,
-// HAProxy considers a server up when it leaves maintenance, regardless of failed checks at the old
-// address.
+// maintenance during the change, for two reasons.
+//
+// First, the agent may crash halfway. The next call then finds the server in maintenance at the
+// target's address, and knows that old sessions may remain. Second, HAProxy considers a server up
+// when it leaves maintenance, so failed checks at the old address no longer count.
 func (e *Endpoint) changeAddress(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
 	s, err := e.findServer(servers, e.o.Server)
@@ -56,9 +57,9 @@ func (e *Endpoint) changeAddress(ctx context.Context, socket string, servers map
 	return runCommands(ctx, socket, []string{ready})
 }
 
-// waitForAddress waits until HAProxy uses the new address. Since version 2.9, HAProxy applies the
-// change some time after it responds, and clients that connect until then still reach the old
-// address.
+// waitForAddress waits until HAProxy uses the new address. Since version 2.9, HAProxy applies an
+// address change some time after it has responded to the command. Until then, new clients still
+// reach the old address.
 func (e *Endpoint) waitForAddress(ctx context.Context, socket string, want netip.AddrPort) error {
 	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		servers, err := readServers(ctx, socket, e.o.Backend, false)

@@ -49,8 +49,8 @@ type serverState struct {
 	health     healthStatus
 }
 
-// healthStatus is the result of HAProxy's own health checks for a server, as HAProxy words it. It
-// is empty if unknown.
+// healthStatus is the result of HAProxy's own health checks for a server, as the text that HAProxy
+// reports. It is empty if the result is unknown.
 type healthStatus struct {
 	status       string // HAProxy's server status, such as UP, or UP 1/3 if recent checks disagree
 	check        string // status and code of the last check
@@ -78,9 +78,10 @@ func (f healthStatus) String() string {
 	return fmt.Sprintf("%s (%s, %s)", f.status, f.check, f.detail)
 }
 
-// summaryText returns the text that is shown to operators. For a server that is up, it omits the
-// check's detail, and it is empty while individual checks fail. Both change constantly and do not
-// affect routing.
+// summaryText returns the health status that is shown to operators. For a server that is up, it
+// omits the result text of the last check. If the server is still up but recent checks have failed
+// (such as UP 1/3), it returns "". The omitted information changes constantly and does not affect
+// routing.
 func (f healthStatus) summaryText() string {
 	if up, failing := strings.CutPrefix(f.status, "UP "); failing && strings.Contains(up, "/") {
 		return ""
@@ -93,15 +94,15 @@ func (f healthStatus) summaryText() string {
 
 // The bits of srv_admin_state (management guide, "show servers state").
 const (
-	maintenanceMask = 0x01 | 0x02 | 0x20 // maintenance that is forced, inherited or due to a missing address; 0x04 and 0x40 only tell its origin
+	maintenanceMask = 0x01 | 0x02 | 0x20 // Forced, inherited or for a missing address; 0x04 and 0x40 only show the origin.
 	drainingMask    = 0x08 | 0x10
 )
 
 // isReady reports whether the administrative state allows HAProxy to send clients to the server.
 func (s serverState) isReady() bool { return s.adminState&(maintenanceMask|drainingMask) == 0 }
 
-// inMaintenance reports whether the server is in maintenance, where it gets neither new nor
-// persistent sessions.
+// inMaintenance reports whether the server is in maintenance. HAProxy then sends it no clients, not
+// even those with session persistence.
 func (s serverState) inMaintenance() bool { return s.adminState&maintenanceMask != 0 }
 
 // Columns of "show servers state", format 1.
@@ -123,8 +124,8 @@ const (
 	statTypeServer = "4"
 )
 
-// readServers reads the servers of a backend. If checks is true, it also reads their health status,
-// which takes twice as long.
+// readServers reads the servers of a backend. If withHealthStatus is true, it also reads their
+// health status, which takes twice as long.
 func readServers(ctx context.Context, socket, backend string, checks bool) (map[string]serverState, error) {
 	line := "show servers state " + backend
 	all := line

@@ -14,10 +14,12 @@ import (
 // connectingSessionWait limits the wait for sessions that are still connecting to the server.
 const connectingSessionWait = 8 * time.Millisecond
 
-// shutdownSessions closes the sessions of a server, which must be in maintenance so that no new
-// ones start. It skips sessions that are still connecting: some versions, such as 3.0.11, never
-// close the client's side of those, and the client waits forever. If the host is down, HAProxy's
-// `timeout connect` ends them.
+// shutdownSessions closes the sessions of a server. The server must be in maintenance, so that no
+// new sessions start.
+//
+// It skips sessions that are still connecting to the server. If such a session is shut down, some
+// HAProxy versions, such as 3.0.11, never close its client side, and the client waits forever. If
+// the server's host is down, HAProxy's `timeout connect` ends these sessions.
 func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) error {
 	if !e.o.ShutdownSessions {
 		return nil
@@ -56,9 +58,9 @@ func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) 
 	}
 }
 
-// canShutdownAllSessions reports whether this HAProxy version closes the client's side of every
-// session that is shut down. Versions up to 2.6 do. For later versions the sessions must be listed
-// first, which takes about 40 ms per thousand sessions.
+// canShutdownAllSessions reports whether this HAProxy version closes the client side of every
+// session that is shut down, even of one that is still connecting. Versions up to 2.6 do so. For
+// later versions, the sessions must be listed first, which takes about 40 ms per thousand sessions.
 func canShutdownAllSessions(version string) bool {
 	var major, minor int
 	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
