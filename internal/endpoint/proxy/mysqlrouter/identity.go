@@ -25,8 +25,8 @@ func (w serverIdentity) String() string {
 	return fmt.Sprintf("server_id %d of %s, port %d,", w.id, w.host, w.port)
 }
 
-// verifyRoutedServer checks that the server that responds through the router is the given node's
-// server.
+// verifyRoutedServer checks that a connection through MySQL Router reaches the database server of
+// the given node.
 func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName) error {
 	routed, err := e.queryIdentity(ctx, e.o.Listen.String(), e.o.RouterTLS)
 	if err != nil {
@@ -56,9 +56,9 @@ func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName
 	return endpoint.WrongTargetErrorf("%s responds at %s, but is not the server of any node", routed, e.o.Listen)
 }
 
-// queryIdentity queries the identity of one server, over a connection that logs in and closes
-// properly. It uses at most half of the time that remains in ctx, so that the error can still name
-// the server that did not respond.
+// queryIdentity asks the server at the address for its server_id, host name and port. It logs in
+// fully and closes the connection cleanly. It uses at most half of the time that remains in ctx, so
+// that the error can still name the server that did not respond.
 func (e *Endpoint) queryIdentity(ctx context.Context, at string, tls *dbtls.Client) (w serverIdentity, err error) {
 	if end, limited := ctx.Deadline(); limited {
 		half := time.Until(end) / 2

@@ -1,11 +1,12 @@
-// Package mysqlrouter implements an endpoint that routes one routing section of the local MySQL
+// Package mysqlrouter implements an endpoint that points one [routing] section of the local MySQL
 // Router to the primary. It writes the section's destinations to an extra configuration file and
 // restarts the router, because MySQL Router reads destinations only at startup.
 //
-// It touches no other router file, and starts or stops the router only through the configured
-// command. It reports a target only if the currently listening process has read the file. If an
-// account is configured, it also queries which server responds through the router. If the router
-// fails to start with the new file, the previous file is restored.
+// It changes no other file of the router, and starts or stops the router only through the
+// configured command. Observe reports a target only if the router process that is listening now has
+// read the file. If an account is configured, Observe also checks which database server responds
+// through the router. If the router fails to start with the new file, the previous file is
+// restored.
 package mysqlrouter
 
 import (
@@ -32,8 +33,9 @@ type Options struct {
 	PIDFile        string   // PID file of the router
 	RestartCommand []string // the command that restarts the router
 	Timeout        time.Duration
-	// User and Password are a database account that is used to query which server responds behind
-	// the router. It needs no privileges. Without an account, this check is skipped.
+	// User and Password are a database account that is used to check which database server responds
+	// through the router. The account needs no privileges. Without an account, this check is
+	// skipped.
 	User     string
 	Password string
 	// TLS is the TLS policy for each node's server. RouterTLS is the policy for the router, which
@@ -52,7 +54,7 @@ type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
 	writeTime  reload.TimestampFile
-	statusText string // the server that responded in the last Observe call
+	statusText string // It names the server that responded in the last Observe call.
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
@@ -123,7 +125,8 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // router.
 func (e *Endpoint) StatusText() string { return e.statusText }
 
-// checkConfigFileLoaded returns an error if the process started before the file was written.
+// checkConfigFileLoaded returns an error if the router process started before the configuration
+// file was written, and so has not read it.
 func (e *Endpoint) checkConfigFileLoaded(p reload.Process) error {
 	since, err := e.writeTime.ReadTicks()
 	if err != nil {
@@ -139,9 +142,12 @@ func (e *Endpoint) checkConfigFileLoaded(p reload.Process) error {
 	return nil
 }
 
-// restartRouter restarts MySQL Router with the current configuration file and waits until it
-// listens. It does not start a stopped router. During a rollback it does not wait, and it does
-// start a stopped router, because the new file may have prevented the start.
+// restartRouter restarts MySQL Router with the current configuration file and waits until the
+// router listens. It does not start a stopped router.
+//
+// If isRollback is true, the previous file has just been restored. restartRouter then does not
+// wait. It also starts a stopped router, because the rejected file may be why the router is not
+// running.
 func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	p, err := e.findProcess()
 	stopped := errors.Is(err, reload.ErrNotRunning)
@@ -165,8 +171,8 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 		return err
 	}
 
-	// Wait for the next clock tick, so that the new process can be distinguished from one that
-	// started just before.
+	// Wait for the next clock tick, so that the start time of the new process is later than that of
+	// any process that started before this point.
 	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
@@ -188,7 +194,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 }
 
 // checkRestarted returns an error unless MySQL Router is listening and its process started after
-// the given time.
+// the given time, in clock ticks since boot.
 func (e *Endpoint) checkRestarted(since uint64) error {
 	p, err := e.findProcess()
 	if err != nil {

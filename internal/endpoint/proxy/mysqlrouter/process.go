@@ -20,8 +20,8 @@ func (e *Endpoint) findProcess() (reload.Process, error) {
 	})
 }
 
-// checkCommandLineHasConfigFile returns an error if the router's command line does not include the file. A
-// restart would then not load it.
+// checkCommandLineHasConfigFile returns an error if the router's command line does not include
+// Baton's configuration file. A restart would then not load that file.
 func (e *Endpoint) checkCommandLineHasConfigFile(p reload.Process) error {
 	file := resolvePath(e.o.File)
 	dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID))
@@ -72,8 +72,9 @@ func isListening(pid int, port uint16) (bool, error) {
 	return false, nil
 }
 
-// listeningSockets returns the sockets that listen on a port in a process's network namespace, in
-// the format of its /proc/PID/fd links (proc(5), /proc/net/tcp).
+// listeningSockets returns the sockets that listen on a port in a process's network namespace. It
+// reads /proc/PID/net/tcp and tcp6 (see proc(5)). Each result has the form "socket:[INODE]", like
+// the links in /proc/PID/fd.
 func listeningSockets(pid int, port uint16) (sockets []string, err error) {
 	const localAddress, state, inode, listen = 1, 3, 9, "0A"
 	for _, table := range []string{"tcp", "tcp6"} {
