@@ -1,10 +1,11 @@
-// Package nginx implements an endpoint that routes the local nginx to the primary. It writes a file
-// with an upstream, which nginx's own configuration includes in its stream or http block, and
-// reloads nginx.
+// Package nginx implements an endpoint that routes the local nginx to the primary. It writes an
+// upstream block to a file and reloads nginx. The main nginx configuration includes that file in
+// its stream or http block.
 //
-// It touches no other nginx file, and never starts or stops nginx. It reports a target only if the
-// running nginx has loaded the file, as far as can be observed: all workers that accept connections
-// started after the file was written. If nginx rejects the new file, the previous file is restored.
+// The package changes no other nginx file, and never starts or stops nginx. Observe reports a
+// target only if the running nginx appears to have loaded the file. That is the case if all workers
+// that accept connections started after the file was written. If nginx rejects the new file, the
+// previous file is restored.
 package nginx
 
 import (
@@ -105,8 +106,8 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return t, nil
 }
 
-// reloadNginx makes nginx load the current file, and waits until it has done so, except during a
-// rollback. If nginx is not running, there is nothing to do, because it reads the file when it
+// reloadNginx makes nginx load the current file, and waits until nginx has loaded it. It does not
+// wait if isRollback is true. A stopped nginx needs no reload, because it reads the file when it
 // starts.
 func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	m, err := findMaster(e.o.PIDFile)
@@ -139,7 +140,7 @@ func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	}
 	var old []int
 	err = reload.PollUntil(ctx, func() (done bool, err error) {
-		if m, err = findMaster(e.o.PIDFile); err != nil { // the reload command may have started a new master
+		if m, err = findMaster(e.o.PIDFile); err != nil { // The reload command may have started a new nginx master process.
 			return false, err
 		}
 		var young int

@@ -25,17 +25,17 @@ type probeState struct {
 	nextAttempt  cluster.Instant // earliest time of the next probe
 }
 
-// The backoff between failed probes. It is needed because the server may count each probe as an
-// aborted connection.
+// The initial and the maximum delay between failed probes. The delay is needed because the database
+// server may count each probe as an aborted connection.
 const (
 	initialProbeBackoff = time.Second
 	maxProbeBackoff     = 5 * time.Minute
 )
 
-// Maintain implements endpoint.PeriodicMaintainer. It checks that a client that connects to nginx receives
-// the greeting of a database server. The server counts clients that disconnect without logging in,
-// so the probe stops after the first success in each epoch, and failed probes are retried with
-// increasing backoff.
+// Maintain implements endpoint.PeriodicMaintainer. It connects to nginx as a client, and checks
+// that the first handshake packet (the greeting) of a database server arrives. The database server
+// counts clients that disconnect without logging in. Probing therefore stops after the first
+// success in each epoch, and failed probes are retried with increasing backoff.
 func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if e.o.ProbeAddress == "" {
 		return nil
@@ -71,9 +71,9 @@ func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 // StatusText implements endpoint.StatusReporter.
 func (e *Endpoint) StatusText() string { return e.probe.statusText }
 
-// readGreeting connects and reads the server's first packet, and returns the server version. After
-// a four-byte header, the packet has either a protocol number and a zero-terminated version
-// (HandshakeV10 of the MySQL protocol) or an error (ERR_Packet).
+// readGreeting connects to an address, reads the MySQL server's first packet, and returns the
+// server version. The packet starts with a four-byte header. The rest is either HandshakeV10, which
+// has a protocol number and a zero-terminated version, or an error (ERR_Packet).
 func readGreeting(ctx context.Context, at string) (version string, err error) {
 	conn, err := endpoint.Dial(ctx, at)
 	if err != nil {
@@ -107,8 +107,8 @@ func readGreeting(ctx context.Context, at string) (version string, err error) {
 	return "", errors.New("the response is not a MySQL server greeting")
 }
 
-// explainMissingGreeting explains a connection that ended before the greeting. nginx closes a
-// client's connection if it cannot reach an upstream server.
+// explainMissingGreeting returns the error to report when a connection ends before the MySQL
+// server's first packet. nginx closes a client's connection if it cannot reach an upstream server.
 func explainMissingGreeting(ctx context.Context, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 		return errors.New("nginx accepted the connection but could not reach a server")

@@ -14,11 +14,11 @@ import (
 // ServerParameters holds the optional parameters of the upstream's servers. With the zero value,
 // the upstream has only the target's server, without parameters.
 type ServerParameters struct {
-	// Backup adds the servers of all other nodes as backup servers. nginx then sends them requests
-	// without Baton's involvement, so it is unsafe for a database.
+	// Backup adds the servers of all other nodes as backup servers. This is unsafe for a database,
+	// because nginx can then send requests to those servers without a decision by Baton.
 	Backup       bool
 	Weights      map[cluster.NodeName]int // a node without an entry gets no weight parameter
-	FailureLimit *FailureLimit            // nil leaves the defaults of nginx
+	FailureLimit *FailureLimit            // If it is nil, the defaults of nginx apply.
 }
 
 // FailureLimit defines when nginx stops using a server, and for how long.
@@ -27,8 +27,9 @@ type FailureLimit struct {
 	Timeout  time.Duration // nginx's fail_timeout, in whole seconds
 }
 
-// upstreamTemplate returns the template of the file. The upstream names no balancing method, so
-// nginx uses round robin, which accepts backup servers (hash, ip_hash and random do not).
+// upstreamTemplate returns the template of the file that nginx includes. The upstream block sets no
+// balancing method, so nginx uses round robin. Round robin allows backup servers, whereas hash,
+// ip_hash and random do not.
 func upstreamTemplate(name string, o Options) string {
 	server := o.Parameters.serverTemplate()
 	var b strings.Builder
