@@ -28,8 +28,9 @@ type adminConn struct {
 	db *sql.DB
 }
 
-// dialAdmin connects to an admin interface. The driver uses no prepared statements, because no
-// statement has parameters, and sends no queries of its own after the handshake.
+// dialAdmin connects to a ProxySQL admin interface. The MySQL driver uses no prepared statements
+// there, because no statement has parameters. The driver also sends no queries of its own after the
+// handshake.
 func dialAdmin(ctx context.Context, at, user, password string, encrypted *tls.Config) (*adminConn, error) {
 	c := mysql.NewConfig()
 	c.TLS = encrypted
@@ -48,7 +49,7 @@ func dialAdmin(ctx context.Context, at, user, password string, encrypted *tls.Co
 		a.close()
 		return nil, fmt.Errorf("connect to ProxySQL's admin interface as %s: %w", user, addRemedyToError(err))
 	}
-	_ = conn.Close() // returns the connection to the single-connection pool
+	_ = conn.Close() // Close only returns the connection to the pool, where it stays open.
 	return a, nil
 }
 
@@ -61,8 +62,8 @@ func adminTLSConfig(o Options) *tls.Config {
 	}
 	c := o.TLS.Clone()
 
-	// crypto/tls verifies either both the name and the chain, or neither, so verify only the chain
-	// here.
+	// crypto/tls cannot skip the host name check alone. So disable its verification, and verify the
+	// certificate chain here.
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
@@ -78,7 +79,7 @@ func adminTLSConfig(o Options) *tls.Config {
 	return c
 }
 
-// addRemedyToError adds the remedy to a known ProxySQL error.
+// addRemedyToError appends advice on how to fix the problem, if err is a known ProxySQL error.
 func addRemedyToError(err error) error {
 	var mysqlErr *mysql.MySQLError
 	var name x509.HostnameError
@@ -114,8 +115,8 @@ func (a *adminConn) exec(ctx context.Context, statement string) error {
 	return nil
 }
 
-// query runs a query and reads all rows of its result. The function argument returns the scan
-// destinations for one row.
+// query runs a query and reads all rows of its result. scanTargets returns the pointers into which
+// one row is scanned.
 func query[T any](ctx context.Context, a *adminConn, statement string, into func(*T) []any) ([]T, error) {
 	rows, err := a.db.QueryContext(ctx, statement)
 	if err != nil {
@@ -173,9 +174,10 @@ func (a *adminConn) checkHostgroupKnown(ctx context.Context, group int, layers .
 	return fmt.Errorf("hostgroup %d is unknown: it has no servers, and no user or query rule routes to it", group)
 }
 
-// replicationHostgroups returns the pairs of writer and reader hostgroups that include one of
-// groups. ProxySQL's monitor moves servers between such pairs. The result is empty if the monitor
-// is disabled.
+// replicationHostgroups returns the pairs of writer and reader hostgroups in
+// mysql_replication_hostgroups that include one of the given hostgroups. ProxySQL's monitor moves
+// servers between the two hostgroups of such a pair. The result is empty if the monitor is
+// disabled.
 func (a *adminConn) replicationHostgroups(ctx context.Context, groups []int) ([][2]int, error) {
 	runs, err := query(ctx, a, "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_enabled'",
 		func(value *string) []any { return []any{value} })

@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Values of the status column. ProxySQL itself sets SHUNNED temporarily.
+// Values of the status column of mysql_servers. ProxySQL itself sets SHUNNED while it temporarily
+// avoids a server.
 const (
 	statusOnline      = "ONLINE"
 	statusOfflineHard = "OFFLINE_HARD"
@@ -34,13 +35,16 @@ func (r serverRow) isRoutable() bool { return r.status == statusOnline || r.stat
 var settings = [...]string{"weight", "compression", "max_connections",
 	"max_replication_lag", "use_ssl", "max_latency_ms"}
 
-// planStatements returns the SQL statements that make a mysql_servers table with the given rows
-// route clients to target. It returns none if the table is already correct.
+// planStatements returns the SQL statements that change the given rows of mysql_servers to route
+// clients to target. It returns none if the rows are already correct.
 //
-// In the writer hostgroup, all other servers go offline, which also closes their connections. In
-// the reader hostgroup, missing nodes are added, and only the primary is taken offline, if it must
-// not serve reads. For a reader, Baton assumes that it set OFFLINE_HARD itself and may undo it. It
-// assumes that an operator set OFFLINE_SOFT, and keeps that status.
+// In the writer hostgroup, all servers except the target go offline, which also closes their
+// connections.
+//
+// In the reader hostgroup, missing nodes are added. Only the primary is taken offline there, and
+// only if it must not serve reads. If a reader is OFFLINE_HARD, Baton assumes that it set this
+// status itself and may undo it. If a reader is OFFLINE_SOFT, Baton assumes that an operator set
+// this status, and keeps it.
 func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (statements []string) {
 	to := e.o.Hosts[target.Node]
 	found := false
@@ -72,8 +76,8 @@ func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (sta
 	return statements
 }
 
-// readerUpdateStatements returns the SQL statements that add a node to the reader hostgroup or take
-// it offline there.
+// readerUpdateStatements returns the SQL statements that add a node to the reader hostgroup, or
+// that set the node offline or online in that hostgroup.
 func (e *Endpoint) readerUpdateStatements(rows []serverRow, n cluster.NodeName, target endpoint.Target) []string {
 	i := slices.IndexFunc(rows, func(r serverRow) bool { return r.hostgroup == e.o.Readers && r.Host == e.o.Hosts[n] })
 	switch {

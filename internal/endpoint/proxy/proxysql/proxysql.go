@@ -1,11 +1,11 @@
 // Package proxysql implements an endpoint that routes the writer hostgroup of ProxySQL instances to
-// the primary. It uses the admin interface, with the statements that ProxySQL documents for
-// mysql_servers, and only the text protocol, because the interface supports no other.
+// the primary. It sends the statements that ProxySQL documents for mysql_servers to the admin
+// interface. It uses only the MySQL text protocol, because the admin interface supports no other.
 //
-// It changes no other table and only the two configured hostgroups, and preserves the other columns
-// of their rows. The reported target always comes from the runtime tables, never from the
-// configuration tables. In the writer hostgroup, the old primary goes offline in the same step in
-// which the new one comes online.
+// In mysql_servers, it changes only the two configured hostgroups, and only the status of existing
+// rows. It changes no other table. The reported target always comes from the runtime tables, never
+// from the configuration tables. In the writer hostgroup, the old primary goes offline in the same
+// step in which the new one comes online.
 package proxysql
 
 import (
@@ -69,7 +69,7 @@ func Open(name string, o Options) *Endpoint {
 }
 
 // Observe implements endpoint.Endpoint by reading the runtime tables. It reports a wrong target if
-// ProxySQL has shunned the primary.
+// ProxySQL has set the primary to SHUNNED, and so sends it no clients.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	targets := make([]endpoint.Target, len(e.o.AdminAddresses))
 	e.statusTexts = make([]string, len(e.o.AdminAddresses))
@@ -93,10 +93,10 @@ func (e *Endpoint) StatusText() string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(e.statusTexts), func(t string) bool { return t == "" }), "; ")
 }
 
-// describeConnections returns the status text for the connections of one ProxySQL instance. No
-// decision depends on it, so it returns "" on error. It omits the counts, which change constantly.
-// What matters is whether ProxySQL is connected to the new primary, and whether sessions still use
-// the old one.
+// describeConnections returns the status text for the connections of one ProxySQL instance. The
+// text shows whether ProxySQL is connected to the new primary, and whether sessions still use the
+// old primary. It omits the connection counts, which change constantly. No decision depends on the
+// text, so the result is "" on error.
 func (e *Endpoint) describeConnections(ctx context.Context, a *adminConn, at string) string {
 	pools, err := a.connectionPools(ctx, e.o.WriterHostgroup)
 	if err != nil {
@@ -139,7 +139,8 @@ func (e *Endpoint) hostgroups() []int {
 	return []int{e.o.WriterHostgroup, e.o.Readers}
 }
 
-// writerTarget returns the node that the given runtime rows route writes to.
+// writerTarget returns the target to which the writer hostgroup routes clients, according to the
+// given rows of runtime_mysql_servers.
 func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 	var in []serverRow
 	var names []string
@@ -198,8 +199,9 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.forEachAdminConn(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. It saves changes that were loaded but not saved, and
-// reports an error if ProxySQL's monitor also manages these hostgroups.
+// Maintain implements endpoint.PeriodicMaintainer. It saves to disk any changes that were loaded to
+// runtime but not saved. It returns an error if ProxySQL's monitor also manages the endpoint's
+// hostgroups.
 func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {
 		return err
@@ -219,8 +221,9 @@ func (e *Endpoint) validateTarget(ctx context.Context, target endpoint.Target) e
 	return e.guard.CheckEpoch(ctx, target.Epoch)
 }
 
-// applyTarget updates each of the three layers of one ProxySQL instance that differs from the
-// target: first memory, then runtime and disk, which are copied from memory.
+// applyTarget points the three configuration layers of one ProxySQL instance to the target. It
+// updates memory first, and then copies memory to runtime and to disk. It skips a layer that is
+// already correct.
 func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoint.Target) error {
 	rows, err := a.readServers(ctx, memoryTable, e.hostgroups())
 	if err != nil {
@@ -236,8 +239,9 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 		}
 	}
 
-	// ProxySQL drops an OFFLINE_HARD server from the runtime table when its last connection ends.
-	// That difference does not require a reload.
+	// ProxySQL removes an OFFLINE_HARD server from the runtime table when the server's last
+	// connection ends. Treat such a row as still present, so that its absence does not cause
+	// another LOAD TO RUNTIME.
 	for _, r := range rows {
 		if r.status == statusOfflineHard && !slices.ContainsFunc(running,
 			func(t serverRow) bool { return t.hostgroup == r.hostgroup && t.Host == r.Host }) {
