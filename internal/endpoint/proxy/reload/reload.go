@@ -32,8 +32,8 @@ type Process struct {
 // ErrNotRunning reports that the program's process does not exist.
 var ErrNotRunning = errors.New("is not running")
 
-// FindProcess returns the process whose PID is in pidFile, if matches accepts it. This rejects a
-// PID that another program has reused.
+// FindProcess returns the process whose PID is in pidFile, if the function matches returns true for
+// that process. The check detects a PID that another program has reused.
 func FindProcess(program, pidFile string, matches func(Process) bool) (Process, error) {
 	text, err := os.ReadFile(pidFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -94,8 +94,8 @@ func TicksSinceBoot() uint64 {
 	return uint64(time.Duration(clock.Now()) / (time.Second / ticksPerSecond))
 }
 
-// WaitForNextTick waits until the clock ticks since boot exceed the argument since. A process that
-// starts afterwards then has a later start time than one that started at that tick.
+// WaitForNextTick waits until TicksSinceBoot is greater than since. Any process that starts
+// afterwards has a start time greater than since.
 func WaitForNextTick(ctx context.Context, since uint64) error {
 	return PollUntil(ctx, func() (bool, error) { return TicksSinceBoot() > since, nil })
 }
@@ -137,7 +137,7 @@ func (p TimestampFile) WriteTicks(since uint64) error {
 		err = os.MkdirAll(filepath.Dir(p.File), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(p.File, append(text, '\n'), 0o600) // no atomic write is needed: ReadTicks treats a partial file as written just now
+		err = os.WriteFile(p.File, append(text, '\n'), 0o600) // No atomic write is needed: the reader treats a partial file as written now.
 	}
 	if err != nil {
 		return fmt.Errorf("record when the configuration file was written: %w", err)
@@ -145,9 +145,10 @@ func (p TimestampFile) WriteTicks(since uint64) error {
 	return nil
 }
 
-// ReadTicks returns the time, in clock ticks since boot, when the configuration file was written.
-// Only a process that started later has read the file. It returns 0 if every process has read the
-// file, because the host has rebooted since or the daemon was not running.
+// ReadTicks returns when the configuration file was written, in clock ticks since boot. Only a
+// process that started later has read the file. The result is 0 if any running process must have
+// read the file: the host has rebooted since the write, or the daemon was not running during the
+// write.
 func (p TimestampFile) ReadTicks() (uint64, error) {
 	text, err := os.ReadFile(p.File)
 	var n writeTimeEntry
