@@ -21,7 +21,7 @@ func (s State) String() string {
 	return [...]string{"administratively down", "down", "coming up", "up"}[s&3]
 }
 
-// Diagnostic is why a session last left Up (RFC 5880, section 4.1).
+// Diagnostic is the reason why a BFD session last left the state Up (RFC 5880, section 4.1).
 type Diagnostic uint8
 
 const (
@@ -56,10 +56,10 @@ type Packet struct {
 	Final             bool
 	Demand            bool
 	Multiplier        uint8
-	MyDiscriminator   uint32        // the sender's discriminator
-	YourDiscriminator uint32        // the receiver's discriminator; 0 if not known yet
+	MyDiscriminator   uint32        // The sender's ID for the session.
+	YourDiscriminator uint32        // The receiver's ID for the session; 0 if not known yet.
 	DesiredTx         time.Duration // the sender's desired transmit interval
-	RequiredRx        time.Duration // the sender's minimum receive interval; 0 means send nothing
+	RequiredRx        time.Duration // The sender's minimum receive interval; 0 asks for no periodic packets.
 }
 
 const (
@@ -73,9 +73,9 @@ const (
 	flagMultipoint     = 0x01
 )
 
-// Parse decodes a control packet. It rejects packets that RFC 5880, section 6.8.6 discards
-// regardless of session state. It also rejects authenticated packets, because authentication is not
-// supported.
+// Parse decodes a BFD control packet. It rejects the packets that RFC 5880, section 6.8.6 says to
+// discard in every session state. It also rejects authenticated packets, because authentication is
+// not supported.
 func Parse(b []byte) (Packet, error) {
 	if len(b) < packetSize {
 		return Packet{}, fmt.Errorf("the BFD packet has %d bytes, but the minimum is %d", len(b), packetSize)
@@ -115,7 +115,8 @@ func readMicroseconds(b []byte) time.Duration {
 	return time.Duration(binary.BigEndian.Uint32(b)) * time.Microsecond
 }
 
-// Append appends the wire encoding of the packet to b. The packet never requests echo packets.
+// Append appends the encoded packet to b. The encoded packet always says that this host accepts no
+// BFD echo packets.
 func (p Packet) Append(b []byte) []byte {
 	flags := byte(p.State)<<6 | flagIf(p.Poll, flagPoll) | flagIf(p.Final, flagFinal) | flagIf(p.Demand, flagDemand)
 	b = append(b, version<<5|byte(p.Diagnostic)&0x1f, flags, p.Multiplier, packetSize)

@@ -21,9 +21,9 @@ type Peer struct {
 	Settings
 }
 
-// Run maintains a session with each peer until ctx ends, and then sends AdminDown to them. It calls
-// changed for every session state change, in order for each peer. It returns an error if no session
-// can start, for example because FRR's bfdd already uses the port.
+// Run maintains a BFD session with each peer until ctx ends, and then sends AdminDown to all peers.
+// It calls onChange for every state change of a session. The calls for one peer are in order. Run
+// returns an error if no session can start, for example because FRR's bfdd already uses the port.
 func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip.Addr, StateChange)) error {
 	r := &runner{log: log, sessionsByPeer: map[netip.Addr]*activeSession{}}
 	for _, p := range peers {
@@ -80,7 +80,8 @@ func (r *runner) closeListeners() {
 	}
 }
 
-// drainSockets delivers the BFD packets that are still unread in the sockets.
+// drainSockets reads the BFD packets that are queued in the sockets, and passes them to their
+// sessions.
 func (r *runner) drainSockets() {
 	for _, l := range r.listeners {
 		l.drain(r.deliverPacket)
@@ -91,7 +92,7 @@ func (r *runner) drainSockets() {
 func (r *runner) deliverPacket(from netip.Addr, ttl int, b []byte) {
 	s, ok := r.sessionsByPeer[from]
 	if !ok || ttl != 255 {
-		return // only a directly connected sender can deliver TTL 255
+		return // Only packets of a directly connected peer arrive with TTL 255.
 	}
 	p, err := Parse(b)
 	if err == nil {
@@ -102,7 +103,7 @@ func (r *runner) deliverPacket(from netip.Addr, ttl int, b []byte) {
 	}
 }
 
-// activeSession drives a Session with the real clock and sockets.
+// activeSession runs the state machine of a Session with the real clock and sockets.
 type activeSession struct {
 	peer         netip.Addr
 	log          *slog.Logger
@@ -161,9 +162,9 @@ func (s *activeSession) run(ctx context.Context) {
 // adminDownInterval is the delay between two AdminDown packets at shutdown.
 const adminDownInterval = 10 * time.Millisecond
 
-// sendAdminDown sends as many AdminDown packets as the detection multiplier. If a single packet
-// were sent and lost, the neighbour would treat the shutdown as a failure (RFC 5880, section
-// 6.8.16).
+// sendAdminDown tells the neighbour that this host ends the session on purpose. It sends the
+// AdminDown packet Multiplier times. If a single packet were sent and lost, the neighbour would
+// treat the shutdown as a failure (RFC 5880, section 6.8.16).
 func (s *activeSession) sendAdminDown() {
 	s.mu.Lock()
 	p, times := s.session.Shutdown(), s.session.Multiplier

@@ -3,9 +3,10 @@
 // whether a directly connected neighbour is reachable.
 //
 // The package only reports state changes, and the caller decides what they mean. A session is Up
-// only while packets arrive from a neighbour on the same link (TTL 255), and only this process
-// sends our packets. If the process freezes or the host dies, the neighbour therefore sees the
-// session go down after the detection time, even though no code runs here.
+// only while packets arrive from a neighbour on the same link (TTL 255). On this host, only this
+// process sends the session's packets. If the process freezes or the host dies, the packets stop.
+// The neighbour then sees the session go down after the detection time, without any action by this
+// host.
 package bfd
 
 import (
@@ -54,8 +55,8 @@ type Session struct {
 	remoteMultiplier    uint8         // the neighbour's detection multiplier
 	remoteDemandMode    bool
 
-	polling      bool      // our intervals changed, and the neighbour has not yet sent Final
-	finalPending bool      // the neighbour sent Poll and waits for Final
+	polling      bool      // The local intervals changed, and the neighbour has not confirmed with Final.
+	finalPending bool      // The neighbour sent the Poll flag and waits for a packet with the Final flag.
 	sendPending  bool      // our state changed since the last packet was sent
 	lastReceived time.Time // time of the last valid packet; zero if none since the last reset
 	nextSend     time.Time // when the next periodic packet is due
@@ -63,7 +64,8 @@ type Session struct {
 	changes []StateChange
 }
 
-// NewSession returns a session in state Down. The discriminator must be unique on this host.
+// NewSession returns a session in state Down. The discriminator is this host's ID for the session,
+// and must be unique on this host.
 func NewSession(s Settings, discriminator uint32, now time.Time) *Session {
 	return &Session{Settings: s, localDiscriminator: discriminator, state: Down, remoteState: Down, remoteMinRx: time.Microsecond, nextSend: now}
 }
@@ -111,8 +113,8 @@ func (s *Session) setState(to State, reason Diagnostic, peerAdminDown bool) {
 	s.state, s.diagnostic, s.polling, s.sendPending = to, reason, to == Up, true
 }
 
-// DetectionDeadline returns when the detection time expires. It returns false if it has already
-// expired or no packet has been received yet.
+// DetectionDeadline returns the time at which the session goes down unless another packet arrives.
+// It returns false if Step has already handled that timeout, or if no packet has been received yet.
 func (s *Session) DetectionDeadline() (time.Time, bool) {
 	if s.lastReceived.IsZero() {
 		return time.Time{}, false
@@ -190,8 +192,9 @@ func (s *Session) isSendingPeriodically() bool {
 	return s.remoteMinRx > 0 && !quiet
 }
 
-// jitteredInterval returns the delay until the next packet. It shortens the interval by up to 25%,
-// so that hosts do not synchronize, and by at least 10% if the multiplier is 1.
+// jitteredInterval returns the delay until the next packet. It shortens the transmit interval by up
+// to 25%, so that hosts do not send in step with each other. If the detection multiplier is 1, it
+// shortens the interval by at least 10%.
 func (s *Session) jitteredInterval(jitter float64) time.Duration {
 	less := 0.25 * jitter
 	if s.Multiplier == 1 {

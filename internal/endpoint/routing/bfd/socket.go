@@ -80,8 +80,8 @@ func (l *listener) drain(to packetHandler) {
 	})
 }
 
-// receive delivers one packet if one is queued. A socket error is treated as affecting only that
-// packet.
+// receive passes one queued packet, if there is one, to the handler. After a socket error, only
+// that packet is lost, and the socket stays in use.
 func receive(fd int, to packetHandler) bool {
 	var b, control [256]byte
 	n, m, _, from, err := unix.Recvmsg(fd, b[:], control[:], unix.MSG_DONTWAIT)
@@ -125,7 +125,7 @@ func receivedTTL(control []byte) int {
 // closed.
 const errPeerNotListening = syscall.ECONNREFUSED
 
-// sender sends to one neighbour, from one port.
+// sender sends BFD packets to one neighbour, from one source port.
 type sender struct {
 	to         netip.Addr
 	from       netip.Addr
@@ -133,8 +133,8 @@ type sender struct {
 	sourcePort int
 }
 
-// send sends a packet and opens the socket first if needed. The route to the neighbour may not
-// exist yet, or may have changed.
+// send sends a packet, and opens the socket first if needed. The socket is opened late, and again
+// after an error, because the route to the neighbour may not exist yet or may have changed.
 func (s *sender) send(b []byte) error {
 	if s.conn == nil {
 		if err := s.open(); err != nil {
