@@ -22,9 +22,9 @@ type desiredState struct {
 type role int
 
 const (
-	// roleStandby is the role of a host that should not receive clients. If this host has a VIP
-	// anyway, it is about to lose the VIP or has just acquired it. Its route is then announced with
-	// the lowest preference.
+	// roleStandby is the role of a host that should not receive clients. A standby host can still
+	// have a VIP, because it is about to lose the VIP or has just acquired it. The route to that
+	// VIP is then announced with the lowest preference.
 	roleStandby role = iota
 	// rolePrimary announces the VIPs with a route metric (MED) that is derived from the epoch.
 	rolePrimary
@@ -32,15 +32,17 @@ const (
 	roleWithdrawn
 )
 
-// announcement holds the BGP attributes that vary for an announced address.
+// announcement holds the BGP attributes of an announced route that depend on this host's role and
+// on the epoch.
 type announcement struct {
 	med                uint32
 	isGracefulShutdown bool
 }
 
 const (
-	// baseMED is the metric (MED) of epoch 0. The lower metric wins, so if two hosts announce at
-	// the same time, routers choose the one with the newer epoch.
+	// baseMED is the route metric (MED) of epoch 0. A route's MED is baseMED minus the epoch.
+	// Routers prefer the lower MED, so if two hosts announce an address at the same time, routers
+	// choose the host with the newer epoch.
 	baseMED = 4_000_000_000
 	// gracefulShutdown is the RFC 8326 community, which marks a path that will soon be withdrawn.
 	gracefulShutdown = 0xffff0000
@@ -99,7 +101,7 @@ func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
 	nlri, _ := gobgp.NewIPAddrPrefix(netip.PrefixFrom(a, a.BitLen())) // the address is valid, so no error is possible
 	hop := netip.IPv6Unspecified()
 	if a.Is4() {
-		hop = netip.IPv4Unspecified() // the unspecified next hop means this host's address in each BGP session
+		hop = netip.IPv4Unspecified() // 0.0.0.0 as next hop means this host's address in each BGP session.
 	}
 	for _, h := range s.options.NextHops {
 		if h.Is4() == a.Is4() {
@@ -138,8 +140,8 @@ func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
 	return &apiutil.Path{Family: familyOf(a), Nlri: nlri, Attrs: attributes}
 }
 
-// advertisedNeighborsByAddress returns, for each address, the neighbours to which it has been advertised. It reads
-// the Adj-RIB-Out of the established sessions.
+// advertisedNeighborsByAddress returns, for each address, the neighbours to which it has been
+// advertised. It reads the table of sent routes (Adj-RIB-Out) of each established session.
 func (s *Speaker) advertisedNeighborsByAddress() (map[netip.Addr][]netip.Addr, error) {
 	b, err := s.runningServer()
 	if err != nil {

@@ -2,14 +2,16 @@
 // speaker (GoBGP), and reports which routers have received them.
 //
 // The speaker imports no routes and installs none in the kernel. It closes a session if the router
-// sends enough routes to exhaust this host's memory.
+// sends so many routes that they could exhaust this host's memory.
 //
-// An address is announced only while the kernel has it on this host (package vip), regardless of
-// the desired state. The kernel removes the address when the lease ends, and this process then
-// withdraws it. A process that cannot see the removal cannot send either. If it is killed, its
-// connections close. If it is frozen or the host is dead, the router notices within the BFD
-// detection time, or the hold time without BFD. Until then, clients are routed to this host, whose
-// firewall gate blocks them.
+// An address is announced only while it is assigned to this host (package vip), regardless of the
+// desired state. When the primary's lease ends, the kernel removes the address, and this process
+// then withdraws the route.
+//
+// If the process cannot react to the removal, it cannot keep its sessions alive either. If the
+// process is killed, its connections close. If it is frozen or the host is dead, the router notices
+// within the BFD detection time, or within the BGP hold time if BFD is off. Until then, clients are
+// routed to this host, where Baton's firewall rules (the gate) block them.
 package bgp
 
 import (
@@ -70,7 +72,8 @@ type Neighbor struct {
 	// Hops is the maximum number of routers between this host and the neighbour. 0 means directly
 	// connected.
 	Hops int
-	// TTLSecurity makes both ends reject packets from more distant senders (RFC 5082).
+	// TTLSecurity makes both ends reject packets from senders that are further away than Hops
+	// allows (RFC 5082).
 	TTLSecurity bool
 	HoldTime    time.Duration // hold time in whole seconds, at least 3
 	BFD         bfd.Settings  // the zero value disables BFD
@@ -211,9 +214,9 @@ func (s *Speaker) setStopped() {
 	s.runErr = errors.New("the BGP speaker has stopped")
 }
 
-// runEventLoop keeps the announcements in sync with the host's addresses. It resets a session when
-// BFD loses its path, and restarts a session after a hold-down period if the router sent too many
-// routes.
+// runEventLoop keeps the announcements in sync with the host's addresses. It resets a BGP session
+// when BFD reports that the path to the router has failed. It closes a session if the router has
+// sent too many routes, and restarts that session after FloodHoldDown.
 func (s *Speaker) runEventLoop(ctx context.Context, lost, flooded <-chan netip.Addr) error {
 	tick := time.NewTicker(addressPollInterval)
 	defer tick.Stop()

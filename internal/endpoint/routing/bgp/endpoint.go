@@ -9,8 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Endpoint exposes the speaker's announcements as an endpoint. It implements endpoint.Endpoint,
-// endpoint.HostLocalEndpoint, endpoint.PeriodicMaintainer and endpoint.BackgroundRunner. Except for Run, its methods are not
+// Endpoint is the endpoint that routes clients to this host through the speaker's BGP
+// announcements. It implements endpoint.Endpoint, endpoint.HostLocalEndpoint,
+// endpoint.PeriodicMaintainer and endpoint.BackgroundRunner. Except for Run, its methods are not
 // safe for concurrent use.
 type Endpoint struct {
 	*Speaker
@@ -25,9 +26,9 @@ func Open(name string, s *Speaker) *Endpoint {
 // advertisePollInterval is how often Set checks whether the addresses have been advertised.
 const advertisePollInterval = 5 * time.Millisecond
 
-// Set implements endpoint.Endpoint. It announces the addresses with the epoch's metric and waits
-// until each one has been advertised to a router. If the target is another node, it announces
-// nothing.
+// Set implements endpoint.Endpoint. It announces the addresses with a route metric (MED) derived
+// from the epoch, and waits until each address has been advertised to a router. If the target is
+// another node, it announces nothing.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err

@@ -19,8 +19,8 @@ type sessionDownReason struct {
 	text        string
 	provisional bool // text describes a connection attempt that is still in progress
 	frozen      bool // the session was closed on purpose, so later events do not replace text
-	// needsProbe is signalled whenever the router closes a session during setup and GoBGP does not
-	// keep the router's reason.
+	// needsProbe is signalled whenever the router closes a session during setup and GoBGP discards
+	// the router's reason. The signal makes the speaker open a test connection to learn the reason.
 	needsProbe chan struct{}
 }
 
@@ -61,8 +61,9 @@ func (w *sessionDownReason) isFrozen() bool {
 	return w.frozen
 }
 
-// logAdapter is the slog.Handler for GoBGP, which reports only in its log why a session is down. It
-// extracts those reasons and forwards warnings to the agent's log.
+// logAdapter is the slog.Handler for GoBGP's log. That log is the only place where GoBGP reports
+// why a session is down. logAdapter extracts those reasons, and forwards warnings to the agent's
+// log.
 type logAdapter struct {
 	log      *slog.Logger
 	neighbor string // the BGP neighbour that the log records are about
@@ -141,8 +142,8 @@ func (o logAdapter) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// updateFromLog updates the reason from one GoBGP log record. It matches on the message text, which
-// the tests of rejected sessions check against the GoBGP version in use.
+// updateFromLog updates the reason from one GoBGP log record. It depends on the text of GoBGP's log
+// messages. The tests of rejected sessions verify that text for the GoBGP version in use.
 func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.Value) {
 	switch message {
 	case "try to connect": // the connection attempt may take two seconds to time out
@@ -184,8 +185,8 @@ func (w *sessionDownReason) setIfEmpty(text string) {
 	}
 }
 
-// requestDiagnosis records that the router rejected the session for an unknown reason, and requests a
-// probe to find the reason.
+// requestDiagnosis records that the router rejected the session for an unknown reason, and requests
+// a test connection to find the reason.
 func (w *sessionDownReason) requestDiagnosis() {
 	w.mu.Lock()
 	if w.text == "" || w.provisional {

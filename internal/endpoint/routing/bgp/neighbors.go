@@ -28,8 +28,9 @@ type neighborState struct {
 // isBFDEnabled reports whether BFD is enabled for the neighbour.
 func (n Neighbor) isBFDEnabled() bool { return n.BFD.Interval > 0 }
 
-// runBFD runs BFD and sends the address of each neighbour whose path failed to lost. If BFD cannot
-// start on this host, it retries, and routers rely on the hold timer in the meantime.
+// runBFD runs the BFD sessions. When the path to a neighbour fails, it sends the neighbour's
+// address on pathFailed. If BFD cannot start on this host, runBFD retries. In the meantime, routers
+// detect failures only with the BGP hold timer.
 func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
 	var peers []bfd.Peer
 	for _, n := range s.options.Neighbors {
@@ -76,8 +77,9 @@ func (s *Speaker) onBFDChange(ctx context.Context, at netip.Addr, c bfd.StateCha
 	}
 }
 
-// toGoBGPPeer converts a neighbour to a GoBGP peer. Graceful restart is never negotiated, because a
-// router that kept the route to a host without a speaker would keep sending clients there.
+// toGoBGPPeer converts a neighbour to a GoBGP peer. BGP graceful restart is never enabled. With
+// graceful restart, a router would keep the route after this host's speaker has stopped, and would
+// keep sending clients to this host.
 func (s *Speaker) toGoBGPPeer(n Neighbor) *api.Peer {
 	hold := uint64(n.HoldTime / time.Second)
 	p := &api.Peer{
@@ -113,7 +115,7 @@ func (n Neighbor) port() int {
 }
 
 // resetSession restarts the session with a neighbour by removing and adding the peer. GoBGP's own
-// reset is slower and may hit the next session instead of this one.
+// reset is slower, and may close the next session instead of the current one.
 func (s *Speaker) resetSession(ctx context.Context, at netip.Addr) {
 	if !s.removeSession(ctx, at) {
 		return
@@ -148,7 +150,8 @@ func (s *Speaker) addSession(ctx context.Context, at netip.Addr) {
 	}
 }
 
-// resumeHeldDownSessions restarts the removed sessions whose hold-down period has ended.
+// resumeHeldDownSessions restarts the sessions that were closed because the router sent too many
+// routes, once FloodHoldDown has passed.
 func (s *Speaker) resumeHeldDownSessions(ctx context.Context, heldDown map[netip.Addr]<-chan time.Time) {
 	for at, due := range heldDown {
 		select {
@@ -217,8 +220,8 @@ const (
 	// routeWarnThreshold is the number of received routes above which the router is reported as
 	// misconfigured. This host needs no routes from it.
 	routeWarnThreshold = 1000
-	// maxPrefixes is the limit of received routes per address family. GoBGP stores even rejected
-	// routes, at up to 1 KB each, and the agent's memory is locked.
+	// maxPrefixes is the limit of received routes per address family. It is needed because GoBGP
+	// stores even rejected routes, at up to 1 KB each, and the agent's memory is locked in RAM.
 	maxPrefixes = 10_000
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// diagnoseSessionRejections finds out why routers reject a session, because GoBGP does not keep their
-// NOTIFICATION. It probes a router after each rejection, during the few seconds before GoBGP
-// retries.
+// diagnoseSessionRejections finds out why routers reject BGP sessions. GoBGP discards the
+// NOTIFICATION message that contains the reason. So after each rejection, this method opens a test
+// connection to the router, during the few seconds before GoBGP retries.
 func (s *Speaker) diagnoseSessionRejections(ctx context.Context, links map[netip.Addr]*neighborState) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
@@ -47,9 +47,9 @@ func (s *Speaker) diagnoseSessionRejections(ctx context.Context, links map[netip
 }
 
 const (
-	// probeDelay and probeAttempts fit the probes into the time after a rejected BGP session. The
-	// BIRD routing daemon accepts no connection for one second, and GoBGP reconnects after six
-	// seconds.
+	// probeDelay and probeAttempts time the test connections after a router has rejected a BGP
+	// session. The connections must come after the first second, in which the BIRD routing daemon
+	// accepts none, and before GoBGP reconnects after six seconds.
 	probeDelay    = 1200 * time.Millisecond
 	probeAttempts = 3
 )
