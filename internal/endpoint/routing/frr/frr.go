@@ -1,14 +1,15 @@
-// Package frr makes this host's FRR announce the cluster's VIPs while they are on this host, and
-// checks that FRR advertises them to its routers.
+// Package frr makes this host's FRR routing daemon announce the cluster's VIPs while they are on
+// this host, and checks that FRR advertises them to its routers.
 //
 // It uses vtysh and changes only the `network` statements for these addresses, in the BGP instance
 // of the default VRF. It never saves FRR's configuration to disk.
 //
-// An announcement always depends on the address being on loopback (package vip), never on this
-// package alone. The statements stay configured on every host, and FRR announces an address only
-// while its routing table contains it (`bgp network import-check`, FRR's default). When the lease
-// ends, the kernel removes the address and FRR withdraws it, even if the agent is dead. If
-// import-check is disabled, nothing is announced.
+// This package alone never causes an announcement: the address must also be on the loopback
+// interface (package vip). The `network` statements stay configured on every host, and FRR
+// announces an address only while its routing table contains that address (`bgp network
+// import-check`, FRR's default). When the primary's lease ends, the kernel removes the address and
+// FRR withdraws the route, even if the agent is dead. If import-check is disabled, this package
+// removes the statements, so nothing is announced.
 package frr
 
 import (
@@ -56,9 +57,9 @@ func Open(name string, o Options) *Endpoint {
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o}
 }
 
-// pollInterval is the delay between two checks whether FRR has applied a change. Each check starts
-// a process that uses about 30 ms of CPU while the host is busy, and FRR does not react faster
-// anyway.
+// pollInterval is the delay between two checks of whether FRR has applied a change. A shorter delay
+// would not help, because FRR does not react faster. It would also add load to a busy host, because
+// each check starts a process that uses about 30 ms of CPU.
 const pollInterval = 25 * time.Millisecond
 
 // Set implements endpoint.Endpoint. It configures the network statements and waits until the
@@ -188,9 +189,9 @@ func (e *Endpoint) EnsureStandbyState(ctx context.Context) error {
 // addressSyncTimeout is how long FRR may take to notice that an address was added or removed.
 const addressSyncTimeout = 500 * time.Millisecond
 
-// findStrayAnnouncement reports an address that FRR announces although this host does not have it.
-// It also reports an address that FRR would announce because its table keeps another host route to
-// it.
+// findStrayAnnouncement looks for an address that is not on this host, but that FRR announces or
+// would announce. FRR would announce the address if its routing table has a host route to it from
+// another source. The result stray describes such an address, and is nil if there is none.
 func (e *Endpoint) findStrayAnnouncement(ctx context.Context, v frrStatus) (stray, err error) {
 	limit := time.NewTimer(addressSyncTimeout)
 	defer limit.Stop()
@@ -225,7 +226,8 @@ func (e *Endpoint) findStrayAnnouncement(ctx context.Context, v frrStatus) (stra
 	}
 }
 
-// syncNetworkStatements adds one network statement for each address, or removes them all.
+// syncNetworkStatements ensures that FRR has a `network` statement for each address if shouldExist
+// is true. Otherwise it removes these statements.
 func (e *Endpoint) syncNetworkStatements(ctx context.Context, v frrStatus, present bool) (changed bool, err error) {
 	r := v.config
 	if present && !r.importCheck {
@@ -273,8 +275,8 @@ func networkStatement(p netip.Prefix, routeMap string) string {
 	return "network " + p.String() + " route-map " + routeMap
 }
 
-// runVtysh runs FRR commands and returns their output. If quiet is true, the output is never
-// reported, because FRR's configuration contains the neighbours' passwords.
+// runVtysh runs FRR commands and returns their output. If quiet is true, the output is left out of
+// error messages, because FRR's configuration contains the neighbours' passwords.
 func (e *Endpoint) runVtysh(ctx context.Context, quiet bool, commands ...string) (string, error) {
 	args := slices.Clone(e.o.Vtysh)
 	for _, c := range commands {

@@ -25,7 +25,7 @@ type runningConfig struct {
 type frrStatus struct {
 	config        runningConfig
 	announcements map[netip.Addr]announcement
-	routeProtocol map[netip.Addr]string // source protocol of the route; BGP is excluded, because FRR does not originate learned routes
+	routeProtocol map[netip.Addr]string // Protocol of each route, except BGP: FRR does not originate learned routes.
 	neighbors     map[netip.Addr]neighbor
 }
 
@@ -90,7 +90,8 @@ func (e *Endpoint) queryStatus(ctx context.Context) (frrStatus, error) {
 	return v, nil
 }
 
-// parseRunningConfig extracts the BGP instance of the default VRF.
+// parseRunningConfig parses the settings of the default VRF's BGP instance from FRR's running
+// configuration. ok is false if there is no such instance.
 func parseRunningConfig(text string) (r runningConfig, ok bool) {
 	r = runningConfig{importCheck: true, networks: map[netip.Prefix]string{}}
 	inside := false
@@ -121,7 +122,7 @@ func parseRunningConfig(text string) (r runningConfig, ok bool) {
 	return r, ok
 }
 
-// announcement is FRR's status of a prefix that it originates.
+// announcement is FRR's BGP status for a prefix that this host announces.
 type announcement struct {
 	active       bool         // the path is valid and is the best path
 	advertisedTo []netip.Addr // BGP neighbours to which the prefix was advertised
@@ -175,8 +176,8 @@ func readAnnouncement(answers *json.Decoder) (found announcement, err error) {
 	return found, nil
 }
 
-// readRoute returns the protocol of FRR's route to exactly that prefix. It returns "" if there is
-// no such route, or only one learned through BGP.
+// readRoute decodes FRR's routes for one prefix, and returns the protocol that provides the route.
+// It returns "" if there is no route to exactly that prefix, or only one learned through BGP.
 func readRoute(answers *json.Decoder) (protocol string, err error) {
 	var shown map[string][]struct {
 		Protocol string `json:"protocol"`
@@ -212,10 +213,10 @@ type neighbor struct {
 	ipv6Unroutable bool // the neighbour cannot route the IPv6 addresses that it receives
 }
 
-// lacksIPv6NextHop reports whether FRR has no IPv6 next hop in the session. FRR 8.4 chooses the
-// link's IPv6 address when the session starts. If there is none, it uses the IPv4-mapped address
-// until the session ends, regardless of any route-map. Routers accept that next hop but cannot
-// route to it.
+// lacksIPv6NextHop reports whether FRR has no IPv6 next hop in the BGP session. FRR 8.4 chooses the
+// link's IPv6 address as next hop when the session starts. If the link has no IPv6 address then,
+// FRR uses the IPv4-mapped address until the session ends, regardless of any route-map. Routers
+// accept that next hop but cannot route to it.
 func (n neighbor) lacksIPv6NextHop() bool {
 	hop, err := netip.ParseAddr(n.IPv6NextHop)
 	if err != nil || n.State != "Established" || n.Families["ipv6Unicast"] == nil {
