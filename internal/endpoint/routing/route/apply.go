@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// applyRoutes points the routes to a node. It installs all routes that it can, even if some fail.
+// applyRoutes points this host's routes for the VIPs to a node. It installs all routes that it can,
+// even if some fail.
 func (e *Endpoint) applyRoutes(node cluster.NodeName) error {
 	if len(e.o.NextHops[node]) == 0 {
 		return fmt.Errorf("no gateway to %s is configured on this host", node)

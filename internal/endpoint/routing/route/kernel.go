@@ -103,13 +103,13 @@ func (t *routingTables) request(kind uint16, flags netlink.HeaderFlags, header [
 	return answers, err
 }
 
-// maxDumpAttempts is the number of attempts for a netlink dump that concurrent changes interrupt.
-// The result of the last attempt is accepted even if it was interrupted.
+// maxDumpAttempts limits how often a netlink dump is tried when concurrent changes interrupt it.
+// The result of the last attempt is accepted even if that attempt was interrupted.
 const maxDumpAttempts = 3
 
-// dumpNetlink runs a netlink dump and keeps only the entries that the callback read accepts. The
-// filter saves memory: a router may hold the full Internet routing table, and this process's memory
-// is locked in RAM.
+// dumpNetlink runs a netlink dump and keeps only the entries for which parse returns want as true.
+// The filter saves memory: a router may hold the full Internet routing table, and this process's
+// memory is locked in RAM.
 func dumpNetlink[T any](t *routingTables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
 	attributes ...netlink.Attribute) ([]T, error) {
 	for try := 1; ; try++ {

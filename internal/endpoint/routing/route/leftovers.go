@@ -10,7 +10,7 @@ import (
 )
 
 // Leftovers lists the routes and nexthop objects that Baton created on this host, for any endpoint
-// of any cluster. The caller must close it.
+// of any cluster, so that they can be removed. The caller must call Close.
 type Leftovers struct {
 	Routes   []LeftoverRoute
 	Nexthops []uint32
@@ -18,7 +18,7 @@ type Leftovers struct {
 	tables *routingTables
 }
 
-// LeftoverRoute is one route that Baton left on this host.
+// LeftoverRoute is one route that Baton has installed on this host.
 type LeftoverRoute struct{ route hostRoute }
 
 func (r LeftoverRoute) String() string {
@@ -29,9 +29,9 @@ func (r LeftoverRoute) String() string {
 	return text
 }
 
-// FindLeftovers lists Baton's routes and nexthop objects of all clusters on this host. It omits
-// objects that another program's route or group uses, because the kernel would delete that route or
-// group with them.
+// FindLeftovers lists Baton's routes and nexthop objects of all clusters on this host. It omits a
+// nexthop object that another program's route or group uses, because removing the object would also
+// delete that route or group.
 func FindLeftovers() (*Leftovers, error) {
 	t, err := openRoutingTables(0)
 	if err != nil {
@@ -120,7 +120,7 @@ func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
 	return all, nil
 }
 
-// RemoveRoute removes one route. As with RemoveNexthop, it is not an error if it no longer exists.
+// RemoveRoute removes one route. It succeeds if the route no longer exists.
 func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
 	if err := l.tables.removeRoute(r.route); err != nil {
 		return fmt.Errorf("remove the route %s: %w", r, err)
@@ -128,7 +128,7 @@ func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
 	return nil
 }
 
-// RemoveNexthop removes one nexthop object.
+// RemoveNexthop removes one nexthop object. It succeeds if the object no longer exists.
 func (l *Leftovers) RemoveNexthop(id uint32) error {
 	if err := l.tables.removeNexthop(id); err != nil {
 		return fmt.Errorf("remove the nexthop object %d: %w", id, err)

@@ -13,9 +13,10 @@ import (
 // errGatewayUnresponsive means that the kernel has marked the gateway's neighbour entry as failed.
 var errGatewayUnresponsive = errors.New("the gateway does not respond to ARP or neighbour discovery")
 
-// checkGatewayResponds returns an error if the gateway's neighbour entry has failed. The kernel
-// skips such a group member regardless of its weight and never probes it again, so this function
-// triggers a new probe. No traffic goes to the gateway until it responds.
+// checkGatewayResponds returns an error if the kernel has marked the gateway's ARP or NDP entry as
+// failed. The kernel skips such a gateway in a nexthop group, regardless of its weight, and never
+// probes it again. This function therefore triggers a new probe. No traffic goes to the gateway
+// until it responds.
 func (t *routingTables) checkGatewayResponds(h hop) error {
 	found, err := t.request(unix.RTM_GETNEIGH, 0, neighbourHeader(h, 0),
 		netlink.Attribute{Type: unix.NDA_DST, Data: h.gateway.AsSlice()})

@@ -14,8 +14,8 @@ import (
 )
 
 // All programs on a host share the ID space of nexthop objects. Each endpoint uses a block of IDs
-// derived from its name, far above the low IDs that the kernel and FRR allocate. If an ID is taken
-// anyway, the endpoint uses the next one.
+// that is derived from its name. The blocks are far above the low IDs that the kernel and FRR
+// allocate. If an ID is already in use, the endpoint tries the next ID.
 const (
 	idRangeStart = 0x4000_0000
 	idBlockCount = 0x3f_ffff
@@ -91,8 +91,8 @@ func (t *routingTables) addGateway(id uint32, h hop) error {
 	return err
 }
 
-// putNexthopGroup creates a group or, with Replace, changes the members of an existing one. The change is
-// atomic for all routes that use the group.
+// putNexthopGroup creates a nexthop group. With the flag netlink.Replace, it changes the members of
+// an existing group. The change is atomic for all routes that use the group.
 func (t *routingTables) putNexthopGroup(id uint32, members []groupMember, how netlink.HeaderFlags) error {
 	var group []byte
 	for _, m := range members {
@@ -113,8 +113,9 @@ func (t *routingTables) removeNexthop(id uint32) error {
 	return err
 }
 
-// resolveHops returns the next hops of a route. It prefers the route's nexthop object, because the
-// kernel may omit the hops from the route itself (net.ipv4.nexthop_compat_mode).
+// resolveHops returns the next hops of a route. If the route uses a nexthop object, it takes the
+// hops from that object, because the kernel may omit them from the route itself
+// (net.ipv4.nexthop_compat_mode).
 func resolveHops(p hostRoute, objects map[uint32]nexthop) []hop {
 	n, ok := objects[p.nexthopID]
 	switch {
@@ -180,9 +181,9 @@ func (g *nexthopGroupManager) ensureGateway(h hop) (uint32, error) {
 	return id, nil
 }
 
-// ensureGroup returns the ID of a nexthop group with the given members. The parameter present lists
-// the existing routes that should use the group. If one of them already uses a group, that group
-// gets the new members, so all routes move atomically.
+// ensureGroup returns the ID of a nexthop group with the given members. existingRoutes are the
+// routes that should use the group. If one of these routes already uses a group, that group gets
+// the new members, so that all routes change atomically. Otherwise a new group is created.
 func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
 	for _, p := range present {
 		n, ok := g.nexthops[p.nexthopID]
@@ -214,9 +215,10 @@ func sameMembers(a, b []groupMember) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(m groupMember) bool { return !slices.Contains(b, m) })
 }
 
-// pruneNexthops removes nexthop objects that are no longer needed and that this endpoint created or
-// its routes used. It returns a message for each failed removal. It keeps any object that another
-// route or group still uses, because the kernel would delete that route too.
+// pruneNexthops removes the nexthop objects that are no longer needed. It considers the objects
+// that this endpoint created, and Baton's objects that this endpoint's routes used. It keeps an
+// object that another route or group still uses, because removing the object would also delete that
+// route. It returns a message for each failed removal.
 func (g *nexthopGroupManager) pruneNexthops(used []uint32, routes []hostRoute) (stay []string) {
 	busy := map[uint32]bool{}
 	for _, p := range routes {

@@ -2,9 +2,9 @@
 // reports which node they point to. It is for routers and client hosts that have no routing
 // protocol such as BGP.
 //
-// It sends no traffic to test a path. It changes no route that another program created, except one
-// with the same address and metric, which it replaces. Every change is atomic in the kernel, so
-// packets are never dropped or sent over a less specific route.
+// It sends no traffic to test a path. It replaces a route of another program only if that route has
+// the same address and metric, and leaves all other routes alone. Every change is atomic in the
+// kernel, so during a change no packet is dropped or sent over a less specific route.
 package route
 
 import (
@@ -31,8 +31,8 @@ const Protocol = 183
 // NextHop is one gateway through which a node is reached.
 type NextHop struct {
 	Gateway netip.Addr // the gateway must be directly connected to this host
-	// Metric is the route priority. The kernel uses the next hops with the lowest metric whose
-	// interface is up.
+	// Metric is the route priority. Among the next hops whose interface is up, the kernel uses
+	// those with the lowest metric.
 	Metric int
 	// Weight is the traffic share among next hops with the same metric, from 1 to 256.
 	Weight int
@@ -54,14 +54,15 @@ type Options struct {
 // Endpoint manages this host's routes to the VIPs. It implements endpoint.Endpoint and
 // endpoint.PeriodicMaintainer, and is not safe for concurrent use. The caller must close it.
 //
-// The next hops of one metric form one nexthop group, which the routes to all addresses of a family
-// share. A failover or switchover replaces the group's members, which moves all routes at once.
+// The next hops with the same metric form one nexthop group. The routes to all VIPs of an address
+// family share that group. A failover or switchover replaces the group's members, which changes all
+// routes at once.
 type Endpoint struct {
 	o      Options
 	tables *routingTables
 	guard  endpoint.EpochGuard
-	// lastTarget is the node of the last update. Observe prefers it if several nodes share the same
-	// gateways.
+	// lastTarget is the node that the last update routed to. If the routes match several nodes
+	// because they share the same gateways, Observe reports this node.
 	lastTarget  cluster.NodeName
 	statusParts []string
 	// disableGroups turns off nexthop groups, as on a kernel that does not support them.
@@ -145,7 +146,7 @@ type nextHopsWithMetric struct {
 }
 
 // nextHopsByMetric returns the node's next hops for one address family, grouped by metric. The
-// preferred tier comes first, so the first replacement already moves the traffic.
+// lowest metric comes first, so replacing the first route already moves the traffic.
 func (e *Endpoint) nextHopsByMetric(node cluster.NodeName, is4 bool) []nextHopsWithMetric {
 	var tiers []nextHopsWithMetric
 	for _, w := range e.o.NextHops[node] {

@@ -21,8 +21,9 @@ func routeHeader(family uint8, bits int, table int, protocol, scope, kind uint8)
 	return []byte{family, uint8(bits), 0, 0, short, protocol, scope, kind, 0, 0, 0, 0}
 }
 
-// listRoutes returns the routes of one table and family that go to one of the addresses or use a
-// nexthop object. The destination is set only for host routes.
+// listRoutes returns the routes of one table and address family that lead to one of the addresses
+// or use a nexthop object. In the result, the field dest is set only for routes to a single
+// address.
 func (t *routingTables) listRoutes(family uint8, table int, addresses []netip.Addr) ([]hostRoute, error) {
 	all, err := dumpNetlink(t, unix.RTM_GETROUTE, routeHeader(family, 0, table, 0, 0, 0), func(data []byte) (hostRoute, bool, error) {
 		if len(data) < unix.SizeofRtMsg || data[0] != family {
