@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// fileBackup holds the previous content of the managed file while the new content can still be
-// rejected. It is stored on disk, so that an agent that crashes in between can still roll back.
+// fileBackup holds the previous content of the managed file until the new content has been loaded
+// or rejected. It is stored on disk, so that an agent that crashes during the update can still roll
+// back after its restart.
 type fileBackup struct {
 	NewSum  string `json:"new"` // checksum of the new content
 	Existed bool   `json:"there"`
@@ -30,13 +31,14 @@ func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
 	return nil
 }
 
-// removeBackup deletes the backup after the new content was loaded or rolled back. A leftover
-// backup is harmless, because it applies only to content that was never loaded.
+// removeBackup deletes the backup after the new content was loaded or rolled back. A backup that
+// cannot be deleted is harmless, because a backup is used only if the file's current content was
+// never loaded.
 func (e *Endpoint) removeBackup() { _ = os.Remove(e.backupPath()) }
 
-// previousContent returns the file content to restore if an update fails. Normally that is the
-// current content. It is the backup if an agent crashed after it wrote new content and before that
-// content was loaded or rolled back.
+// previousContent returns the file content to restore if an update fails. Normally this is the
+// current content. The exception is an agent crash after new content was written and before it was
+// loaded or rolled back. In that case the result is the content of the backup.
 func (e *Endpoint) previousContent(now fileSnapshot, loaded loadedContentState) (fileSnapshot, error) {
 	if !now.exists || checksum(now.content) == loaded.Sum {
 		return now, nil

@@ -2,8 +2,9 @@
 // the file from a template, runs a check command, and reloads the program that reads the file.
 //
 // It runs only the configured commands. If the new file is rejected, the previous one is restored.
-// A target is reported only if the file still has the content of the last successful reload, which
-// is recorded on disk. A file that has changed since then is reported as modified outside Baton.
+// The checksum of the content of the last successful reload is recorded on disk. Observe reports a
+// target only if the file still has that content. Otherwise it reports that the file was modified
+// outside Baton.
 package template
 
 import (
@@ -37,8 +38,8 @@ type Options struct {
 	CheckCommand  []string // optional command that validates the changed file
 	ReloadCommand []string // command that runs after the check; may be empty if the program watches the file
 	// Load, if set, is called instead of ReloadCommand, with Timeout as its time limit. It returns
-	// when the program has loaded the file. The argument back is true for a rollback to the
-	// previous file; Load then need not wait.
+	// when the program has loaded the file. The argument back is true if the previous file has just
+	// been restored. In that case Load need not wait for the program.
 	Load      func(ctx context.Context, back bool) error
 	Timeout   time.Duration
 	StateFile string // file that records which content was loaded last
@@ -62,7 +63,8 @@ func Open(name string, o Options) (*Endpoint, error) {
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, text: text}, nil
 }
 
-// loadedContentState describes the content that was loaded last. It is stored in the state file.
+// loadedContentState describes the file content that the program loaded most recently. It is stored
+// in the state file.
 type loadedContentState struct {
 	Epoch cluster.Epoch    `json:"epoch"`
 	Node  cluster.NodeName `json:"node"`
@@ -177,8 +179,9 @@ func (e *Endpoint) readCurrentFile() (fileSnapshot, error) {
 	return fileSnapshot{true, content}, nil
 }
 
-// replaceFile writes the new content, and runs the check and the reload. On failure it restores the
-// previous content, and reloads that if the new content may have been loaded.
+// replaceFile writes the new content, runs the check command and reloads the program. On failure it
+// restores the previous content. If the program may have loaded the new content, it then reloads
+// the program again.
 func (e *Endpoint) replaceFile(ctx context.Context, before fileSnapshot, content []byte, env []string) error {
 	if err := e.saveBackup(before, content); err != nil {
 		return err
@@ -201,7 +204,7 @@ func (e *Endpoint) replaceFile(ctx context.Context, before fileSnapshot, content
 		e.removeBackup()
 	}
 	if rollbackErr == nil && needsReload && before.exists {
-		// Reload even if ctx has ended, because the previous content must be served again.
+		// Reload even if ctx has ended, because the program must return to the previous content.
 		rollbackErr = e.reloadFile(context.WithoutCancel(ctx), "reload the previous file", env, true)
 	}
 	if rollbackErr != nil {
