@@ -9,9 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// announcementBurstSchedule returns the announcement times after a VIP is bound. Announcements are repeated
-// because a frame may be lost, or a neighbour may just have learned the old owner. After the burst
-// they repeat every Config.RefreshInterval.
+// announcementBurstSchedule returns when to send the first announcements (gratuitous ARP or
+// neighbour advertisements), counted from the moment a VIP is bound. Announcements are repeated
+// because a frame may be lost, or a neighbour may just have learned the old owner's MAC address.
+// After this burst they repeat every Config.RefreshInterval.
 func announcementBurstSchedule() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, 100 * ms, 500 * ms, 1000 * ms, 2000 * ms, 5000 * ms}
@@ -32,25 +33,28 @@ func (h *boundAddress) scheduleNextAnnouncement(now cluster.Instant, refresh tim
 	h.nextAnnouncement = now.Add(refresh)
 }
 
-// announceLocked announces one VIP to the neighbours, unless it has expired or ARP is silenced on
-// this host. The caller holds mu, so nothing is sent after Drop or SuppressARP.
+// announceLocked announces one VIP to the neighbours. It sends nothing if the VIP has expired or
+// this host's ARP replies are blocked. The caller holds mu, so nothing is sent after Drop or
+// SuppressARP.
 func (s *Set) announceLocked(h *boundAddress) error {
 	now := clock.Now()
 	if now >= h.expiresAt || s.arpSilenced {
 		h.nextAnnouncement = now.Add(s.cfg.RefreshInterval)
 		return nil
 	}
-	if h.link.isLoopback { // a routing daemon announces loopback addresses
+	if h.link.isLoopback { // A VIP on loopback is announced by a routing daemon, not by ARP.
 		h.announcedOnce, h.nextAnnouncement = true, now.Add(s.cfg.RefreshInterval)
 		return nil
 	}
 	var err error
 	if h.announcementsSent >= len(announcementBurstSchedule()) {
-		// Send an ARP or NDP query to detect another host with this VIP, because a host where it
-		// was added manually may stay silent until queried. Our announcement follows and corrects
-		// what neighbours learn from a reply. For IPv6, a query without a source address gets a
-		// multicast reply, so use our link-local address as the source. Skip the query if looking
-		// up that address fails.
+		// Send an ARP or NDP query to detect another host with this VIP. A host on which the VIP
+		// was added manually may stay silent until it is queried. Its reply can mislead neighbours,
+		// but the announcement that follows corrects them.
+		//
+		// For IPv6, use this host's link-local address as the source, because a query without a
+		// source address gets a multicast reply. If that address cannot be looked up, skip the
+		// query.
 		if frame, queryErr := s.kernel.buildNeighbourQuery(h.parent, h.IP); queryErr == nil {
 			err = s.sender.send(h.parent.index, frame)
 		}
@@ -85,8 +89,8 @@ func (s *Set) sendDueAnnouncements() (next cluster.Instant, err error) {
 	return next, errors.Join(errs...)
 }
 
-// Reannounce restarts the announcement burst of all bound VIPs and sends the first announcement
-// immediately. Use it when another host wrongly claims one of them.
+// Reannounce restarts the initial series of announcements for all bound VIPs, and sends the first
+// announcement immediately. Use it when another host wrongly claims one of the VIPs.
 func (s *Set) Reannounce() error {
 	return s.reannounce(func(*boundAddress) bool { return true })
 }

@@ -18,25 +18,27 @@ import (
 // by net.HardwareAddr.String.
 type NodesByMAC map[string]cluster.NodeName
 
-// BindRequest specifies which addresses to bind and until when, and what the caller knows about
-// other owners.
+// BindRequest specifies which VIPs to bind and until when. It also holds what the caller knows
+// about other hosts that may still have the VIPs.
 type BindRequest struct {
 	// Until is the time at which this host's lease for the VIPs expires.
 	Until cluster.Instant
-	// MembersByMAC lists the cluster nodes whose epoch as primary has ended. If one of them still
-	// has the VIP, Bind proceeds, because that node is fenced and only its kernel still responds.
+	// MembersByMAC lists the cluster nodes that are no longer allowed to be the primary. If one of
+	// them still has the VIP, Bind proceeds anyway. That node is fenced (it accepts no writes), and
+	// only its kernel still replies for the VIP.
 	MembersByMAC NodesByMAC
 	// IPs are the VIPs to bind. Nil means all configured VIPs.
 	IPs []netip.Addr
-	// EarlierProbes holds the results of an earlier Probe call. Bind probes again if a result is
-	// missing, is older than maxProbeAge or shows an unknown owner.
+	// EarlierProbes holds the results of an earlier duplicate address check with Probe. Bind probes
+	// again if a result is missing, is older than maxProbeAge or shows an unknown owner.
 	EarlierProbes ProbeResults
 }
 
 const (
 	// maxProbeAge is the maximum age at which an earlier probe result is reused.
 	maxProbeAge = 5 * time.Second
-	// localRouteTimeout limits the wait for the local route of a new address.
+	// localRouteTimeout limits the wait until the kernel delivers packets for a new address to this
+	// host.
 	localRouteTimeout = time.Second
 )
 
@@ -61,8 +63,8 @@ type AddressReport struct {
 	Reason cluster.Reason
 	Owner  net.HardwareAddr // MAC address that replied to the probe
 	Node   cluster.NodeName // the cluster node that has the MAC address in Owner
-	// Adopted is true if the host already had the address, but without Baton's ownership mark. Bind
-	// has now given it the mark and a lifetime.
+	// Adopted is true if the host already had the address, but without the attributes that mark it
+	// as Baton's. Bind has now added that ownership mark and a lifetime.
 	Adopted bool
 
 	ProbeDuration    time.Duration // time that this Bind call spent probing; 0 if it reused an earlier probe
@@ -75,16 +77,16 @@ type AddressReport struct {
 // BindReport is one report per address, in the order of the configuration.
 type BindReport []AddressReport
 
-// Bind adds the addresses to this host and announces them, all concurrently. It is idempotent and
-// completes partial work of an earlier call or process. The error joins the errors of addresses
-// that were not bound or not announced. The other addresses stay bound. Run repeats the
-// announcements.
+// Bind adds the VIPs to this host and announces them, all concurrently. It is idempotent, and
+// finishes work that an earlier call or process left incomplete. The returned error joins the
+// errors of the VIPs that were not bound or not announced. The remaining VIPs stay bound. Later
+// announcements are sent by Run.
 func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 	s.mu.Lock()
 	drops := s.dropCount
 	s.mu.Unlock()
 
-	// Enable ARP replies only when a VIP is about to be bound. ARP stays silenced while an unknown
+	// Enable ARP replies only when a VIP is about to be bound. They stay blocked while an unknown
 	// host has the address.
 	unmute := sync.OnceValues(func() (bool, error) {
 		s.mu.Lock()
@@ -167,8 +169,8 @@ func (b *bindOperation) run(ctx context.Context) error {
 	return err
 }
 
-// checkCurrentOwner finds the current owner of the address and returns an error if that owner
-// prevents binding.
+// checkCurrentOwner finds the host that currently has the VIP, if any. It returns an error if that
+// host is not a cluster node.
 func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	r := &b.report
 	f, ok := b.request.EarlierProbes[r.IP]
@@ -228,8 +230,9 @@ func (b *bindOperation) addAddress(on link) (l link, err error) {
 	return l, nil
 }
 
-// announce sends the first announcement, and Run sends the rest. It checks the expiry again,
-// because this process may have been paused and another host may have the address now.
+// announce sends the first announcement of the VIP. Run sends the later ones. announce first checks
+// again that the VIP has not expired, because this process may have been paused and another host
+// may have the VIP now.
 func (b *bindOperation) announce(l link) error {
 	s := b.set
 	s.mu.Lock()
@@ -248,9 +251,9 @@ func (b *bindOperation) announce(l link) error {
 	return err
 }
 
-// lifetimeMargin is added to an address lifetime. The kernel may expire an address 20 ms early (the
-// timer fuzz of check_lifetime in net/ipv4/devinet.c), and the address must not expire before the
-// lease.
+// lifetimeMargin is added to the lifetime of an address, so that the address does not expire before
+// the primary's lease. The kernel may remove an address 20 ms early (see check_lifetime in
+// net/ipv4/devinet.c).
 const lifetimeMargin = 50 * time.Millisecond
 
 // lifetimeSeconds returns the remaining time plus lifetimeMargin, rounded up to whole seconds.

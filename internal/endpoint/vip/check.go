@@ -67,7 +67,7 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	}
 	networks := networksOf(l.index, a.IP, all)
 	if a.IP.Is6() && len(networks) == 0 {
-		return nil // accept the VIP: the link's IPv6 prefixes may be known only to routers
+		return nil // Accept the VIP, because only the routers may know the link's IPv6 prefixes.
 	}
 	if !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(a.IP) }) {
 		what := fmt.Sprintf("%s is not in any network of %s", a.IP, a.Interface)
@@ -90,8 +90,9 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	return nil
 }
 
-// isAddressLeftByPreviousTool reports whether the address was left for Baton, with a limited lifetime, during
-// a migration from another tool. Bind adopts such an address. Otherwise it expires.
+// isAddressLeftByPreviousTool reports whether the address looks like a VIP that was handed over to
+// Baton during a migration from another tool. Such an address has a limited lifetime. It expires
+// unless Bind adopts it.
 func (k *kernelClient) isAddressLeftByPreviousTool(p kernelAddress, a Address) bool {
 	return p.prefix == a.hostPrefix() && p.validLifetime != infiniteLifetime && k.interfaceName(p.ifIndex) == a.Interface
 }
@@ -103,7 +104,7 @@ func (k *kernelClient) checkVirtualMAC(a Address, on link) *ConfigError {
 	}
 	l, err := k.handle.LinkByName(a.Interface)
 	if err != nil {
-		return nil // the caller has just found the interface
+		return nil // This should not happen, because the caller has just found the interface.
 	}
 	for _, dir := range []string{"wireless", "phy80211"} {
 		if _, err := os.Stat("/sys/class/net/" + a.Interface + "/" + dir); err == nil {

@@ -22,8 +22,9 @@ type Address struct {
 
 func (a Address) String() string { return a.IP.String() + " on " + a.Interface }
 
-// hostPrefix returns the address as a /32 or /128. With a shorter prefix, the kernel would remove
-// it together with the primary address of the network.
+// hostPrefix returns the VIP as a /32 or /128. With a shorter prefix, the VIP would be a secondary
+// address of the network, and the kernel would remove it together with the interface's first
+// address in that network.
 func (a Address) hostPrefix() netip.Prefix { return netip.PrefixFrom(a.IP, a.IP.BitLen()) }
 
 // Config lists the VIPs of a cluster. A zero duration selects the default given in the field's
@@ -122,8 +123,9 @@ func unusableReason(ip netip.Addr) string {
 	return ""
 }
 
-// tableName returns the name of this VIP set in firewall tables and in the ownership mark of its
-// addresses. It is unambiguous because a configured cluster name never contains a dot.
+// tableName returns the name that identifies this set of VIPs: CLUSTER or CLUSTER.GROUP. It is used
+// in the names of firewall tables and in the ownership mark of the addresses. It is unambiguous
+// because a configured cluster name never contains a dot.
 func (c Config) tableName() string {
 	if c.Group == "" {
 		return c.Cluster

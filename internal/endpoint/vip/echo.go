@@ -21,17 +21,18 @@ import (
 )
 
 // A host cannot resolve a VIP by ARP if the VIP is in another network or on loopback, because
-// routers are in between. It sends an ICMP echo request (RFC 792, RFC 4443 section 4) that carries
-// a token, and the host that has the VIP reports whether it arrived.
+// routers are in between. Instead, the host sends an ICMP echo request (RFC 792, RFC 4443 section
+// 4) with a token to the VIP. The host that has the VIP reports whether that request has arrived.
 
-// echoTimeout limits a lookup through routers. A router may still be learning the route, or may
-// retry neighbour resolution only after one second.
+// echoTimeout limits how long echo requests are sent to a VIP behind routers, and echoInterval is
+// the time between two requests. The timeout allows for a router that is still learning the route,
+// or that retries neighbour resolution only after one second.
 const (
 	echoTimeout  = 1500 * time.Millisecond
 	echoInterval = 100 * time.Millisecond
 )
 
-// LookupRequest lists the addresses that a host should look up.
+// LookupRequest asks a host to find out where the listed addresses lead, as seen from that host.
 type LookupRequest struct {
 	IPs []netip.Addr `json:"ips"`
 	// Token is sent in the echo requests. If it is empty, no echo requests are sent.

@@ -8,8 +8,9 @@ import (
 	"github.com/google/nftables"
 )
 
-// firewall is a persistent connection to nftables. Closing a connection after rules were removed
-// takes about 10 ms while the kernel frees them, which would delay the clients of the new primary.
+// firewall is a connection to nftables that stays open between calls. Closing a connection after
+// rules were removed takes about 10 ms, while the kernel frees the rules. That wait would delay the
+// clients of the new primary.
 type firewall struct {
 	namespace int
 

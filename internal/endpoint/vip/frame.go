@@ -37,12 +37,14 @@ func broadcastMAC() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff,
 
 func zeroMAC() net.HardwareAddr { return make(net.HardwareAddr, 6) }
 
-// announcementFrames returns the frames that inform neighbours that ip is at mac.
+// announcementFrames returns the Ethernet frames that tell neighbours that ip belongs to mac.
 //
-// For IPv4 (RFC 5227 3), it returns a gratuitous ARP request and a gratuitous ARP reply with our
-// own address as the target. Linux treats a reply with another target as an ordinary reply, and
-// ignores it if the entry changed less than a second ago. For IPv6 (RFC 4861 7.2.6), it returns an
-// unsolicited neighbour advertisement with the override flag.
+// For IPv4 (RFC 5227 3), it returns a gratuitous ARP request and a gratuitous ARP reply. The reply
+// has the sender's own address as its target. Linux would treat a reply with another target as an
+// ordinary reply, and would ignore it if the ARP entry changed less than a second ago.
+//
+// For IPv6 (RFC 4861 7.2.6), it returns an unsolicited neighbour advertisement with the override
+// flag.
 func announcementFrames(ip netip.Addr, mac net.HardwareAddr) [][]byte {
 	if ip.Is6() {
 		return [][]byte{advertisementFrame(ip, mac)}
@@ -53,10 +55,11 @@ func announcementFrames(ip netip.Addr, mac net.HardwareAddr) [][]byte {
 	}
 }
 
-// neighbourQueryFrame returns the ARP request or neighbour solicitation for ip. Without a source address it
-// is a duplicate address probe, which changes no neighbour entry (RFC 5227 2.1.1, RFC 4862 5.4.2).
-// An IPv6 owner replies to such a probe by multicast, which updates all nodes. With a source
-// address, it replies only to the sender.
+// neighbourQueryFrame returns the ARP request or neighbour solicitation for ip. A query without a
+// source address is a duplicate address probe, which changes no neighbour entry (RFC 5227 2.1.1,
+// RFC 4862 5.4.2). However, the owner of an IPv6 address replies to such a probe by multicast,
+// which updates all hosts on the link. If the query has a source address, the owner replies only to
+// the sender.
 func neighbourQueryFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
 	if ip.Is6() {
 		if !source.IsValid() {

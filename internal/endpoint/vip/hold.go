@@ -12,10 +12,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Extend extends the lifetime of the bound addresses to until, including addresses bound by an
-// earlier process that was killed. It is cheap, because it updates the kernel only when the current
-// whole-second lifetime would end too early. It returns ErrExpired if until has passed, and
-// ErrNotBound if nothing is bound. After any error, Bind restores the addresses.
+// Extend extends the lifetime of the bound VIPs to the time until. This includes VIPs that an
+// earlier process bound before it was killed. The call is cheap, because the kernel's lifetimes are
+// in whole seconds and are updated only if they would end too early.
+//
+// It returns ErrExpired if until has passed, and ErrNotBound if no VIP is bound. After any error,
+// call Bind to restore the VIPs.
 func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,8 +48,8 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 }
 
 // adoptBoundVIPsLocked adopts and announces the VIPs that an earlier agent process of this cluster
-// left bound. It does nothing while ARP is silenced on this host, because another host is then
-// about to take the VIPs.
+// left bound. It does nothing while this host's ARP replies are blocked, because another host is
+// then about to take the VIPs.
 func (s *Set) adoptBoundVIPsLocked(now, until cluster.Instant) error {
 	if muted, err := s.isARPBlocked(); muted || err != nil {
 		return err
@@ -84,7 +86,8 @@ func (s *Set) adoptBoundVIPsLocked(now, until cluster.Instant) error {
 
 // Drop stops the announcements immediately, removes all VIPs and firewall tables of this cluster
 // from the host, and makes any Bind in progress fail. It is idempotent. It also works after a
-// restart, because it finds the VIPs by their ownership mark.
+// restart of the agent, because it recognizes the VIPs by the ownership mark that they have in the
+// kernel.
 func (s *Set) Drop(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

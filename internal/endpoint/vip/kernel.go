@@ -287,8 +287,9 @@ func (k *kernelClient) linkLocalAddr(index int) (netip.Addr, error) {
 	return netip.Addr{}, nil
 }
 
-// buildNeighbourQuery returns the frame that queries ip on an interface. For IPv6, the source is the
-// interface's link-local address, or unspecified if it has none.
+// buildNeighbourQuery returns the ARP request or neighbour solicitation for ip on an interface. For
+// IPv6, the source address is the interface's link-local address, or "::" if the interface has
+// none.
 func (k *kernelClient) buildNeighbourQuery(l link, ip netip.Addr) (frame []byte, err error) {
 	var source netip.Addr
 	if ip.Is6() {

@@ -9,11 +9,11 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Leftover is an address, firewall table or interface on this host that carries the cluster's
-// ownership mark.
+// Leftover is a VIP, firewall table or macvlan interface that Baton created on this host. Baton
+// recognizes it by the cluster's ownership mark.
 type Leftover struct {
-	Address InterfaceAddress // the leftover VIP; zero if the leftover is a table or an interface
-	Table   string           // name of the leftover firewall table; otherwise empty
+	Address InterfaceAddress // The VIP; zero if the resource is a table or an interface.
+	Table   string           // The name of the firewall table; empty for other resources.
 	Device  string           // name of a macvlan interface that Baton created
 	index   int
 	metric  uint32 // the address's route metric, which identifies the cluster that owns it
@@ -30,8 +30,8 @@ func (l Leftover) String() string {
 	return l.Address.String()
 }
 
-// BelongsTo reports whether the leftover address or interface was created for the given cluster, in
-// one of the given VIP groups.
+// BelongsTo reports whether the address or interface was created for the given cluster, in one of
+// the given VIP groups.
 func (l Leftover) BelongsTo(cluster string, groups ...string) bool {
 	return slices.ContainsFunc(groups, func(group string) bool {
 		mark := ownerMarkForCluster(Config{Cluster: cluster, Group: group}.tableName())
@@ -71,7 +71,8 @@ func (k *kernelClient) removeLeftoverResource(one Leftover) error {
 	return nil
 }
 
-// removeLeftoverResources removes as many of the leftovers as it can and returns the removed ones.
+// removeLeftoverResources removes as many of the given resources as it can, and returns those that
+// it removed.
 func (k *kernelClient) removeLeftoverResources(found []Leftover) (removed []Leftover, err error) {
 	for _, l := range found {
 		if one := k.removeLeftoverResource(l); one != nil {
@@ -83,8 +84,8 @@ func (k *kernelClient) removeLeftoverResources(found []Leftover) (removed []Left
 	return removed, err
 }
 
-// cleanupLocked removes everything of this cluster from the host, including items that are no
-// longer configured, and returns what it removed.
+// cleanupLocked removes this cluster's VIPs, macvlan interfaces and firewall tables from the host,
+// including those that are no longer configured. It returns what it removed.
 func (s *Set) cleanupLocked() ([]Leftover, error) {
 	found, err := s.kernel.listLeftoverResources()
 	if err != nil && len(found) == 0 {
@@ -93,7 +94,7 @@ func (s *Set) cleanupLocked() ([]Leftover, error) {
 	removed, removeErr := s.kernel.removeLeftoverResources(found)
 	s.multicast.close()
 	errs := []error{err, removeErr}
-	if len(removed) == len(found) { // keep the firewall rules while a macvlan remains, or it would reply for other addresses
+	if len(removed) == len(found) { // Without the rules, a remaining macvlan would reply for other addresses.
 		tables, err := s.removeTables(VirtualMACTableName(s.cfg.tableName()))
 		removed, errs = append(removed, tables...), append(errs, err)
 	}
@@ -102,8 +103,9 @@ func (s *Set) cleanupLocked() ([]Leftover, error) {
 }
 
 // RemoveStaleDevices removes the macvlan interfaces and firewall rules that an earlier
-// configuration of the cluster left on the host and that do not expire. It keeps those that cfg
-// names. The agent calls it at startup. cfg may have no addresses.
+// configuration of the cluster left on the host. Unlike VIPs, these do not expire. It keeps the
+// interfaces and rules that cfg still needs. cfg may have no addresses. The agent calls this
+// function at startup.
 func RemoveStaleDevices(cfg Config) ([]Leftover, error) {
 	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.tableName()))
 	if err != nil {
@@ -147,7 +149,7 @@ func FindLeftovers() (*Leftovers, error) {
 	return &Leftovers{all, k}, nil
 }
 
-// Remove removes one leftover from the host.
+// Remove removes one VIP or interface from the host.
 func (l *Leftovers) Remove(one Leftover) error { return l.kernel.removeLeftoverResource(one) }
 
 // Close closes the netlink sockets.

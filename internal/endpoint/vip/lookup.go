@@ -24,7 +24,8 @@ const (
 	lookupTimeout       = 500 * time.Millisecond
 )
 
-// LookupResult is what this host finds when it resolves a VIP as any neighbour would.
+// LookupResult is what this host finds when it resolves a VIP to a MAC address, as a client in the
+// same network would.
 type LookupResult struct {
 	IP netip.Addr `json:"ip"`
 	// Interface is the interface on which the query was sent. It is empty if the address is not in
@@ -39,8 +40,8 @@ type LookupResult struct {
 	CachedIsStatic bool `json:"fixed,omitempty"`
 	// LocalCopies lists the interfaces on which this host has the address itself.
 	LocalCopies []string `json:"here,omitempty"`
-	// Routed is the result of an ICMP echo. It is set if the address is not in a network of this
-	// host.
+	// Routed is the result of sending ICMP echo requests to the address. It is set if the address
+	// is not in a network of this host.
 	Routed *EchoResult `json:"routed,omitempty"`
 	// Error is the reason why the lookup failed.
 	Error string `json:"wrong,omitempty"`
@@ -58,7 +59,7 @@ type NeighbourReply struct {
 func (a *LinkProber) LookupAddresses(ctx context.Context, q LookupRequest) []LookupResult {
 	control := sync.OnceFunc(func() {
 		if q.Control.IsValid() && q.Token != "" {
-			_, _ = a.sendEchoes(ctx, q.Control, q.Token) // the receiving host reports whether the echo arrived
+			_, _ = a.sendEchoes(ctx, q.Control, q.Token) // Ignore the result: the receiving host reports whether the echo arrived.
 		}
 	})
 	return mapConcurrently(q.IPs, func(ip netip.Addr) LookupResult {
@@ -124,7 +125,7 @@ func (k *kernelClient) interfaceForAddress(ip netip.Addr, all []kernelAddress) (
 	return link{}, false, nil
 }
 
-// readNeighbourCache stores the kernel's neighbour entry for the address in s.
+// readNeighbourCache copies the kernel's cached ARP or NDP entry for result.IP into result.
 func (k *kernelClient) readNeighbourCache(index int, s *LookupResult) error {
 	list, err := k.handle.NeighList(index, familyOf(s.IP))
 	if err != nil {
@@ -141,8 +142,9 @@ func (k *kernelClient) readNeighbourCache(index int, s *LookupResult) error {
 }
 
 // collectReplies repeats the query until a host replies, listens a little longer, and returns all
-// replies. It ignores broadcast announcements and counts only frames addressed to this host.
-// Multicast replies count only if this host has no IPv6 source address.
+// replies. It counts only frames that are addressed to this host, so it ignores broadcast
+// announcements. The exception is an IPv6 query without a source address. Hosts answer such a query
+// by multicast, so multicast replies count too.
 func (a *LinkProber) collectReplies(ctx context.Context, l link, ip netip.Addr, frame []byte) (answers []NeighbourReply, err error) {
 	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -180,12 +182,12 @@ func (a *LinkProber) MACs(ips []netip.Addr) ([]string, error) {
 	return macs, nil
 }
 
-// BoundLocation describes where a VIP is bound on this host. It holds the MAC address that
-// neighbours should resolve. It also holds the MAC addresses of the host's other interfaces, which
-// may reply too if they are in the same network.
+// BoundLocation describes where a VIP is bound on this host. It holds the MAC address to which
+// neighbours should resolve the VIP. It also holds the MAC addresses of the host's other
+// interfaces, because these may also reply for the VIP if they are in the same network.
 type BoundLocation struct {
 	Present   bool
-	MAC       string   // MAC of the interface with the VIP; empty on loopback or if absent
+	MAC       string   // MAC of the VIP's interface; empty on loopback or if the VIP is not here.
 	OtherMACs []string // MACs of the host's other interfaces
 }
 
@@ -219,8 +221,8 @@ func (s *Set) BoundLocations() (map[netip.Addr]BoundLocation, error) {
 	return placements, nil
 }
 
-// Announce restarts the announcement burst for some of the bound VIPs. Use it when a neighbour was
-// found to have a wrong ARP or neighbour entry.
+// Announce restarts the initial series of announcements for the given VIPs, if they are bound. Use
+// it when a neighbour has a wrong ARP or NDP entry.
 func (s *Set) Announce(ips []netip.Addr) error {
 	return s.reannounce(func(h *boundAddress) bool { return slices.Contains(ips, h.IP) })
 }

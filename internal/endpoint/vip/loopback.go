@@ -16,9 +16,10 @@ const loopbackIndex = 1
 
 // addressFlags returns the flags for a VIP on the interface with the given index.
 //
-// Without IFA_F_NOPREFIXROUTE, the kernel adds a route for a /128 with Baton's ownership mark as
-// its metric. The flag must not be set on loopback, because FRR 10 and later ignores addresses that
-// have it and would not announce them. On loopback, removeLoopbackRoute deletes that route instead.
+// IFA_F_NOPREFIXROUTE stops the kernel from adding a route for a /128 address, with Baton's
+// ownership mark as its metric. On loopback this flag must not be set, because FRR 10 and later
+// would ignore the address and not announce it. There, removeLoopbackRoute deletes the route
+// instead.
 func addressFlags(index int) uint32 {
 	if index == loopbackIndex {
 		return unix.IFA_F_NODAD
@@ -26,10 +27,11 @@ func addressFlags(index int) uint32 {
 	return unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 }
 
-// removeLoopbackRoute removes the route that the kernel adds for an IPv6 address on loopback, and
-// adds again at every renewal. That route would outlive an expired address, and this host could
-// then not reach the address on another host. Local delivery uses the local route, which expires
-// with the address.
+// removeLoopbackRoute removes the prefix route that the kernel adds for an IPv6 address on
+// loopback. The kernel adds this route again whenever the address is renewed. The route would
+// remain after the address expires, and this host could then not reach the address on another host.
+// Local delivery does not need it: that uses the route in the local table, which expires with the
+// address.
 func (k *kernelClient) removeLoopbackRoute(ip netip.Addr, index int) error {
 	if index != loopbackIndex || ip.Is4() {
 		return nil
@@ -47,8 +49,8 @@ func (k *kernelClient) removeLoopbackRoute(ip netip.Addr, index int) error {
 }
 
 // checkLoopbackAddress returns an error if a loopback VIP is inside one of this host's networks.
-// Neighbours would then resolve it by ARP and this host would reply, but nothing would update them
-// when the VIP moves.
+// Neighbours would resolve such a VIP by ARP, and this host would reply. But nothing would update
+// their ARP entries when the VIP moves.
 func (k *kernelClient) checkLoopbackAddress(a Address, all []kernelAddress) *ConfigError {
 	for _, p := range all {
 		if n := p.prefix.Masked(); !n.IsSingleIP() && n.Contains(a.IP) {

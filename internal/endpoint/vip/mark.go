@@ -10,10 +10,10 @@ import (
 // ownerMark identifies an address on this host as belonging to Baton and to one cluster. A cluster
 // removes only addresses that carry its mark.
 //
-// The mark uses two address attributes that have no effect on a /32 or /128 without a prefix route.
-// The protocol (IFA_PROTO, Linux 5.18) identifies Baton. The prefix route metric (IFA_RT_PRIORITY,
-// Linux 4.18) identifies the cluster. For IPv4, the address label shows the same information in `ip
-// address`.
+// The mark consists of two address attributes. The protocol (IFA_PROTO, Linux 5.18) identifies
+// Baton. The prefix route metric (IFA_RT_PRIORITY, Linux 4.18) identifies the cluster. Neither has
+// an effect on a /32 or /128 address without a prefix route. For IPv4, the address label shows the
+// same information in `ip address`.
 type ownerMark struct {
 	metric     uint32
 	hash       string // hash of the cluster name, used in the label
@@ -33,10 +33,10 @@ func ownerMarkForCluster(cluster string) ownerMark {
 	return ownerMark{metric: addressProtocol<<24 | (sum>>24^sum)&0xffffff, hash: fmt.Sprintf("%08x", sum)}
 }
 
-// label returns the label of an IPv4 address: the interface name, a colon and part of the hash, at
-// most 15 characters. It starts with the interface name because ifconfig and the Java library find
-// the interface by it. If the name is too long for a suffix, the label is only the name, as by
-// default.
+// label returns the label of an IPv4 address, with at most 15 characters: the interface name, a
+// colon and part of the cluster's hash. The label starts with the interface name because ifconfig
+// and the Java library use the label to find the interface. If the name leaves no room for a
+// suffix, the label is only the name, which is the kernel's default.
 func (m ownerMark) label(ifname string) string {
 	room := unix.IFNAMSIZ - 1 - len(ifname) - 1
 	if room < 3 {
@@ -46,12 +46,13 @@ func (m ownerMark) label(ifname string) string {
 }
 
 // ownsAddress reports whether this cluster bound the address. Kernels before 5.18 report no
-// protocol, so only the metric and the host prefix are checked there.
+// protocol, so there it checks only the metric and that the address is a /32 or /128.
 func (m ownerMark) ownsAddress(a kernelAddress) bool {
 	return m.matchesMetric(a.metric) && (a.proto == addressProtocol || a.proto == 0) && a.prefix.IsSingleIP()
 }
 
-// matchesMetric reports whether an address metric or an interface group belongs to the cluster.
+// matchesMetric reports whether a number equals the metric in the cluster's mark. The number is the
+// metric of an address, or the group number of a macvlan interface.
 func (m ownerMark) matchesMetric(metric uint32) bool {
 	if m.anyCluster {
 		return metric>>24 == addressProtocol

@@ -12,10 +12,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// multicastGroups manages membership in the solicited-node multicast groups of IPv6 VIPs. Switches
-// with MLD snooping forward neighbour solicitations only to group members. The kernel normally
-// reports membership on the address's interface, but a macvlan of Baton may send nothing. The host
-// therefore joins on the parent interface.
+// multicastGroups manages this host's membership in the solicited-node multicast groups of IPv6
+// VIPs. Network switches with MLD snooping forward neighbour solicitations only to group members.
+// The kernel normally reports its membership on the interface that has the address. Baton's
+// firewall rules block such reports on its macvlan interfaces, so the host joins the groups on the
+// parent interface.
 type multicastGroups struct {
 	ns     netns.NsHandle
 	fd     int // socket for the group memberships; 0 until the first group is joined

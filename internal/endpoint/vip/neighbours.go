@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// neighbourPollInterval is how often the neighbour entries are saved, so that they can be restored
-// after a carrier loss. The kernel deletes all entries when the carrier is lost. If the switch
-// drops the first new request, the kernel retries only after one second, so even a short link flap
-// would cost a second.
+// neighbourPollInterval is how often the ARP and NDP entries are saved, so that they can be
+// restored after a carrier loss. The kernel deletes all entries when the carrier is lost. If the
+// network switch then drops the first new ARP or NDP request, the kernel retries only after one
+// second. Without saved entries, even a short link flap would therefore cost a second.
 const neighbourPollInterval = 5 * time.Second
 
 // resolvedStates are the neighbour states in which the kernel has a dynamically learned MAC
@@ -37,8 +37,9 @@ func (k *kernelClient) listNeighbours(index int) ([]netlink.Neigh, error) {
 	return all, nil
 }
 
-// deleteNeighbour deletes the ARP or NDP cache entry for a VIP, so that the kernel resolves it
-// again. The entry is stale: the kernel has not updated it since this host bound the VIP.
+// deleteNeighbour deletes this host's ARP or NDP cache entry for a VIP, so that the kernel resolves
+// the VIP again. The entry is stale, because the kernel has not updated it since this host bound
+// the VIP.
 func (k *kernelClient) deleteNeighbour(ip netip.Addr, index int) error {
 	if index == loopbackIndex {
 		return nil

@@ -60,8 +60,9 @@ func neighbourFilter() ([]bpf.RawInstruction, error) {
 	})
 }
 
-// listenForNeighbourFrames opens a socket that receives ARP or neighbour discovery frames on a link. It receives them
-// before the firewall does, so it also works while the firewall blocks ARP for the VIPs.
+// listenForNeighbourFrames opens a socket that receives ARP or neighbour discovery frames on a
+// link. The socket gets the frames before the firewall filters them, so it also works while the
+// firewall blocks ARP for the VIPs.
 func (s *Set) listenForNeighbourFrames(l link, v6 bool) (*packet.Conn, error) {
 	proto, cfg := etherARP, &packet.Config{}
 	if v6 {
@@ -89,8 +90,9 @@ func (s *Set) closeSocketInBackground(conn *packet.Conn) {
 	s.closingSockets.Go(func() { _ = conn.Close() })
 }
 
-// queryNeighbours sends the query for ip at every interval. It passes each claim from another host
-// to f, with its frame, until f returns true or ctx ends.
+// queryNeighbours sends the query for ip repeatedly, at the given interval. It calls onClaim for
+// each frame in which another host claims to have ip. It stops when onClaim returns true or ctx
+// ends.
 func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query []byte, interval time.Duration,
 	f func(c addressOwnershipClaim, frame []byte) (enough bool)) error {
 	conn, err := s.listenForNeighbourFrames(l, ip.Is6())

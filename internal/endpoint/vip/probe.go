@@ -23,13 +23,14 @@ type ProbeResult struct {
 // probed.
 type ProbeResults map[netip.Addr]ProbeResult
 
-// Probe checks concurrently for all VIPs whether another host replies for them. It changes no
-// address or neighbour entry, and may run during the promotion. A reply comes from the owner's
-// kernel, so it shows that the owner still has the address, not that its server or agent is alive.
-// A missing reply proves nothing about an unreachable owner.
+// Probe checks for all VIPs concurrently whether another host replies to ARP or NDP queries for
+// them. It changes no address or neighbour entry, so it may run while this node is being promoted.
 //
-// This host does not reply to its own probe. The error joins the errors of the addresses that could
-// not be probed.
+// A reply comes from the other host's kernel. It shows that the host still has the address, but not
+// that its server or agent is alive. A missing reply proves nothing, because a host with the
+// address may be unreachable. This host does not reply to its own probe.
+//
+// The returned error joins the errors of the addresses that could not be probed.
 func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 	type probed struct {
 		ProbeResult
@@ -51,8 +52,8 @@ func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 	return found, errors.Join(errs...)
 }
 
-// probeAddress probes one address and takes ProbeTimeout unless a host replies. It sends the query three
-// times, so that one lost frame does not hide an owner.
+// probeAddress checks whether another host has one address. It waits for ProbeTimeout unless a host
+// replies. It sends the query three times, so that one lost frame does not hide such a host.
 func (s *Set) probeAddress(ctx context.Context, a Address) (ProbeResult, error) {
 	began := clock.Now()
 	l, err := s.kernel.usableLink(a.Interface)
@@ -75,10 +76,12 @@ func (s *Set) probeAddress(ctx context.Context, a Address) (ProbeResult, error) 
 	return ProbeResult{Owner: owner, At: now, Duration: now.Sub(began)}, nil
 }
 
-// ResolveMAC resolves ip on the interface and returns the MAC address in the first reply, as a neighbour
-// would learn it. Other nodes use it to verify where clients are routed. It changes no neighbour
-// entry for ip, and a host does not reply to itself. It returns ErrNoReply if no host replies
-// within Config.QueryTimeout, or the context's error if ctx ends first.
+// ResolveMAC resolves ip on the interface, as a client in that network would, and returns the MAC
+// address in the first reply. Other nodes use it to verify where clients are routed. It changes no
+// neighbour entry for ip. A host gets no reply for an address that it has itself.
+//
+// It returns ErrNoReply if no host replies within Config.QueryTimeout, or the context's error if
+// ctx ends first.
 func (s *Set) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
 	l, err := s.kernel.usableLink(ifname)
 	if err != nil {

@@ -22,9 +22,10 @@ type EventKind string
 // The kinds of event that Run reports.
 const (
 	// DuplicateSeen means that another host claimed a VIP that is bound on this host. The caller
-	// uses the MAC and the epoch to decide which host is right, and calls Reannounce or Drop. The
-	// event repeats while the conflict lasts, at most once per Config.DuplicateReportInterval. A
-	// host that only replies to queries is detected at every Config.RefreshInterval.
+	// uses the MAC address and the epoch to decide which host should have the VIP, and calls
+	// Reannounce or Drop. The event repeats while the conflict lasts, at most once per
+	// Config.DuplicateReportInterval. A host that never announces the VIP is detected by a query,
+	// which is sent every Config.RefreshInterval.
 	DuplicateSeen EventKind = "duplicate-seen"
 	// AddressLost means that the kernel or another program removed an address. The next Bind
 	// restores it.
@@ -48,7 +49,7 @@ type Event struct {
 }
 
 // Events returns the channel of events from Run. New events are dropped while the channel is full.
-// No lasting condition is missed, because it is reported again or shown by Observe.
+// The caller still learns of a lasting problem, because Run reports it again or Observe shows it.
 func (s *Set) Events() <-chan Event { return s.events }
 
 // runner holds the state of one Run call.
@@ -70,9 +71,10 @@ type linkListener struct {
 	conns []*packet.Conn
 }
 
-// Run announces the bound VIPs, first in a burst and then periodically. It also watches for other
-// owners, carrier changes and removed addresses. It returns nil when ctx ends, or an error if it
-// cannot subscribe to kernel events. Call only one Run at a time.
+// Run announces the bound VIPs, first several times in quick succession and then periodically. It
+// also watches for other hosts that claim the VIPs, for carrier changes and for removed addresses.
+// It returns nil when ctx ends, or an error if it cannot subscribe to kernel events. Only one Run
+// call may be active at a time.
 func (s *Set) Run(ctx context.Context) error {
 	r := &runner{
 		Set: s, addressClaims: make(chan addressOwnershipClaim, 64), kernelEvents: make(chan kernelEvent, 64),
@@ -177,7 +179,7 @@ func (r *runner) readOwnershipClaims(ctx context.Context, name string, conn *pac
 		case errors.Is(err, net.ErrClosed) || isTimeout(err) || ctx.Err() != nil:
 			return
 		case isDown(err):
-			continue // the socket returns this error once when the interface goes down; it may come up again
+			continue // The socket returns this once when the interface goes down. Keep reading.
 		case err != nil:
 			r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)
 			return
@@ -209,8 +211,8 @@ func (r *runner) handleOwnershipClaim(ctx context.Context, c addressOwnershipCla
 		return
 	}
 
-	// A host does not receive its own frames, so a claim from the VIP's virtual MAC comes from
-	// another node.
+	// A host does not receive its own frames. So if the claim has the VIP's virtual MAC as its
+	// sender, it comes from another node.
 	if !h.hasVirtualMAC() || c.mac.String() != h.MAC.String() {
 		if ours, err := r.kernel.isLocalMAC(c.mac); err != nil || ours {
 			return

@@ -9,11 +9,13 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// While ARP is silenced, a host keeps a VIP and its connections, but neighbours cannot resolve the
-// VIP to this host. The host does not reply to ARP or neighbour discovery for the VIP, and does not
-// use the VIP as the source of its own requests. The new host can therefore bind the VIP before
-// this one releases it. One nftables table per family implements this, only for the cluster's VIPs.
-// The tables remain if the agent dies, because two hosts would otherwise reply for the VIP.
+// This file blocks ("silences") ARP and neighbour discovery for the VIPs. The host then keeps a VIP
+// and its connections, but neighbours cannot resolve the VIP to this host. The host does not reply
+// to requests for the VIP, and does not use the VIP as the source of its own requests. The new
+// primary's host can therefore bind the VIP before this host releases it.
+//
+// One nftables table per address family does the blocking, only for the cluster's VIPs. The tables
+// remain if the agent dies, because otherwise two hosts would reply for the VIP.
 
 // ARPSuppressionTableName returns the name of the nftables tables (families arp and ip6) that block ARP and
 // neighbour discovery for a cluster's VIPs.
@@ -75,8 +77,8 @@ func (s *Set) arpBlockingTables() (tables []table) {
 }
 
 // arpBlockingRules returns the rules that block ARP or neighbour discovery for one VIP. The inbound
-// rule drops requests for the VIP. The outbound rules drop replies for it, and this host's requests
-// that use it as the source.
+// rule drops requests for the VIP. The outbound rules drop replies for the VIP, and requests that
+// have the VIP as their source.
 func arpBlockingRules(ip netip.Addr) (inbound []expr.Any, outbound [][]expr.Any) {
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	if ip.Is4() { // offsets 24 and 14 are the target and sender IP addresses of an ARP packet

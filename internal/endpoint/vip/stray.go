@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StrayAddress is one of the cluster's VIPs found on a host, regardless of who added it.
+// StrayAddress is one of the cluster's VIPs that was found on a host that should not have it. Baton
+// or another program may have added it.
 type StrayAddress struct {
 	InterfaceAddress
 	// BoundByBaton is true if the address carries this cluster's ownership mark.
@@ -38,8 +39,8 @@ func (a *LinkProber) FindStrayAddresses(ips []netip.Addr) ([]StrayAddress, error
 		s := StrayAddress{InterfaceAddress: InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}, BoundByBaton: k.mark.ownsAddress(p), index: p.ifIndex, flags: p.flags}
 		for _, q := range all {
 			// The kernel removes the secondary addresses of a network together with its primary
-			// address, unless promote_secondaries is set. That setting may change, so it is
-			// ignored.
+			// address, unless promote_secondaries is set. That sysctl may change at any time, so
+			// assume that it is not set.
 			if s.isPrimaryIPv4() && q.ifIndex == p.ifIndex && q.flags&unix.IFA_F_SECONDARY != 0 && q.prefix.Masked() == p.prefix.Masked() {
 				s.Secondaries = append(s.Secondaries, InterfaceAddress{q.prefix, s.Interface})
 			}
@@ -64,7 +65,8 @@ func (a *LinkProber) Remove(s StrayAddress) error {
 	}
 	err := a.set.kernel.deleteAddress(s.Prefix, s.index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		// The kernel cannot match a point-to-point address without its peer address.
+		// The address may be gone. Or it may be a point-to-point address, which the kernel finds
+		// only together with its peer address. Check whether it still exists.
 		left, lerr := a.FindStrayAddresses([]netip.Addr{s.Prefix.Addr()})
 		if lerr != nil || slices.ContainsFunc(left,
 			func(l StrayAddress) bool { return l.index == s.index && l.Prefix == s.Prefix }) {

@@ -43,7 +43,8 @@ func (t table) hook(c chain) *nftables.ChainHook {
 	return hooks[c.name]
 }
 
-// applyTables atomically replaces the tables that have the same names.
+// applyTables atomically installs the nftables tables, replacing any existing tables with the same
+// names.
 func (s *Set) applyTables(tables []table) error {
 	return s.firewall.withConn(func(c *nftables.Conn) error { return installTables(c, tables) })
 }
@@ -51,7 +52,7 @@ func (s *Set) applyTables(tables []table) error {
 func installTables(c *nftables.Conn, tables []table) error {
 	for _, t := range tables {
 		at := &nftables.Table{Name: t.name, Family: t.family}
-		c.AddTable(at) // ensures that the following delete succeeds in this transaction
+		c.AddTable(at) // Add the table first, so that deleting it cannot fail.
 		c.DelTable(at)
 		c.AddTable(at)
 		for _, of := range t.chains {

@@ -1,20 +1,22 @@
 // Package vip binds, announces and releases the cluster's virtual IP addresses (VIPs) on this host,
 // and reports whether the host holds them.
 //
-// It does not decide which node may hold them. It changes sysctls only on interfaces that it
-// created. It changes only addresses, interfaces and firewall tables that carry this cluster's
-// mark, except for a stray address that the caller passes to LinkProber.Remove. The key invariant
-// is that nothing is bound, extended or announced after the expiry time given by the caller, and
-// that the kernel removes the address soon after that time even if Baton no longer runs.
+// It does not decide which node may hold the VIPs. It changes sysctls only on interfaces that it
+// created. It changes only addresses, interfaces and firewall tables that are marked as this
+// cluster's, except for an address that the caller passes to LinkProber.Remove.
+//
+// The caller gives an expiry time for the VIPs. The key invariant is that no VIP is bound, extended
+// or announced after that time. The kernel removes the VIPs soon after that time, even if Baton no
+// longer runs.
 //
 // A VIP is always a /32 or /128 with IFA_F_NODAD, because this package runs its own, faster
-// duplicate address probe. Its preferred lifetime is 0, so it is never the source address of the
-// host's own connections. Its valid lifetime is rounded up to whole seconds and is only a backstop:
-// the firewall gate enforces the exact time.
+// duplicate address probe. The VIP's preferred lifetime is 0, so it is never the source address of
+// the host's own connections. Its valid lifetime is rounded up to whole seconds and is only a
+// second safeguard. Baton's firewall rules for the database port (the gate) enforce the exact time.
 //
-// A VIP may also be on loopback, where there are no neighbours to probe or notify. Routers then
-// route to it, and the routing daemon (see package frr) announces it while the kernel has it. It
-// expires with the lease like any other VIP.
+// A VIP may also be on loopback, where there are no neighbours to probe or notify. Clients then
+// reach it through routers, and the routing daemon (see package frr) announces it while the kernel
+// has it. It expires with the primary's lease like any other VIP.
 //
 // Unlike a central endpoint (package endpoint), a VIP can only be acquired or released on the local
 // host.
@@ -49,8 +51,8 @@ var (
 	ErrNoReply = errors.New("no host replied")
 )
 
-// Set manages the VIPs of one cluster on this host. It is safe for concurrent use. Drop does not
-// wait for a Bind that is blocked, and makes it fail.
+// Set manages the VIPs of one cluster on this host. It is safe for concurrent use. If Drop is
+// called while a Bind call is waiting, Drop proceeds at once and the Bind call fails.
 type Set struct {
 	cfg    Config
 	log    *slog.Logger
@@ -86,8 +88,8 @@ type boundAddress struct {
 	announcedOnce     bool // at least one announcement was sent
 }
 
-// New returns the Set for cfg. It opens the required sockets but starts and changes nothing. The
-// caller must close it.
+// New returns the Set for cfg. It opens the required sockets, but starts no goroutine and changes
+// nothing on the host. The caller must close the Set.
 func New(cfg Config, log *slog.Logger) (*Set, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

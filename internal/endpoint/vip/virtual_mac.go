@@ -18,13 +18,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// A VIP may have a virtual MAC address that moves with it. Neighbours then need no update, because
-// only the switch has to learn the new port. This also works for neighbours that ignore
-// announcements or have a static entry. The VIP is bound on a macvlan of its interface, whose name
-// and group identify the owning cluster.
+// A VIP may have a virtual MAC address that moves with it. Neighbours then need not update their
+// ARP entries, and only the network switch has to learn the new port. This also works for
+// neighbours that ignore announcements or have a static entry. The VIP is bound on a macvlan
+// interface on top of its configured interface. The macvlan's name and group number identify the
+// owning cluster.
 //
-// Only the kernel's replies for the VIP and our announcements ever leave the macvlan (see
-// virtual_mac_rules.go). After the VIP expires in the kernel, the remaining macvlan therefore sends
+// The macvlan sends only the kernel's replies for the VIP and Baton's announcements (see
+// virtual_mac_rules.go). So after the VIP has expired in the kernel, the macvlan remains but sends
 // nothing.
 
 // MAC is the virtual MAC address of a VIP. The zero value means that the VIP uses its interface's
@@ -36,8 +37,8 @@ func (m MAC) String() string { return net.HardwareAddr(m[:]).String() }
 // hasVirtualMAC reports whether the VIP has its own MAC address.
 func (a Address) hasVirtualMAC() bool { return a.MAC != MAC{} }
 
-// macvlanName returns the name of a VIP's macvlan. The name identifies Baton, the cluster and the
-// address, and has the maximum length of 15 characters.
+// macvlanName returns the name of a VIP's macvlan interface. The name identifies Baton, the cluster
+// and the address. It has 15 characters, the most that Linux allows.
 func (m ownerMark) macvlanName(a Address) string {
 	h := fnv.New32a()
 	h.Write(a.IP.AsSlice())
@@ -59,8 +60,9 @@ func (m ownerMark) ownsLink(l netlink.Link) bool {
 	return is && m.matchesMetric(l.Attrs().Group)
 }
 
-// resolveLinks returns the configured interface of a VIP and the interface on which it is bound.
-// The second has index 0 if it does not exist yet.
+// resolveLinks returns the configured interface of a VIP (parent) and the interface on which the
+// VIP is bound (bound). They differ only for a VIP with a virtual MAC. bound has index 0 if the
+// VIP's macvlan does not exist yet.
 func (k *kernelClient) resolveLinks(a Address) (on, at link, err error) {
 	if on, err = k.usableLink(a.Interface); err != nil || !a.hasVirtualMAC() {
 		return on, on, err
@@ -138,9 +140,11 @@ func macvlanErrorHint(err error) string {
 }
 
 // setMacvlanSysctls configures the macvlan so that it sends and forwards nothing by itself. It
-// changes no other interface. It sets loose rp_filter, because the route back to every sender uses
-// another interface. A strict setting for "all" does not override this, because the higher value
-// wins.
+// changes no other interface.
+//
+// It sets rp_filter to loose mode (2), because the route back to every sender uses another
+// interface. Strict mode (1) in net.ipv4.conf.all.rp_filter does not override this, because the
+// kernel uses the higher value.
 func setMacvlanSysctls(ns netns.NsHandle, name string, ip netip.Addr) error {
 	set := [][2]string{
 		{"ipv4/conf/" + name + "/arp_ignore", "1"},
@@ -265,10 +269,10 @@ func ParseMAC(value, cluster string, ip netip.Addr) (MAC, error) {
 	return MAC(hw), nil
 }
 
-// DeriveMAC derives a virtual MAC address from the cluster name and the IP address, so it is the
-// same on every node. It is locally administered and has 46 bits of hash. The VRRP range
-// (00:00:5e:00:01 plus the router ID) is not used, because it has only 255 manually assigned values
-// that belong to the network's VRRP routers.
+// DeriveMAC derives a virtual MAC address from the cluster name and the IP address, so every node
+// gets the same result. The result is a locally administered MAC address with 46 bits of hash. The
+// VRRP range (00:00:5e:00:01 plus the router ID) is not used. That range has only 255 values, which
+// are assigned manually to the network's VRRP routers.
 func DeriveMAC(cluster string, ip netip.Addr) MAC {
 	h := fnv.New64a()
 	h.Write([]byte("baton\x00" + cluster + "\x00" + ip.String()))

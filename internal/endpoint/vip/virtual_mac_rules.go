@@ -32,13 +32,15 @@ import (
 // virtual MAC.
 func VirtualMACTableName(clusterName string) string { return "baton_" + clusterName + "_mac" }
 
-// macRulesPriority places the virtual MAC rules before the rules that silence ARP, so that a
-// request rewritten to the host's own address is not dropped.
+// macRulesPriority makes the virtual MAC rules run before the rules that block ARP for the VIPs. An
+// ARP request from the VIP is then first rewritten to come from the host's own address, and so is
+// not dropped.
 const macRulesPriority = -10
 
-// virtualMACRuleTarget is a VIP whose macvlan exists or is about to be created. hostAddr is the host's own
-// address in that network, which replaces the VIP as the source of ARP requests. It is invalid if
-// there is none, and for IPv6, where the kernel chooses the source itself.
+// virtualMACRuleTarget is a VIP that needs firewall rules, because its macvlan exists or is about
+// to be created. hostAddr is the host's own address in the VIP's network, which replaces the VIP as
+// the source of ARP requests. hostAddr is the zero value if the host has no such address. It is
+// also zero for IPv6, where the kernel chooses the source itself.
 type virtualMACRuleTarget struct {
 	Address
 	hostAddr netip.Addr
@@ -128,8 +130,8 @@ func (s *Set) listMACRuleTargets(next ...Address) ([]virtualMACRuleTarget, error
 	return of, nil
 }
 
-// rulesVersion returns the comment stored with every rule. It changes when the set of addresses
-// changes.
+// rulesVersion returns the nftables comment that is stored with every virtual MAC rule. The comment
+// changes when the set of addresses changes, so that outdated rules can be detected.
 func (s *Set) rulesVersion(of []virtualMACRuleTarget) []byte {
 	h := fnv.New32a()
 	for _, a := range of {

@@ -124,8 +124,8 @@ func (r *runner) handleLinkChange(ctx context.Context, name string) {
 	}
 }
 
-// refreshLink updates the bound VIPs and restarts their announcements when the interface's MAC
-// address changes.
+// refreshLink checks whether the interface's MAC address has changed. If so, it updates the VIPs
+// that are bound on the interface and restarts their announcements.
 func (r *runner) refreshLink(l link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,8 +140,9 @@ func (r *runner) refreshLink(l link) {
 	}
 }
 
-// handleAddressRemoved forgets a bound VIP that the kernel no longer has. If the VIP is already
-// back, it announces it again, because neighbours may have learned another owner.
+// handleAddressRemoved handles the kernel's notification that a bound VIP was removed. If the VIP
+// is still missing, it removes the VIP from boundAddresses. If the VIP is already back, it
+// announces the VIP again, because neighbours may have learned another host's MAC address.
 func (r *runner) handleAddressRemoved(ctx context.Context, a Address) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
