@@ -16,14 +16,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// ObserveOptions configures the URL that returns the current primary, and where to find it in the
-// response. At most one of JSON and Match may be set. If neither is set, the whole response is
-// used.
+// ObserveOptions configures the URL that returns the current primary, and where to find the primary
+// in the response. At most one of JSON and Match may be set. If neither is set, the whole response
+// is used.
 type ObserveOptions struct {
 	URL string
 	// JSON is a JSON pointer into the response (RFC 6901), such as /data/value.
 	JSON string
-	// Match is a regular expression with one group.
+	// Match is a regular expression with one group, which captures the text that names the primary.
 	Match string
 }
 

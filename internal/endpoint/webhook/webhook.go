@@ -1,9 +1,10 @@
 // Package webhook implements an endpoint that announces the primary through HTTP requests, for
 // example to a configuration service, a proxy's control plane, or a script behind a web server.
 //
-// It signs its requests, follows no redirect to another host, and never reveals the secret. The
-// reported target is what the observe URL currently returns. Without such a URL the target is
-// unknown, and Observe returns endpoint.ErrUnobservable instead of repeating what was sent.
+// It signs its requests, follows no redirect to another host, and never reveals the secret. Observe
+// reads the current target from a separate, optional URL. Without that URL the target is unknown,
+// and Observe returns endpoint.ErrUnobservable. It never assumes that the receiver still has what
+// was sent.
 package webhook
 
 import (
@@ -115,8 +116,8 @@ func SplitHeader(text string) (name, value string, err error) {
 	return textproto.CanonicalMIMEHeaderKey(name), strings.TrimSpace(value), nil
 }
 
-// Set implements endpoint.Endpoint. It sends nothing if the receiver already has the target. If the
-// target cannot be observed, it always sends the requests.
+// Set implements endpoint.Endpoint. It sends nothing if the observe URL shows that the receiving
+// server already has the target. If the target cannot be observed, Set always sends the requests.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	e.mu.Lock()
 	err := e.guard.CheckEpoch(ctx, target.Epoch)
@@ -141,8 +142,9 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.sendAll(ctx, target)
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, it
-// sends the replicas again, because an earlier request may have been lost or delayed.
+// Maintain implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, the
+// list of replicas cannot be verified. Maintain then sends the requests again, because an earlier
+// request may have been lost or delayed.
 func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if e.hasJustSent.Swap(false) || !target.Replicas.IsPublished() || !e.mustResendReplicas.Load() {
 		return nil
