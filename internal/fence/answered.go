@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// tcpInfoLastSentOffset is the offset of tcpi_last_data_sent in struct tcp_info, in milliseconds.
+// tcpInfoLastSentOffset is the byte offset of tcpi_last_data_sent in struct tcp_info. The field's
+// value is in milliseconds.
 const tcpInfoLastSentOffset = 44
 
 // CountConnsWithRecentResponse counts the client connections on which the server has recently
-// responded to a request. The server must have sent data within period, and received data within
-// maxRequestAge. It works in the network namespace of the calling thread.
+// responded to a request. A connection counts if the server has sent data within the last period
+// and received data within the last maxRequestAge. The function works in the network namespace of
+// the calling thread.
 func CountConnsWithRecentResponse(ctx context.Context, scope TrafficScope, maxRequestAge, period time.Duration) (n int, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		if len(s.tcpInfo) < tcpInfoBytesReceivedOffset+8 || binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 {

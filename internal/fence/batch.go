@@ -20,10 +20,10 @@ import (
 const (
 	nftTableOwner   = 0x2  // NFT_TABLE_F_OWNER, Linux 5.12: only the creating socket can change the table
 	nftTablePersist = 0x4  // NFT_TABLE_F_PERSIST, Linux 6.9: the table outlives its owner
-	nftaTableUdata  = 6    // NFTA_TABLE_USERDATA
-	nftaTableOwner  = 7    // NFTA_TABLE_OWNER
-	nftSetConcat    = 0x80 // NFT_SET_CONCAT, Linux 5.7
-	nftMetaTimeNS   = 30   // NFT_META_TIME_NS, Linux 5.4
+	nftaTableUdata  = 6    // NFTA_TABLE_USERDATA: the attribute that stores the table's comment
+	nftaTableOwner  = 7    // NFTA_TABLE_OWNER: the attribute that identifies the owning socket
+	nftSetConcat    = 0x80 // NFT_SET_CONCAT, Linux 5.7: the set's key consists of several fields
+	nftMetaTimeNS   = 30   // NFT_META_TIME_NS, Linux 5.4: the current time, as in `meta time`
 	nfAccept        = 1    // NF_ACCEPT, of linux/netfilter.h
 )
 
@@ -42,7 +42,7 @@ func newNftBatch(table string) *nftBatch {
 func batchDelimiter(kind netlink.HeaderType) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request},
-		// struct nfgenmsg: family, version, big-endian resource id.
+		// The data is a struct nfgenmsg: family, version and big-endian resource ID.
 		Data: []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES},
 	}
 }
@@ -132,7 +132,7 @@ func (b *nftBatch) addSet(s setSpec, id uint32) {
 		ae.Uint32(unix.NFTA_SET_KEY_LEN, s.key.Bytes)
 		ae.Uint32(unix.NFTA_SET_ID, id)
 		if s.flags&nftSetConcat != 0 {
-			// Without the field lengths, nft(8) prints the set incorrectly.
+			// Without the lengths of the key's fields, nft(8) prints the set incorrectly.
 			ae.Nested(unix.NFTA_SET_DESC, func(ae *netlink.AttributeEncoder) error {
 				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, encodeConcatFieldLengths(s.key))
 				return nil

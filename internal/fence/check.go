@@ -18,9 +18,10 @@ import (
 const dryRunTableName = "baton-check"
 
 // CheckGateSupport tests whether this host supports the given firewall gate, and returns the
-// fallbacks that it needs. The kernel validates the whole gate, including an open lease, and then
-// discards it, because the transaction lacks its final message. `nft --check` works the same way. An
-// existing gate is ignored.
+// fallbacks that are needed for missing kernel features. The kernel validates the whole gate,
+// including the rules that open it for a lease. The kernel then discards the gate, because the
+// transaction lacks its final message. `nft --check` works the same way. An existing gate is
+// ignored.
 //
 // Errors: ErrUnavailable, ErrMissingKernelFeature.
 func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.KernelFallback, err error) {
@@ -47,7 +48,8 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	} else if err != nil {
 		return nil, wrapGateError("check gate support", err)
 	}
-	// The rules of this mode use every expression that the other modes use.
+	// Testing RequestsPaused is enough: its rules use every nftables expression that the other
+	// modes use.
 	if err := tryBuild(RequestsPaused); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
 		return nil, fmt.Errorf("%w: the kernel cannot open the gate for a lease: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
@@ -56,10 +58,11 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	return g.fallbacks(), nil
 }
 
-// missingFeatures lists the kernel features that the firewall gate replaces with a fallback.
+// missingFeatures records which optional features the kernel lacks. The firewall gate uses a
+// fallback for each of them.
 type missingFeatures struct {
-	lacksMetaTime      bool // see leaseTimer
-	lacksSocketDestroy bool // see packetResetter
+	lacksMetaTime      bool // the kernel lacks `meta time`; see leaseTimer
+	lacksSocketDestroy bool // the kernel cannot destroy sockets; see packetResetter
 }
 
 func (m missingFeatures) fallbacks() (all []cluster.KernelFallback) {
@@ -72,7 +75,8 @@ func (m missingFeatures) fallbacks() (all []cluster.KernelFallback) {
 	return all
 }
 
-// probeFeatures asks the kernel to use each feature, in a way that changes nothing.
+// probeFeatures detects which optional features the kernel lacks. It tries each feature in a way
+// that changes nothing.
 func probeFeatures(ctx context.Context, nft, diag *nlconn.Conn) (m missingFeatures, err error) {
 	b := newNftBatch(dryRunTableName)
 	b.addTable(0, "")
@@ -83,7 +87,7 @@ func probeFeatures(ctx context.Context, nft, diag *nlconn.Conn) (m missingFeatur
 		return m, wrapGateError("probe for meta time", err)
 	}
 
-	_, err = destroySockets(ctx, diag, []diagSocket{{family: unix.AF_INET}}) // no connection has port 0
+	_, err = destroySockets(ctx, diag, []diagSocket{{family: unix.AF_INET}}) // this destroys nothing, because no connection has port 0
 	m.lacksSocketDestroy = errors.Is(err, unix.EOPNOTSUPP)
 	return m, nil
 }

@@ -32,9 +32,9 @@ type GateConfig struct {
 	Cluster string // the cluster name, which also determines the table name
 	TrafficScope
 
-	// InitialMode is the mode of a newly created firewall gate; the default is Closed.
-	// InitialLeaseEnd is the end of the lease if that mode is Leased. This lets Baton take over a
-	// running cluster without blocking its clients even briefly.
+	// InitialMode is the mode of a newly created firewall gate; the default is Closed. If
+	// InitialMode is Leased, InitialLeaseEnd is the end of the lease. Starting with an open gate
+	// lets Baton take over a running cluster without blocking its clients even briefly.
 	InitialMode     Mode
 	InitialLeaseEnd cluster.Instant
 

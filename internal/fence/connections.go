@@ -14,18 +14,19 @@ import (
 // TCPStates is a bit mask of TCP states that selects which connections are listed.
 type TCPStates uint32
 
-// The TCP state masks. In Established, a client considers itself connected and may be waiting for a
-// response. AnyConnected covers every socket that may be destroyed. It excludes listening sockets,
-// which the kernel would also close, and TIME_WAIT, in which no client is waiting.
+// These masks select TCP states. Established covers the states in which a client considers itself
+// connected and may be waiting for a response. AnyConnected covers every socket that may be
+// destroyed. It excludes listening sockets, because the kernel would close them too, and TIME_WAIT,
+// because no client is waiting in that state.
 const (
-	Established  TCPStates = 1<<1 | 1<<8 // ESTABLISHED, CLOSE_WAIT
+	Established  TCPStates = 1<<1 | 1<<8 // TCP states ESTABLISHED and CLOSE_WAIT
 	AnyConnected TCPStates = Established |
-		1<<2 | // SYN_SENT
-		1<<3 | // SYN_RECV
-		1<<4 | // FIN_WAIT1
-		1<<5 | // FIN_WAIT2
-		1<<9 | // LAST_ACK
-		1<<11 // CLOSING
+		1<<2 | // TCP state SYN_SENT
+		1<<3 | // TCP state SYN_RECV
+		1<<4 | // TCP state FIN_WAIT1
+		1<<5 | // TCP state FIN_WAIT2
+		1<<9 | // TCP state LAST_ACK
+		1<<11 // TCP state CLOSING
 	stateListen TCPStates = 1 << 10
 )
 
@@ -91,9 +92,10 @@ func ResetConnsOnLocalAddrs(ctx context.Context, at []netip.AddrPort) (int, erro
 	return n, nil
 }
 
-// ResetPeerConns resets the connections with another host that use one of the ports on either side,
-// and returns their number. If that host is dead, such connections take minutes to time out, and
-// writers block until then. It works in the network namespace of the calling thread.
+// ResetPeerConns resets this host's connections with peer whose local or remote port is in ports,
+// and returns their number. Without a reset, connections to a dead host take minutes to time out,
+// and writes to them block until then. The function works in the network namespace of the calling
+// thread.
 func ResetPeerConns(ctx context.Context, other netip.Addr, ports []uint16) (int, error) {
 	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(ports, diagLocal, diagRemote)}, 1,
 		func(s diagSocket) bool { return s.Remote.Addr() == other })

@@ -10,9 +10,9 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// DelayNewConns drops connection attempts from other hosts to the given addresses, for at most d.
-// Existing connections are not affected. The delay ends early if it is called without addresses, or
-// if the firewall gate is closed or opened read-only.
+// DelayNewConns drops connection attempts from other hosts to localAddrs, for at most maxDelay.
+// Existing connections are not affected. The delay ends early if DelayNewConns is called again
+// without addresses, or if the firewall gate is closed or opened read-only.
 func (g *Gate) DelayNewConns(ctx context.Context, at []netip.Addr, d time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -13,14 +13,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// droppedSet contains the remote ends whose packets are dropped. It exists once for IPv4 and once
-// for IPv6.
+// droppedSet is the nftables set of remote addresses and ports whose packets are dropped. It exists
+// once for IPv4 and once for IPv6.
 const droppedSet = "dropped"
 
-// DropConnections drops all packets between a local TCP port and the given remote ends, each until
-// its deadline, so that the remote end does not learn when the connection is closed. It replaces
-// the previous list, and an empty list removes the table. The table is separate from the firewall
-// gate.
+// DropConnections drops all packets between a local TCP port and each given remote address and
+// port, until the deadline of that remote end. The remote end therefore does not learn when the
+// connection is closed. Each call replaces the previous list, and an empty list removes the
+// nftables table. That table is separate from the firewall gate.
 func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {

@@ -14,18 +14,19 @@ var (
 	// and on destroying sockets, which is a weaker guarantee.
 	ErrUnavailable = errors.New("nftables is not available")
 	// ErrMissingKernelFeature reports that the kernel has nftables, but lacks a feature that the
-	// firewall gate needs. The gate of a primary could not be opened for clients, so no agent may
-	// manage this host.
+	// firewall gate needs. If this host became the primary, its gate could not be opened for
+	// clients. Therefore no agent may manage this host.
 	ErrMissingKernelFeature = errors.New("the kernel's nftables lacks a feature")
 	// ErrOwnedByOtherProcess reports that another running process owns this cluster's firewall
 	// gate.
 	ErrOwnedByOtherProcess = errors.New("the firewall gate belongs to another process")
-	// ErrLeaseExpired reports that the lease expired before the firewall gate could be opened for
-	// it. The gate is closed.
+	// ErrLeaseExpired reports that the primary's lease expired before the firewall gate could be
+	// opened. The gate is closed.
 	ErrLeaseExpired = errors.New("the lease has already expired")
 )
 
-// classifyError converts a kernel error to one of the errors that callers handle.
+// classifyError converts a kernel error to ErrOwnedByOtherProcess or ErrUnavailable where one of
+// them applies, and adds the operation to the message.
 func (g *Gate) classifyError(ctx context.Context, operation string, err error) error {
 	if errors.Is(err, unix.EPERM) {
 		info, lookErr := findTable(ctx, g.nftConn, g.table)

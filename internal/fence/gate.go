@@ -44,12 +44,14 @@ type Gate struct {
 	// lacksSetConcat is true if the kernel does not support NFT_SET_CONCAT.
 	lacksSetConcat bool
 	missingFeatures
-	timer leaseTimer // the timer that chain "until" used last; only if lacksMetaTime
-	// beforeLeaseTimerStart runs between computing a timeout and sending it. Only tests set it.
+	timer leaseTimer // the timer that chain "until" used last; set only if lacksMetaTime is true
+	// beforeLeaseTimerStart runs after a lease timer's timeout is computed and before it is sent to
+	// the kernel. Only tests set it.
 	beforeLeaseTimerStart func()
 
-	// diag lists and destroys sockets in the same network namespace. It has its own lock, because a
-	// lease renewal must not wait while thousands of connections are destroyed.
+	// diagMu guards diagConn, which lists and destroys sockets in the gate's network namespace.
+	// diagConn has its own lock, because a lease renewal must not wait while thousands of
+	// connections are destroyed.
 	diagMu   sync.Mutex
 	diagConn *nlconn.Conn
 
@@ -64,13 +66,13 @@ type desiredState struct {
 	leaseEnd        cluster.Instant
 	blockedReplicas []cluster.NodeName
 	blockedSources  []netip.AddrPort
-	discoveredPorts []uint16 // sorted; see SetDiscoveredPorts
+	discoveredPorts []uint16 // server ports beyond the configured ones, sorted; see SetDiscoveredPorts
 }
 
-// Open takes ownership of the cluster's firewall gate. If there is none, it installs one in the
-// mode cfg.InitialMode, which is closed by default. An existing gate is adopted in its current
-// state, with its timers running. If its structure is not the expected one, it is atomically
-// replaced by a closed gate.
+// Open takes ownership of the cluster's firewall gate. If no gate exists, Open installs one in the
+// mode cfg.InitialMode, which is Closed by default. An existing gate is adopted in its current
+// state, with its timers running. If the existing gate has an unexpected structure, it is
+// atomically replaced by a closed gate.
 //
 // Errors: ErrUnavailable, ErrOwnedByOtherProcess.
 func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) {
@@ -104,9 +106,9 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 	return g, nil
 }
 
-// openNetlinkSockets opens all of the firewall gate's sockets in the current network namespace, so
-// that later calls can come from any thread. The watcher subscribes before anything is installed,
-// so that it misses no later change.
+// openNetlinkSockets opens all of the firewall gate's netlink sockets in the current network
+// namespace, so that later calls can come from any thread. The ruleset watcher subscribes to
+// nftables changes before anything is installed, so that it misses no later change.
 func (g *Gate) openNetlinkSockets() (err error) {
 	if g.nftConn, err = nlconn.Dial(unix.NETLINK_NETFILTER); err != nil {
 		return err
@@ -141,8 +143,8 @@ func (g *Gate) adoptOrInstallTable(ctx context.Context) error {
 }
 
 // installTable creates the whole nftables table in the desired state, in one transaction. A
-// leaseTimer can start only in an existing table. If the mode needs one, the clients are paused
-// until it runs, so that they get no error.
+// leaseTimer can start only in an existing table. If the mode needs a leaseTimer, client traffic is
+// paused until the timer runs, so that the clients get no error.
 func (g *Gate) installTable(ctx context.Context, replace bool) error {
 	mode := g.desired.mode
 	if g.needsLeaseTimer() {
@@ -167,9 +169,9 @@ func (g *Gate) sendBatchWithFallbacks(send func() error) error {
 		err = send()
 	}
 	if !g.lacksSetConcat && isUnsupported(err) {
-		// The nftables sets work without NFT_SET_CONCAT. The flag is still sent where the kernel
-		// supports it, because an agent can adopt a set only with the flags that it was created
-		// with.
+		// The nftables sets also work without the flag NFT_SET_CONCAT. Baton still sends the flag
+		// if the kernel supports it, because an agent can adopt an existing set only by sending the
+		// flags with which the set was created.
 		g.lacksSetConcat = true
 		err = send()
 		g.lacksSetConcat = err == nil
@@ -273,7 +275,8 @@ func sortedPorts(ports []uint16) []uint16 { return slices.Sorted(slices.Values(p
 // is for an agent that is about to restart. The Gate cannot be used afterwards.
 func (g *Gate) Detach() { g.shutDown(func() {}) }
 
-// shutDown stops the watcher, calls final for the last kernel operation, and closes the sockets.
+// shutDown stops the ruleset watcher, calls final to make the last change in the kernel, and closes
+// the netlink sockets.
 func (g *Gate) shutDown(final func()) {
 	g.releaseOnce.Do(func() {
 		g.watcher.stop()
@@ -288,8 +291,8 @@ func (g *Gate) shutDown(final func()) {
 	})
 }
 
-// Remove deletes and releases the firewall gate, which opens the database port to all clients. It
-// is for a clean shutdown, when the server is read-only.
+// Remove deletes and releases the firewall gate, so all clients can reach the database port
+// afterwards. Use it for a clean shutdown, when the server is read-only.
 func (g *Gate) Remove(ctx context.Context) (err error) {
 	b := newNftBatch(g.table)
 	b.deleteTable()

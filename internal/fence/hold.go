@@ -11,16 +11,17 @@ import (
 	"github.com/baton-db/baton/internal/fence/rawtcp"
 )
 
-// PauseClientTraffic pauses client traffic during a switchover. The clients' packets are dropped, not rejected,
-// so their kernels retransmit them and the clients continue normally if the switchover is canceled
-// (see ResumeClientTraffic). If passResponses is false, the server's responses are dropped too, so a commit that
-// has not been acknowledged by then is never acknowledged to the client.
+// PauseClientTraffic pauses client traffic during a switchover. The clients' packets are dropped,
+// not rejected, so their kernels retransmit them. The clients continue normally if the switchover
+// is canceled (see ResumeClientTraffic). If passResponses is false, the server's responses are
+// dropped too, so a commit that has not been acknowledged by then is never acknowledged to the
+// client.
 //
 // Unless DelayNewConns is active, the kernel still accepts new connections, which receive no data
 // yet. A dropped SYN would be retransmitted only after a second.
 //
 // The pause lasts as long as the lease, which OpenUntil extends. When the lease expires, the
-// firewall gate closes. Hold does nothing if the gate is not open for a lease.
+// firewall gate closes. PauseClientTraffic does nothing if the gate is not open for a lease.
 func (g *Gate) PauseClientTraffic(ctx context.Context, passResponses bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -33,8 +34,9 @@ func (g *Gate) PauseClientTraffic(ctx context.Context, passResponses bool) error
 	return g.applyMode(ctx, "hold clients")
 }
 
-// ResumeClientTraffic lets the client traffic that PauseClientTraffic paused pass again until the lease expires. It does
-// nothing if the firewall gate's mode has changed since.
+// ResumeClientTraffic ends the pause that PauseClientTraffic started, so client traffic passes
+// again until the lease expires. It does nothing if the firewall gate's mode has changed since the
+// pause began.
 func (g *Gate) ResumeClientTraffic(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

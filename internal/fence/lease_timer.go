@@ -24,8 +24,9 @@ import (
 // alternate, so that the previous timer keeps the gate open until step 3.
 type leaseTimer struct {
 	set      string          // the nftables set that contains the element; empty if there is no timer
-	leaseEnd cluster.Instant // the element expires no later than this
-	// isUncertain is true after step 3 has failed. Chain "until" may then use either set.
+	leaseEnd cluster.Instant // the set element expires at or before this time
+	// isUncertain is true after the transaction that makes chain "until" use the timer (step 3
+	// above) has failed. The chain may then use either of the two timer sets.
 	isUncertain bool
 }
 
@@ -33,14 +34,15 @@ const (
 	leaseTimerSetA = "lease-a"
 	leaseTimerSetB = "lease-b"
 
-	// leaseTimerAllowance is how much earlier than the lease a timer is set to expire, so that it
-	// passes the check. It covers the kernel's rounding to ticks and the time to send the request.
+	// leaseTimerAllowance is how long before the end of the lease a timer is set to expire, so that
+	// it passes the check in expiresInTime. It allows for the kernel's rounding to ticks and for
+	// the time to send the request.
 	leaseTimerAllowance = 2 * maxKernelTick
 	leaseTimerAttempts  = 3
 )
 
-// startLeaseTimer returns a checked timer for the desired end of the lease. The timer has no set if
-// too little of the lease remains.
+// startLeaseTimer returns a running timer that is verified to expire by the desired end of the
+// lease. If too little of the lease remains, it returns an empty leaseTimer.
 func (g *Gate) startLeaseTimer(ctx context.Context) (leaseTimer, error) {
 	if g.timer.set != "" && g.timer.leaseEnd == g.desired.leaseEnd {
 		return g.timer, nil

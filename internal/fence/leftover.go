@@ -17,9 +17,10 @@ import (
 // A LeftoverTable is a Baton firewall table of any cluster, left behind by an agent that is no
 // longer running.
 type LeftoverTable struct {
-	Family string // the family name as in nft(8)
+	Family string // the nftables address family, named as in nft(8)
 	Name   string
-	// Ports are the database ports that the table protects. VIP tables have none.
+	// Ports are the database ports that the table protects. The list is empty for a table that only
+	// stops the host from responding for a VIP.
 	Ports []uint16
 	// ServiceVIPs are the VIPs that the table protects, if it is the firewall gate of a service
 	// cluster. The list is empty for other tables.
@@ -33,8 +34,9 @@ type LeftoverTable struct {
 var tableFamilies = map[nftables.TableFamily]string{nftables.TableFamilyARP: "arp", nftables.TableFamilyIPv6: "ip6",
 	nftables.TableFamilyINet: "inet"}
 
-// ListLeftoverTables lists the tables of all clusters, recognized by their names. The firewall
-// gates come last, because the caller must first inspect the servers that they protect.
+// ListLeftoverTables lists Baton's nftables tables of all clusters, which it recognizes by their
+// names. The firewall gates come last, because the caller must inspect the protected servers before
+// it removes a gate.
 func ListLeftoverTables() ([]LeftoverTable, error) {
 	c, err := nftables.New()
 	if err != nil {

@@ -23,8 +23,9 @@ func IsListening(ctx context.Context, ports []uint16) (found bool, err error) {
 	return found, nil
 }
 
-// ListeningPorts returns those of the given ports on which a socket listens for at least one of the
-// given addresses, in the given order. It works in the network namespace of the calling thread.
+// ListeningPorts returns the ports from ports that have a listening socket for at least one of the
+// given addresses. The result keeps the order of ports. The function works in the network namespace
+// of the calling thread.
 func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr) ([]uint16, error) {
 	l := ListenerLister{Ports: ports, Addresses: addresses}
 	defer l.Close()
@@ -32,9 +33,9 @@ func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr)
 	return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return len(sockets[port]) == 0 }), err
 }
 
-// ListenerLister lists the listening TCP sockets that clients of at least one of the addresses can
-// reach. The addresses need not be on this host. It keeps its netlink connection between calls, so
-// that frequent polling is cheap. It is not safe for concurrent use.
+// ListenerLister lists the listening TCP sockets on Ports that accept connections to at least one
+// of Addresses. These addresses need not be on this host. The lister keeps its netlink connection
+// between calls, so that frequent polling is cheap. It is not safe for concurrent use.
 type ListenerLister struct {
 	Ports     []uint16
 	Addresses []netip.Addr
@@ -77,7 +78,8 @@ const (
 	loopbackIndex       = 1  // the index of lo in every network namespace
 )
 
-// acceptsRemoteConnsTo reports whether a listener accepts connections from other hosts to the address.
+// acceptsRemoteConnsTo reports whether this listening socket accepts connections that other hosts
+// make to the given address.
 func (s diagSocket) acceptsRemoteConnsTo(address netip.Addr) bool {
 	bound := s.Local.Addr()
 	switch {

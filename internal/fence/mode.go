@@ -23,7 +23,7 @@ const (
 	ReadOnly Mode = "read-only" // clients pass indefinitely, because the server is verified to be read-only
 	Leased   Mode = "leased"    // clients pass until the lease expires
 	// The next two modes are used before a switchover and last until the lease expires. Client
-	// packets are dropped, so the clients wait and get no error. See Hold.
+	// packets are dropped, so the clients wait and get no error. See Gate.PauseClientTraffic.
 	RequestsPaused   Mode = "asking" // client requests are dropped, but responses are still sent
 	AllTrafficPaused Mode = "held"   // client requests and server responses are both dropped
 )
@@ -45,8 +45,8 @@ func (g *Gate) closeLocked(ctx context.Context) error {
 	return g.applyMode(context.WithoutCancel(ctx), "close")
 }
 
-// OpenReadOnly opens the firewall gate with no time limit. Call it only after reading back that the
-// server has read_only set.
+// OpenReadOnly opens the firewall gate with no time limit. Call it only after a query has confirmed
+// that read_only is set on the server.
 func (g *Gate) OpenReadOnly(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("open firewall gate %s read-only: %w", g.table, err)
@@ -58,15 +58,15 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 }
 
 // OpenUntil opens the firewall gate, or keeps it open, until the lease expires on this host's boot
-// clock. This is the renewal path. It takes one system call to send the change and one to receive
-// the confirmation.
+// clock. Every lease renewal calls it. It takes one system call to send the change and one to
+// receive the confirmation.
 //
 // The kernel gets the end of the lease in two independent forms, and a client passes only while
 // neither has expired:
 //
-//   - Relative: the timeout of the set element, in kernel ticks. Changes of the wall clock do not
-//     affect it. However, it starts late if this process is paused between computing the remaining
-//     time and sending it.
+//   - Relative: the timeout of the element in the set "open", in kernel ticks. Changes of the wall
+//     clock do not affect it. However, it starts late if this process is paused between computing
+//     the remaining time and sending it.
 //   - Absolute: `meta time < X` in chain "until", on the wall clock. X is computed from the wall
 //     clock and the boot clock, read together, so a pause does not move it. If the wall clock is
 //     later set back, the gate closes late. If it is set forward, the gate closes early and the
@@ -77,16 +77,17 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 // wall clock is set back during the same lease. Even then, the process reads the boot clock again
 // as soon as it resumes, and closes the gate.
 //
-// On a kernel without `meta time`, a leaseTimer replaces the absolute form. A renewal then takes two
-// transactions and one read, and the gate closes leaseTimerAllowance before the end of the lease.
+// On a kernel without `meta time`, a leaseTimer replaces the absolute form. A renewal then takes
+// two transactions and one read, and the gate closes leaseTimerAllowance before the end of the
+// lease.
 //
 // The kernel rounds the timeout down to its tick (4 ms at 250 Hz). While NTP slows the kernel's
 // clocks (chrony: by up to one twelfth), both limits are set earlier by the same amount. Suspending
 // the machine stops the timeout but not the wall clock. A hypervisor that pauses the machine may
 // stop both; see docs/dev/safety.md.
 //
-// If the lease has already expired, OpenUntil closes the gate and returns ErrLeaseExpired. Client
-// traffic that is paused (see Hold) stays paused until the new expiry time.
+// If the lease has already expired, OpenUntil closes the gate and returns ErrLeaseExpired. Paused
+// client traffic (see PauseClientTraffic) stays paused until the new expiry time.
 func (g *Gate) OpenUntil(ctx context.Context, end cluster.Instant) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("open firewall gate %s for the lease: %w", g.table, err)
@@ -119,8 +120,8 @@ func (g *Gate) closeAfterLeaseExpiry(ctx context.Context, end cluster.Instant) e
 	return err
 }
 
-// maxKernelTick is the kernel's tick at 100 Hz. On older kernels, a set element never expires if
-// its timeout is shorter than one tick.
+// maxKernelTick is the longest kernel tick, that of a 100 Hz kernel. On older kernels, an nftables
+// set element never expires if its timeout is shorter than one tick.
 const maxKernelTick = 10 * time.Millisecond
 
 // kernelLeaseLimits converts the end of the lease to a relative timeout and a wall-clock time for
@@ -166,13 +167,15 @@ func (g *Gate) sendMode(ctx context.Context) (err error) {
 	return err
 }
 
-// needsLeaseTimer reports whether the desired mode passes data until a leaseTimer expires.
+// needsLeaseTimer reports whether the gate needs a leaseTimer: the kernel lacks `meta time`, and
+// the desired mode lets data pass until the lease expires.
 func (g *Gate) needsLeaseTimer() bool {
 	return g.lacksMetaTime && (g.desired.mode == Leased || g.desired.mode == RequestsPaused)
 }
 
 // addModeRules adds the rules for a mode to an nftables transaction. The chain "until" and the set
-// "open" must be empty at that point. timerSet is the set of a checked leaseTimer, if there is one.
+// "open" must be empty at that point of the transaction. timerSet names the nftables set of a
+// verified leaseTimer, or is empty.
 func (g *Gate) addModeRules(b *nftBatch, m Mode, timerSet string) {
 	timeout, wallEnd, hasLease := kernelLeaseLimits(g.desired.leaseEnd)
 	switch {

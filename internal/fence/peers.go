@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// BlockReplicas stops the given nodes from replicating from this server, until UnblockReplicas is called. Their packets
-// to the database port are reset, only resets are sent to them, and their existing connections are
-// destroyed.
+// BlockReplicas stops the given nodes from replicating from this server, until UnblockReplicas is
+// called. Their packets to the database port are rejected with a TCP reset. All packets from that
+// port to them are dropped, except resets. Their existing connections are destroyed.
 func (g *Gate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
 	if err := g.updateBlockedReplicas(ctx, nodes, true); err != nil {
 		return fmt.Errorf("block replication to %v: firewall gate %s: %w", nodes, g.table, err)
@@ -29,9 +29,9 @@ func (g *Gate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) err
 	return nil
 }
 
-// destroyConns destroys connections that the firewall gate no longer passes. Otherwise an idle
-// replica, which sends nothing that could be reset, would keep waiting. If the kernel cannot
-// destroy connections and the fallback fails too, the replica does keep waiting, but that is not an
+// destroyConns destroys connections that the firewall gate now blocks. Otherwise an idle replica
+// would keep waiting, because it sends no packet that the gate could reset. If the kernel cannot
+// destroy connections and the fallback fails too, the replica does keep waiting. That is not an
 // error, because the gate still blocks the traffic.
 func (g *Gate) destroyConns(ctx context.Context, filter []byte, fallback resetFallback, match func(diagSocket) bool) error {
 	g.diagMu.Lock()
@@ -64,9 +64,10 @@ func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeNa
 	return g.replaceSetElements(ctx, blockedReplicasSet, func(f ipFamily) []setElement { return f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)) })
 }
 
-// BlockReplicationSources stops this host from replicating from the given sources (address and database port), until
-// Unblock is called. Packets in both directions are reset immediately, and existing connections are
-// destroyed, so that a waiting replication receiver returns within milliseconds.
+// BlockReplicationSources stops this host from replicating from the given sources (address and
+// database port), until UnblockReplicationSources is called. Packets in both directions are reset
+// immediately, and existing connections are destroyed, so that a waiting replication receiver
+// returns within milliseconds.
 func (g *Gate) BlockReplicationSources(ctx context.Context, sources ...netip.AddrPort) error {
 	if err := g.updateBlockedSources(ctx, sources, true); err != nil {
 		return fmt.Errorf("block replication from %v: firewall gate %s: %w", sources, g.table, err)
@@ -76,7 +77,8 @@ func (g *Gate) BlockReplicationSources(ctx context.Context, sources ...netip.Add
 		ports = append(ports, s.Port())
 	}
 	slices.Sort(ports)
-	// The gate already rejects this host's packets to the sources, so the fallback needs no table.
+	// The firewall gate already rejects this host's packets to the sources. So the fallback can use
+	// resetLocalEnds, which needs no temporary nftables table.
 	err := g.destroyConns(ctx, portFilter(slices.Compact(ports), diagRemote), packetResetter.resetLocalEnds,
 		func(s diagSocket) bool { return slices.Contains(sources, s.Remote) })
 	if err != nil {
@@ -121,8 +123,8 @@ func (g *Gate) replaceSetElements(ctx context.Context, name string, elems func(i
 	return err
 }
 
-// withItemsAddedOrRemoved returns a copy of have that contains each of items exactly once if include is
-// true, and none of them otherwise.
+// withItemsAddedOrRemoved returns a copy of list. If include is true, the copy contains each of
+// items exactly once. Otherwise it contains none of them.
 func withItemsAddedOrRemoved[T comparable](have, items []T, include bool) []T {
 	all := slices.DeleteFunc(slices.Clone(have), func(h T) bool { return slices.Contains(items, h) })
 	for _, v := range items {

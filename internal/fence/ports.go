@@ -9,12 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// commentDiscoveredPort marks the elements of databasePortsSet that are not in the configuration.
+// commentDiscoveredPort is the nftables comment on the elements of databasePortsSet that come from
+// SetDiscoveredPorts rather than from the configuration.
 const commentDiscoveredPort = "reported by the server"
 
-// SetDiscoveredPorts makes the firewall gate cover further ports of the server in addition to the
-// configured ones, such as MySQL's X Protocol port. It replaces the previous list. The next agent
-// adopts the list with the gate.
+// SetDiscoveredPorts makes the firewall gate also cover server ports that are not configured, such
+// as MySQL's X Protocol port. Each call replaces the previous list. After an agent restart, the new
+// agent adopts the list together with the gate.
 func (g *Gate) SetDiscoveredPorts(ctx context.Context, ports []uint16) error {
 	ports = slices.DeleteFunc(sortedPorts(ports), func(p uint16) bool { return slices.Contains(g.cfg.Ports, p) })
 	g.mu.Lock()
@@ -33,14 +34,14 @@ func (g *Gate) SetDiscoveredPorts(ctx context.Context, ports []uint16) error {
 		err = g.reinstallTable(ctx)
 	}
 	if err != nil {
-		g.desired.discoveredPorts = previous // so that the next call tries again
+		g.desired.discoveredPorts = previous // restore the old list, so that the next call tries again
 		return fmt.Errorf("add the ports %v to firewall gate %s: %w", ports, g.table, err)
 	}
 	return nil
 }
 
-// DiscoveredPorts returns the sorted ports of the last SetDiscoveredPorts, which may have been called
-// by the previous agent.
+// DiscoveredPorts returns the sorted ports that the last call of SetDiscoveredPorts added. That
+// call may have happened before the agent restarted.
 func (g *Gate) DiscoveredPorts() []uint16 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -17,28 +17,33 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// A packetResetter resets connections on a kernel that cannot destroy sockets. A TCP reset is
-// accepted only with the exact sequence number, which only the two ends know. The resetter therefore
-// makes the local socket send an ACK, twice, and a temporary nftables table turns each into a reset:
+// A packetResetter resets connections on a kernel that cannot destroy sockets. A socket accepts a
+// TCP reset only with the exact sequence number, which only the two ends know. The resetter
+// therefore makes the local socket send two ACKs, and a temporary nftables table turns each ACK
+// into a reset:
 //
 //  1. The first ACK gets the RST flag and leaves the host. It resets the remote end.
 //  2. The second ACK is rejected with a TCP reset, which resets the local socket.
 type packetResetter struct {
 	diagConn *nlconn.Conn
-	query    diagQuery // lists at least the connections to reset
+	query    diagQuery // must match all connections to reset, and may match others
 }
 
 const (
 	resettingSet = "resetting" // the connections to reset; exists once for IPv4 and once for IPv6
-	// resettingTimeout ends the effect of the temporary table if this process dies.
+	// resettingTimeout limits how long the temporary table has an effect, in case this process
+	// dies.
 	resettingTimeout = 5 * time.Second
-	// elementsPerMessage keeps a list of set elements below the size limit of a netlink attribute.
+	// elementsPerMessage is the maximum number of set elements per netlink message. It keeps their
+	// list below the size limit of a netlink attribute.
 	elementsPerMessage = 512
-	// maxResetRounds limits the packets to one socket. The first is enough unless the kernel is
-	// overloaded, or the host's firewall drops it because of its sequence numbers.
+	// maxResetRounds is the maximum number of packets sent to one socket to trigger an ACK. The
+	// first packet is enough, unless the kernel is overloaded or the host's firewall drops the
+	// packet because of its sequence numbers.
 	maxResetRounds = 6
-	// netlinkCloseDelay keeps the close of the nftables socket out of a switchover. Directly after a
-	// deletion, the close waits until the kernel has freed the objects, which takes about 20 ms.
+	// netlinkCloseDelay postpones closing the nftables socket, so that the close does not delay a
+	// switchover. Directly after a deletion, the close waits until the kernel has freed the
+	// objects, which takes about 20 ms.
 	netlinkCloseDelay = time.Second
 )
 
@@ -85,10 +90,12 @@ func (r packetResetter) resetBothEnds(ctx context.Context, socks []diagSocket) (
 	return r.resetLocalEnds(ctx, socks)
 }
 
-// resetLocalEnds closes local sockets whose outgoing packets nftables rejects with a TCP reset, and
-// returns their number. It is an error if an established connection remains.
+// resetLocalEnds closes the given local sockets and returns how many have closed. An nftables rule
+// must already reject their outgoing packets with a TCP reset. resetLocalEnds returns an error if a
+// connection is still established afterwards.
 func (r packetResetter) resetLocalEnds(ctx context.Context, socks []diagSocket) (closed int, err error) {
-	// A socket that is still opening or is already closing may ignore the packet, and ends by itself.
+	// Wait only for established sockets. A socket that is still opening or is already closing may
+	// ignore the packet, and ends by itself.
 	open, err := r.elicitACKs(ctx, socks, func(s diagSocket) bool { return s.state&Established == 0 })
 	if err != nil {
 		return 0, err
@@ -100,11 +107,11 @@ func (r packetResetter) resetLocalEnds(ctx context.Context, socks []diagSocket) 
 	return len(socks), nil
 }
 
-// elicitACKs makes each socket send ACKs until it has closed or isDone is true for it. It returns
-// the other sockets.
+// elicitACKs makes each socket send ACKs until the socket has closed or isDone returns true for it.
+// It returns the sockets that are still pending after maxResetRounds rounds.
 func (r packetResetter) elicitACKs(ctx context.Context, pending []diagSocket, isDone func(diagSocket) bool) ([]diagSocket, error) {
 	for round := 0; round < maxResetRounds && len(pending) > 0; round++ {
-		clock.Sleep(ctx, time.Duration(round)*time.Millisecond) // the kernel may have deferred the packets
+		clock.Sleep(ctx, time.Duration(round)*time.Millisecond) // wait, because the kernel may have deferred the previous round's packets
 		if err := sendToLocalSockets(pending, round); err != nil {
 			return nil, err
 		}
@@ -117,10 +124,10 @@ func (r packetResetter) elicitACKs(ctx context.Context, pending []diagSocket, is
 	return pending, nil
 }
 
-// sendToLocalSockets passes a segment without data to each socket, on the loopback interface and in
-// the name of the remote end. Its sequence numbers are arbitrary and change with the round, so the
-// socket responds with an ACK. The segment is a FIN, because Linux limits the rate of its responses
-// to bare ACKs and SYNs.
+// sendToLocalSockets sends each local socket a TCP segment without data. The segment goes over the
+// loopback interface, with the remote end's address as its source. Its sequence numbers are
+// arbitrary and differ in each round, so the socket responds with an ACK. The segment is a FIN,
+// because Linux limits the rate of its responses to bare ACKs and SYNs.
 func sendToLocalSockets(socks []diagSocket, round int) error {
 	raw := rawtcp.Sockets{}
 	defer raw.Close()
@@ -131,7 +138,7 @@ func sendToLocalSockets(socks []diagSocket, round int) error {
 		if err == nil {
 			err = raw.Send(local, local, rawtcp.BuildPacket(s.Remote, s.Local, fin))
 		}
-		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // a socket whose address has left this host remains
+		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // a socket still exists if its address was removed from this host
 			return fmt.Errorf("send to the local end of the connection from %s to %s: %w", s.Remote, s.Local, err)
 		}
 	}
@@ -158,7 +165,8 @@ func (r packetResetter) listRemaining(ctx context.Context, socks []diagSocket) (
 	return remaining, nil
 }
 
-// buildResetTable returns the temporary table for step 1. Its chains run before the firewall gate.
+// buildResetTable returns the temporary nftables table that turns an outgoing ACK into a reset
+// (step 1 of packetResetter). Its chains run before the firewall gate.
 func buildResetTable(name string, socks []diagSocket) *nftBatch {
 	b := newNftBatch(name)
 	b.addTable(0, "") // replace the table of a dead process that had the same netlink port
@@ -178,7 +186,8 @@ func buildResetTable(name string, socks []diagSocket) *nftBatch {
 		for some := range slices.Chunk(elements, elementsPerMessage) {
 			b.addElements(set, some)
 		}
-		// If the remote end has missed data, it responds to the reset with an ACK and needs another.
+		// If the remote end has missed data, it responds to the reset with an ACK and needs a
+		// second reset.
 		b.addRule(rule{chainInput, "reset the remote end again", concatExprs(f.matchAddrPorts(set, f.destination(), f.source()),
 			matchTCPFlagsAbsent(rawtcp.FlagFIN|rawtcp.FlagRST), rejectWithReset())})
 	}
@@ -188,8 +197,9 @@ func buildResetTable(name string, socks []diagSocket) *nftBatch {
 	return b
 }
 
-// outgoingResetRules returns the rules that apply an action to the packets that the listed
-// connections send. If both ends are on this host, only the listed end is affected.
+// outgoingResetRules returns the rules that apply action to the outgoing packets of the connections
+// in resettingSet. If both ends of a connection are on this host, only the end listed in the set is
+// affected.
 func outgoingResetRules(comment string, action []expr.Any) (rules []rule) {
 	for _, f := range ipFamilies() {
 		rules = append(rules, rule{chainOutput, comment, concatExprs(
@@ -210,9 +220,10 @@ func setResetFlag() []expr.Any {
 
 const commentResetPackets = "resets without socket destruction"
 
-// resetPacketRules returns the rules that let the packets of a packetResetter pass the firewall gate
-// in every mode. They accept only FINs and resets without data, within this host. The output chain
-// needs them because a packet in the name of a replication source has the database's source port.
+// resetPacketRules returns the rules that let the packets of a packetResetter pass the firewall
+// gate in every mode. The rules accept only FINs and resets without data on the loopback interface.
+// The output chain needs them too, because a packet sent on behalf of a replication source has the
+// database port as its source port.
 func resetPacketRules() (rules []rule) {
 	for _, f := range ipFamilies() {
 		accept := concatExprs(matchTCP(), f.matchFamily(), matchPacketLength(f.headerLen+rawtcp.TCPHeaderLen),

@@ -24,7 +24,7 @@ const (
 	chainNodeIn        = "node-requests"
 	chainNodeOut       = "node-answers"
 	chainBlockedSource = "blocked" // chain for packets between this host and a blocked replication source
-	chainLeaseEnd      = "until"   // chain for the rule with the second limit of the lease; see OpenUntil
+	chainLeaseEnd      = "until"   // chain that enforces the second limit of the lease, the deadline; see OpenUntil
 
 	databasePortsSet = "ports" // the database ports
 	gateOpenSet      = "open"  // contains "tcp" while clients may pass; the element's timeout is the remaining lease
@@ -39,8 +39,9 @@ const (
 	delayedAddrsSet    = "delayed" // addresses whose new connections are delayed; see DelayNewConns
 )
 
-// gatePriority runs the gate before the usual filter chains (priority 0). If the host's own
-// firewall dropped a packet that the gate would reset, the client would lose a second.
+// gatePriority makes the firewall gate run before the usual filter chains (priority 0). Otherwise
+// the host's own firewall might drop a packet that the gate would reset, and the client would wait
+// a second before it retries.
 const gatePriority = -10
 
 type chain struct {
@@ -193,19 +194,20 @@ func gateRules(scope TrafficScope) []rule {
 	)
 }
 
-// The comments of the rules in chainLeaseEnd. parseLeaseExpiryChain identifies the mode by them.
+// These are the nftables comments on the rules in chainLeaseEnd. parseLeaseExpiryChain uses them to
+// identify the firewall gate's mode.
 const (
 	commentReadOnly         = "read-only: no end"
 	commentLeaseEnd         = "end of the lease, wall clock"
-	commentLeaseTimer       = "end of the lease, timer " // followed by the name of the timer's set
+	commentLeaseTimer       = "end of the lease, timer " // the name of the timer's set is appended to this comment
 	commentSYNOrRST         = "a connection begins, or is given up"
 	commentBareACK          = "an acknowledgement without data"
 	commentRequestsPaused   = "requests wait for the switch"
 	commentAllTrafficPaused = "everything waits for the switch"
 )
 
-// leaseDeadline is the limit that chainLeaseEnd enforces: the timer in timerSet if that is not
-// empty, and otherwise a wall-clock time.
+// leaseDeadline is the end of the lease as chainLeaseEnd enforces it. If timerSet is not empty, the
+// deadline is the leaseTimer in that set. Otherwise it is the wall-clock time wallEnd.
 type leaseDeadline struct {
 	wallEnd  time.Time
 	timerSet string
@@ -252,7 +254,7 @@ func loadPort(offset, register uint32) []expr.Any {
 	return singleExpr(&expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2})
 }
 
-const tcpFlagsOffset = 13 // in the TCP header
+const tcpFlagsOffset = 13 // offset of the flags in the TCP header
 
 func matchReset() []expr.Any { return matchTCPFlags(rawtcp.FlagRST) }
 
@@ -293,8 +295,9 @@ type packetEnd struct{ addrOffset, portOffset uint32 }
 func (f ipFamily) source() packetEnd      { return packetEnd{f.saddr, 0} }
 func (f ipFamily) destination() packetEnd { return packetEnd{f.daddr, 2} }
 
-// matchAddrPorts matches TCP packets of this family for which a set contains the concatenated
-// addresses and ports of the given ends.
+// matchAddrPorts matches the TCP packets of this IP family that are listed in an nftables set. The
+// lookup key is the address and port of each given packet end (source or destination),
+// concatenated.
 func (f ipFamily) matchAddrPorts(set string, ends ...packetEnd) []expr.Any {
 	const first = unix.NFT_REG32_00 // the fields of a concatenation use consecutive 32-bit registers
 	match, register := concatExprs(matchTCP(), f.matchFamily()), uint32(first)
@@ -307,7 +310,8 @@ func (f ipFamily) matchAddrPorts(set string, ends ...packetEnd) []expr.Any {
 	return append(match, &expr.Lookup{SourceRegister: first, SetName: set})
 }
 
-// matchWhileElementExists matches TCP packets while a set contains its gateOpenElement.
+// matchWhileElementExists matches TCP packets as long as the given nftables set contains the
+// element from gateOpenElement.
 func matchWhileElementExists(set string) []expr.Any {
 	return matchSet(singleExpr(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}), set)
 }

@@ -29,9 +29,9 @@ const (
 	diagReqIDOffset = 8  // offset of inet_diag_sockid in a request
 	diagMsgIDOffset = 4  // offset of inet_diag_sockid in a response (struct inet_diag_msg)
 	diagMsgLen      = 72
-	diagBytecode    = 1  // INET_DIAG_REQ_BYTECODE
+	diagBytecode    = 1  // INET_DIAG_REQ_BYTECODE: the request attribute with the socket filter
 	diagInfo        = 2  // INET_DIAG_INFO: include a struct tcp_info
-	diagIPv6Only    = 11 // INET_DIAG_SKV6ONLY
+	diagIPv6Only    = 11 // INET_DIAG_SKV6ONLY: the response attribute with IPV6_V6ONLY
 )
 
 // Offsets in struct tcp_info of linux/tcp.h; times are in milliseconds.
@@ -50,23 +50,23 @@ const (
 type socketSide byte
 
 const (
-	diagLocal  socketSide = 7 // INET_DIAG_BC_S_COND
-	diagRemote socketSide = 8 // INET_DIAG_BC_D_COND
+	diagLocal  socketSide = 7 // INET_DIAG_BC_S_COND: match the local address and port
+	diagRemote socketSide = 8 // INET_DIAG_BC_D_COND: match the remote address and port
 )
 
 // diagSocket is one socket from a sock_diag dump.
 type diagSocket struct {
 	Socket
 	family         byte
-	state          TCPStates       // exactly one state
+	state          TCPStates       // the socket's TCP state, as a mask with one bit set
 	id             [diagIDLen]byte // struct inet_diag_sockid, passed back unchanged to destroy this socket
 	timer          TCPTimer
 	retransmitting bool   // a retransmitted segment is still unacknowledged
 	timerExpiresMs uint32 // time until the timer fires, in milliseconds
 	unreadBytes    uint32 // received bytes that have not been read
 	inode          uint32
-	isIPv6Only     bool   // a listener has IPV6_V6ONLY; set only together with tcpInfo
-	tcpInfo        []byte // struct tcp_info, if requested; valid until the next response
+	isIPv6Only     bool   // true for a listener with IPV6_V6ONLY; set only if tcpInfo was requested
+	tcpInfo        []byte // struct tcp_info, if requested; valid until the next netlink response
 }
 
 // sinceLastData returns the time since the connection last received data, or since it was opened.
@@ -131,9 +131,9 @@ func (q diagQuery) message(family byte) netlink.Message {
 	return netlink.Message{Header: netlink.Header{Type: sockDiagByFamily, Flags: netlink.Dump}, Data: append(b, q.filter...)}
 }
 
-// portFilter returns a kernel filter for sockets that have one of the ports on one of the given
-// sides. It combines all ports in one filter, because each dump scans the kernel's whole connection
-// table, which takes milliseconds.
+// portFilter returns a kernel filter for sockets that use one of the ports on one of the given
+// sides (local or remote). One filter covers all ports, because each sock_diag dump scans the
+// kernel's whole connection table, which takes milliseconds.
 func portFilter(ports []uint16, sides ...socketSide) []byte {
 	var conditions [][]byte
 	for _, side := range sides {
@@ -145,7 +145,7 @@ func portFilter(ports []uint16, sides ...socketSide) []byte {
 }
 
 const (
-	diagJump    = 1 // INET_DIAG_BC_JMP
+	diagJump    = 1 // INET_DIAG_BC_JMP: the jump instruction of a socket filter
 	diagOpLen   = 4 // size of struct inet_diag_bc_op
 	diagHostLen = 8 // size of struct inet_diag_hostcond without its address
 )
@@ -157,9 +157,10 @@ func socketFilterCondition(side socketSide, port uint16, family byte, ip []byte)
 	return append(b, ip...)
 }
 
-// anyOfFilter returns a kernel filter that accepts a socket if any of the conditions matches. A
-// matching condition falls through to a jump to the end of the program, which accepts. Otherwise it
-// jumps to the next condition. The last condition jumps past the end instead, which rejects.
+// anyOfFilter returns a kernel filter that accepts a socket if any of the conditions matches. The
+// kernel accepts a socket if the filter program stops exactly at its end. A matching condition
+// therefore leads to the end, and a failing condition jumps to the next condition. If the last
+// condition fails, it jumps past the end, which rejects the socket.
 func anyOfFilter(conditions [][]byte) []byte {
 	left := 0
 	for _, b := range conditions {

@@ -17,8 +17,9 @@ type Socket struct {
 	Local, Remote netip.AddrPort
 }
 
-// maxDestroyPasses limits how often the sockets are listed to catch connections that were opened in
-// the meantime. Behind a closed firewall gate, the second pass finds none.
+// maxDestroyPasses is the maximum number of passes that list and destroy sockets. Each further pass
+// catches the connections that were opened during the previous pass. If the firewall gate is
+// closed, the second pass finds none.
 const maxDestroyPasses = 3
 
 // DestroyClientSockets resets all IPv4 and IPv6 client connections in the scope, and
@@ -53,12 +54,13 @@ func resetSockets(ctx context.Context, q diagQuery, passes int, match func(diagS
 	return destroyMatchingSockets(ctx, c, q, passes, match, packetResetter.resetBothEnds)
 }
 
-// resetFallback is a method of packetResetter.
+// resetFallback is the packetResetter method that resets connections if the kernel cannot destroy
+// sockets.
 type resetFallback func(packetResetter, context.Context, []diagSocket) (closed int, err error)
 
-// destroyMatchingSockets destroys the connections from a query for which match returns true.
-// Additional passes catch connections that were opened in the meantime. If the kernel cannot
-// destroy sockets, it calls fallback instead.
+// destroyMatchingSockets destroys the connections that q lists and for which match returns true. It
+// runs at most the given number of passes, to catch connections that were opened during an earlier
+// pass. If the kernel cannot destroy sockets, it calls fallback instead.
 func destroyMatchingSockets(ctx context.Context, c *nlconn.Conn, q diagQuery, passes int, match func(diagSocket) bool,
 	fallback resetFallback) (total int, err error) {
 	for range passes {

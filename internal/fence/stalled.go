@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// ResetStalledConns destroys stalled TCP connections with a peer that use one of the ports on
-// either side, and returns their number. A connection is stalled if it is retransmitting, or if it
-// has received nothing for idleLimit. An idleLimit of 0 disables the second condition. The peer
-// receives a reset if the network works. It works in the network namespace of the calling thread.
+// ResetStalledConns destroys the stalled TCP connections with peer whose local or remote port is in
+// ports, and returns their number. A connection is stalled if it is retransmitting, or if it has
+// received nothing for idleLimit. An idleLimit of 0 disables the second condition. The peer
+// receives a reset if the network works. The function works in the network namespace of the calling
+// thread.
 //
-// It is for Baton's own connections after a brief network outage. TCP retransmits after 200, 600,
-// 1400 ms and so on, so a new connection recovers much sooner.
+// Baton uses it for its own connections after a brief network outage. TCP retransmits only after
+// 200, 600, 1400 ms and so on, so a new connection recovers much sooner than a stalled one.
 //
 // It needs the same privileges as DestroyClientSockets.
 func ResetStalledConns(ctx context.Context, peer netip.Addr, ports []uint16, idleLimit time.Duration) (int, error) {

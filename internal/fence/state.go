@@ -41,21 +41,22 @@ func (g *Gate) State(ctx context.Context) (State, error) {
 // observedGate is the firewall gate as read from the kernel.
 type observedGate struct {
 	isComplete bool // all chains, hooks and rules exist
-	// leaseChainMode is the mode that the nftables chain "until" allows. deadline is the limit at
-	// which that mode ends.
+	// leaseChainMode is the firewall gate mode that the rules in the nftables chain "until" allow.
+	// deadline is when that mode ends.
 	leaseChainMode Mode
 	deadline       leaseDeadline
-	// hasOpenElement is true if the element of the nftables set "open" exists, and also that of the
-	// deadline's timer, if it has one. timeoutLeft is the shorter remaining timeout, or zero if there
-	// is none.
+	// hasOpenElement is true if the nftables set "open" has its element. If the deadline uses a
+	// leaseTimer, the timer's set must have its element too. timeoutLeft is the shorter remaining
+	// timeout of these elements, or zero if there is no timeout.
 	hasOpenElement bool
 	hasTimeout     bool
 	timeoutLeft    time.Duration
-	// readAtBootClock is taken before the firewall gate is read, and readAtWallClock after it, so
-	// that a lease expiry computed from them is too early rather than too late.
+	// readAtBootClock is the time just before the firewall gate was read, and readAtWallClock is
+	// the time just after. With this order, a lease expiry computed from the two is too early
+	// rather than too late.
 	readAtBootClock     cluster.Instant
 	readAtWallClock     time.Time
-	ports               []uint16 // the configured ports
+	ports               []uint16 // the database ports from the configuration
 	discoveredPorts     []uint16
 	blockedReplicaAddrs []netip.Addr
 	blockedSources      []netip.AddrPort
@@ -105,7 +106,7 @@ func (s observedGate) blockedReplicas(scope TrafficScope) []cluster.NodeName {
 	return nodes
 }
 
-// toDesiredState returns the desired state that would result in this observed firewall gate.
+// toDesiredState converts the observed firewall gate to the desiredState that produces such a gate.
 func (s observedGate) toDesiredState(scope TrafficScope) desiredState {
 	mode, remaining := s.mode()
 	w := desiredState{mode: mode, blockedReplicas: s.blockedReplicas(scope), blockedSources: s.blockedSources, discoveredPorts: s.discoveredPorts}
@@ -141,7 +142,7 @@ func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 		s, err := g.observeOnce(ctx)
 		switch {
 		case errors.Is(err, nlconn.ErrDumpInterrupted):
-			continue // retry the read; each dump checks ctx, so the loop ends with ctx
+			continue // read again; the loop stops when ctx is done, because each dump checks ctx
 		case errors.Is(err, unix.ENOENT):
 			return observedGate{}, nil // the table was removed before or during the read
 		}
@@ -231,7 +232,8 @@ func decodeAddrPortKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 }
 
 // hasExpectedRules reports whether the rules have the expected chains, order, comments and
-// expressions. It ignores chain "until" and the rules of resetPacketRules, which depend on the kernel.
+// expressions. It ignores the chain "until". It also ignores the rules from resetPacketRules,
+// because only some kernels need them.
 func hasExpectedRules(got []kernelRule, scope TrafficScope) bool {
 	type key struct{ chain, comment, exprs string }
 	byChain := func(chainName string) (want, have []key) {
@@ -268,8 +270,8 @@ func hasExpectedChains(got []chain) bool {
 	return true
 }
 
-// parseLeaseExpiryChain returns the mode that chain "until" allows, and its deadline. Unexpected rules
-// count as Closed.
+// parseLeaseExpiryChain returns the firewall gate mode and the deadline that the rules in chain
+// "until" represent. If the chain has unexpected rules, the mode is Closed.
 func parseLeaseExpiryChain(rules []kernelRule) (Mode, leaseDeadline) {
 	var until []kernelRule
 	for _, r := range rules {

@@ -45,8 +45,8 @@ func ListConnTimers(ctx context.Context, scope TrafficScope) (all []ConnTimers, 
 	return all, nil
 }
 
-// forEachClient calls f for each established client connection on the database ports. If info is
-// true, each includes its struct tcp_info.
+// forEachClient calls f for each established client connection on the database ports. If
+// includeTCPInfo is true, each connection includes its struct tcp_info.
 func forEachClient(ctx context.Context, scope TrafficScope, info bool, f func(diagSocket)) error {
 	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), includeTCPInfo: info}
 	return dialAndListSockets(ctx, q, func(s diagSocket) {

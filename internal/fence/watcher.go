@@ -22,16 +22,15 @@ type Tampering struct {
 	RepairErr error           // nil if the gate was restored
 }
 
-// ExternalChanges returns a channel that reports every external change to the firewall gate, after the
-// repair. A slow reader loses reports, but repairs still happen. Detach and Remove close the
-// channel.
+// ExternalChanges returns a channel that reports every change that another process makes to the
+// firewall gate. Each report is sent after Baton has tried to repair the gate. A slow reader loses
+// reports, but repairs still happen. Detach and Remove close the channel.
 //
-// If the kernel supports the owner flag (Linux 6.9), no other process can change the gate, not even
-// by flushing the ruleset, so nothing is reported.
+// If the kernel supports the table owner flag (Linux 6.9), no other process can change the gate,
+// not even by flushing the ruleset, so nothing is reported.
 func (g *Gate) ExternalChanges() <-chan Tampering { return g.tamperingReports }
 
-// repair restores the desired state of the firewall gate. It does not extend the lease by the time
-// that has passed.
+// repair restores the desired state of the firewall gate. The lease keeps its original expiry time.
 func (g *Gate) repair(by string) {
 	g.mu.Lock()
 	err := g.reinstallTable(context.Background())
@@ -62,7 +61,7 @@ func (g *Gate) recheckAndRepairRules() {
 // rulesetWatcher receives the kernel's notifications about nftables changes.
 type rulesetWatcher struct {
 	table           string
-	gateNetlinkPort uint32 // the gate's netlink port, whose changes are ignored
+	gateNetlinkPort uint32 // the gate's own netlink port; changes from this port are ignored
 	conn            *netlink.Conn
 	log             *slog.Logger
 	stopping        chan struct{} // closed before conn is closed
@@ -84,8 +83,9 @@ func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatc
 	return &rulesetWatcher{table: table, gateNetlinkPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
 }
 
-// start watches for changes until stop is called. It calls changed for every transaction of another
-// process that affects the firewall gate's table, and missed when notifications were lost.
+// start watches for nftables changes until stop is called. It calls changed whenever another
+// process commits a transaction that affects the firewall gate's table. It calls missed when
+// notifications were lost.
 func (s *rulesetWatcher) start(changed func(by string), missed func()) {
 	s.done.Go(func() {
 		touched := false
@@ -115,13 +115,14 @@ func (s *rulesetWatcher) start(changed func(by string), missed func()) {
 	})
 }
 
-// handleNotification processes one notification. ended is true if it completes another process's
-// transaction that affected the firewall gate's table.
+// handleNotification processes one nftables notification. ended is true if the notification is the
+// last one of another process's transaction, and that transaction affected the firewall gate's
+// table.
 func (s *rulesetWatcher) handleNotification(m netlink.Message, touched *bool) (by string, ended bool) {
 	if m.Header.PID == s.gateNetlinkPort || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
 		return "", false
 	}
-	// NEWGEN is the last message of a transaction and identifies its author.
+	// NEWGEN is the last message of a transaction and identifies the process that committed it.
 	if m.Header.Type&0xff != unix.NFT_MSG_NEWGEN {
 		*touched = *touched || s.affectsTable(m)
 		return "", false
