@@ -2,7 +2,7 @@
 // reset their connections. A host that has died cannot notify its clients itself.
 //
 // The primary scans its sockets periodically (Table.BeginScan) and sends the other nodes one full
-// snapshot, followed by changes (Feed, Frame). Each of those nodes keeps a copy (Mirror). The
+// snapshot, followed by changes (Publisher, Frame). Each of those nodes keeps a copy (Mirror). The
 // package reads no socket and no clock, and writes nothing to the store. Its memory must stay
 // within the configured limit, regardless of what the kernel or another node reports. Beyond the
 // limit, the newest connections are omitted and counted.
@@ -115,7 +115,7 @@ type Change struct {
 	Overflow int // number of connections omitted because the table was full
 }
 
-// A Scan is one pass over all sockets that is in progress.
+// A Scan is a running pass over all sockets, which updates a Table.
 type Scan struct {
 	table     *Table
 	startedAt cluster.Instant

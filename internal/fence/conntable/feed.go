@@ -24,7 +24,7 @@ type Publisher struct {
 	closed    bool
 }
 
-// NewPublisher returns an empty feed for up to limit connections.
+// NewPublisher returns a Publisher with an empty table for up to limit connections.
 func NewPublisher(limit int) *Publisher {
 	return &Publisher{table: NewTable(limit), updated: make(chan struct{})}
 }
@@ -48,7 +48,8 @@ func (f *Publisher) Update(at cluster.Instant, scan func(saw func(Connection)) e
 }
 
 // retainChange stores the changes of one connection scan for readers that lag slightly. It discards
-// the oldest changes, so that they never hold more connections than the table's limit.
+// the oldest changes, so that the stored changes never contain more connections than the table's
+// limit.
 func (f *Publisher) retainChange(c Change) {
 	f.changes = append(f.changes, c)
 	size := 0
@@ -74,9 +75,10 @@ func (f *Publisher) Close() {
 	f.wakeReaders()
 }
 
-// FramesAfter returns the frames for all changes after the scan with the number lastScan, or a full
-// snapshot if lastScan is 0. Ages are computed at the time now. It also returns the number of the
-// latest scan and a channel that is closed at the next update. open is false after Close.
+// FramesAfter returns the frames for all changes after scan number lastScan. It returns a full
+// snapshot if lastScan is 0 or those changes are no longer stored. Connection ages are computed at
+// the time now. FramesAfter also returns the number of the latest scan and a channel that is closed
+// at the next update. open is false after Close.
 func (f *Publisher) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame, newest uint64,
 	updated <-chan struct{}, open bool) {
 	f.mu.Lock()
@@ -107,7 +109,7 @@ type State struct {
 	At       cluster.Instant // time of the snapshot; 0 if there is no data yet
 }
 
-// State returns a snapshot of the feed's table.
+// State returns a snapshot of the Publisher's connection table.
 func (f *Publisher) State() State {
 	f.mu.Lock()
 	defer f.mu.Unlock()

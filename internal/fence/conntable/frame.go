@@ -50,8 +50,8 @@ const (
 	maxConnectionSize = 1 + 2*16 + 2*2
 )
 
-// SplitIntoFrames splits the changes of one scan into frames, with ages computed at the time now.
-// If full is true, c.Added must contain all connections.
+// SplitIntoFrames splits the changes of one scan into frames, with connection ages computed at the
+// time now. If isSnapshot is true, c.Added must contain all connections.
 func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
 	var all []Frame
 	gone, added := c.Removed, c.Added
