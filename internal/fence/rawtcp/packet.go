@@ -73,7 +73,7 @@ func Checksum(from, to netip.Addr, segment []byte) uint16 {
 		for ; len(part) >= 2; part = part[2:] {
 			sum += uint32(binary.BigEndian.Uint16(part))
 		}
-		if len(part) == 1 { // RFC 9293 pads the last byte with a zero
+		if len(part) == 1 { // RFC 9293 pads an odd length with a zero byte
 			sum += uint32(part[0]) << 8
 		}
 	}

@@ -16,8 +16,8 @@ const sendTimeout = 10 * time.Millisecond
 // Sockets maps local addresses to their raw sockets.
 type Sockets map[netip.Addr]int
 
-// Open opens the socket of a local address, unless it is open. The error is EADDRNOTAVAIL if this
-// host does not have the address.
+// Open opens a raw socket for a local address, unless one is already open. The error is
+// EADDRNOTAVAIL if this host does not have the address.
 func (s Sockets) Open(local netip.Addr) error {
 	if _, is := s[local]; is {
 		return nil
