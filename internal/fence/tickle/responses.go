@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/fence/rawtcp"
 )
 
-// responseTracker detects which clients have responded to a tickle ACK. This host's kernel has
-// already sent them a reset by then, so they need no more packets. One packet is enough unless a
-// firewall drops it; the further packets are only for that case.
+// responseTracker detects which clients have responded to a tickle ACK. This host's kernel answers
+// such a response with a reset, so these clients need no more packets. One packet per client is
+// enough unless a firewall drops it.
 type responseTracker struct {
 	sockets     []rawListener
 	indexByConn map[Connection]int
@@ -27,8 +27,8 @@ type rawListener struct {
 }
 
 const (
-	// maxResponseLen is the maximum length of a response, including headers. RFC 9293 allows 40
-	// bytes of options.
+	// maxResponseLen is the maximum length of a client's response to a tickle ACK, including
+	// headers. RFC 9293 allows 40 bytes of TCP options.
 	maxResponseLen = rawtcp.IPv4HeaderLen + rawtcp.TCPHeaderLen + 40
 	// maxReadsPerBurst limits how many TCP segments are read between two bursts of sent packets.
 	maxReadsPerBurst = 4 * burstSize
@@ -37,7 +37,8 @@ const (
 	responseBufferSize = 1 << 20
 )
 
-// newResponseTracker starts listening on the addresses that the packets are sent from.
+// newResponseTracker starts listening for client responses on the local addresses from which the
+// tickle ACKs are sent.
 func newResponseTracker(all []Connection, from rawtcp.Sockets) (*responseTracker, error) {
 	a := &responseTracker{indexByConn: make(map[Connection]int, len(all))}
 	for i, c := range all {
@@ -76,7 +77,7 @@ func newRawListener(local netip.Addr) (rawListener, error) {
 	if err == nil {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, responseBufferSize)
 	}
-	if err != nil && !errors.Is(err, unix.EPERM) { // EPERM is harmless: with a smaller buffer, some clients just get extra packets
+	if err != nil && !errors.Is(err, unix.EPERM) { // EPERM is harmless: the buffer stays small, so some clients get extra packets
 		_ = unix.Close(fd)
 		return rawListener{}, err
 	}

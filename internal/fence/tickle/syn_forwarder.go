@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// SYNForwarder captures the SYN packets of clients that try to connect while the VIPs move. Each
-// client would retry only after a second, so the forwarder keeps the packets and forwards them once
-// the new host responds.
+// SYNForwarder captures the SYN packets of clients that try to connect while the VIPs move to
+// another host. Such a client would send its SYN again only after a second. To avoid that delay,
+// the forwarder keeps the packets and forwards them as soon as the new host responds.
 type SYNForwarder struct {
 	addrs   []netip.AddrPort
 	sockets []int // packet sockets, which see incoming packets before the firewall does
@@ -27,7 +27,7 @@ const (
 	// synBufferSize is enough kernel memory for several thousand packets. An empty buffer uses no
 	// memory.
 	synBufferSize = 8 << 20
-	maxSYNLen     = 1500 // a SYN may carry data
+	maxSYNLen     = 1500 // the length limit allows for a SYN that carries data
 	loopbackIndex = 1    // the index of lo, in every network namespace
 )
 
@@ -93,9 +93,9 @@ func synFilter(protocol uint16) []bpf.Instruction {
 	}
 }
 
-// Forward sends the captured packets to the host that now has the addresses, and returns their
-// number. It works in the network namespace of the calling thread. The error is that of the first
-// packet that could not be sent.
+// Forward sends the captured SYN packets to the host that now has the addresses, and returns their
+// number. If packets cannot be sent, it returns the first error. It works in the network namespace
+// of the calling thread.
 func (c *SYNForwarder) Forward(ctx context.Context) (int, error) {
 	return forwardSYNPackets(ctx, c.readCapturedPackets())
 }
@@ -161,8 +161,9 @@ func (c *SYNForwarder) readCapturedPackets() (calls []synPacket) {
 	return calls
 }
 
-// parseSYN removes the padding of a short Ethernet frame and computes the TCP checksum. The kernel
-// leaves the checksum to the network card, and omits it between two hosts on the same machine.
+// parseSYN parses a captured SYN packet and prepares it for forwarding. It removes the padding of a
+// short Ethernet frame and computes the TCP checksum. The checksum may be missing, because the
+// kernel leaves it to the network card, and omits it between two virtual hosts on the same machine.
 func parseSYN(b []byte) (c synPacket, ok bool) {
 	var source, target netip.Addr
 	header, length := len(b), 0

@@ -1,24 +1,25 @@
 // Package tickle resets the client connections of a dead host by sending "tickle ACKs", which make
 // each client discover that its connection is gone.
 //
-// For each connection, it sends ACKs with arbitrary sequence numbers from the VIP that this host
-// has taken over. The client's kernel responds with the numbers that it expects (RFC 9293, section
-// 3.10.7.4; RFC 5961, section 5). This host's kernel does not know the connection and responds with
-// a matching reset (section 3.5.2). An idle client gets ECONNRESET within milliseconds instead of
-// waiting forever.
+// For each connection, the package sends ACKs with arbitrary sequence numbers from the VIP that
+// this host has taken over. The client's kernel responds with the numbers that it expects (RFC
+// 9293, section 3.10.7.4; RFC 5961, section 5). This host's kernel does not know the connection and
+// responds with a matching reset (section 3.5.2). An idle client gets ECONNRESET within
+// milliseconds instead of waiting forever.
 //
 // Working connections are never affected, because this host's kernel sends the reset only for
 // connections that it does not have. A new connection to this host survives, even from the same
 // client port: the client's response is just a duplicate ACK. The package must never send from an
-// address that this host does not have, or after the caller has withdrawn permission.
+// address that this host does not have, or after Options.IsAllowed has returned false.
 //
-// A stateful firewall on the path drops an ACK above the window as invalid, and passes one below
-// the window as a late duplicate. With unknown sequence numbers, one ACK in four passes. The second
-// packet is therefore a SYN-ACK. The Linux firewall passes it regardless of its numbers, because it
-// may know less about the connection than the two ends do, and the client responds as it does to
-// the ACK (RFC 5961, section 4.2). Three more ACKs follow. Together with the first one they cover
-// the numbers {0, 2³¹}², so one of them is always below both windows. The SYN-ACK is not sent
-// first, because a client's kernel may limit its responses to SYNs per second.
+// A stateful firewall on the path drops an ACK above the TCP window as invalid, and passes an ACK
+// below the window as a late duplicate. With unknown sequence numbers, only one ACK in four passes.
+// The second packet is therefore a SYN-ACK. The Linux firewall passes a SYN-ACK regardless of its
+// numbers, because the firewall may know less about the connection than the two ends do. The client
+// responds to the SYN-ACK as it does to an ACK (RFC 5961, section 4.2). Three more ACKs follow. The
+// four ACKs use every combination of 0 and 2³¹ as the sequence and acknowledgement numbers, so one
+// of them is always below both windows. The SYN-ACK is not sent first, because a client's kernel
+// may limit how many SYNs it responds to per second.
 //
 // For clients that connect while the VIPs move and get no response from the old host, see
 // SYNForwarder.
@@ -36,7 +37,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// A Connection is a client's TCP connection to the old host.
+// A Connection is a client's TCP connection to the host that had the VIP before.
 type Connection struct {
 	Local, Remote netip.AddrPort // the VIP and the client's address
 }
@@ -66,12 +67,12 @@ type Result struct {
 	FirstErr    error // the error of the first failed connection
 }
 
-// Send sends tickle packets to all connections. Every connection gets its first packet before any
-// gets its second, because most need only one. A client that has responded gets no more packets.
-// Send works in the network namespace of the calling thread, and needs CAP_NET_RAW.
+// Send sends tickle ACKs for all given connections. Every connection gets its first packet before
+// any connection gets its second, because most need only one. A client that has responded gets no
+// more packets. Send works in the network namespace of the calling thread, and needs CAP_NET_RAW.
 //
-// It returns an error if it stops early: because ctx ended, with ErrNotAllowed, or because this
-// host does not have one of the addresses.
+// Send stops early and returns an error if ctx ends, if Options.IsAllowed returns false
+// (ErrNotAllowed), or if this host does not have one of the local addresses.
 func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 	sockets := rawtcp.Sockets{}
 	defer sockets.Close()
