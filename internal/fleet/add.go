@@ -108,8 +108,8 @@ func Add(ctx context.Context, path string, o AddOptions) (Added, error) {
 	return added, writeEntry(path, content, index, entry)
 }
 
-// lockDirectory makes concurrent changes of a fleet file wait for each other. The file itself cannot
-// hold the lock, because every change replaces it.
+// lockDirectory locks the directory of a fleet file, to serialize concurrent changes to the file.
+// Locking the file itself would not work, because every change replaces the file.
 func lockDirectory(dir string) (unlock func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -121,8 +121,9 @@ func lockDirectory(dir string) (unlock func(), err error) {
 	return func() { _ = d.Close() }, nil // Closing the directory releases the lock.
 }
 
-// listAgents returns the address that has responded, followed by those of the cluster's other agents.
-// An agent that publishes no URL, like those of earlier versions, is assumed to use the same port.
+// listAgents returns the contacted address, followed by the addresses of the cluster's other
+// agents. Agents of earlier versions publish no URL; they are assumed to use the same port as the
+// contacted agent.
 func listAgents(contacted string, st api.Status) []string {
 	all := []string{contacted}
 	first, err := url.Parse(contacted)
@@ -176,7 +177,8 @@ func keepCredentials(path, name string, given, defaults Credentials) (kept Crede
 	return kept, nil
 }
 
-// writeEntry writes the file with a new entry, or with the entry's values in the cluster at index.
+// writeEntry writes the fleet file with the entry e. If index is negative, e is appended. Otherwise
+// the values of e update the existing entry at that index.
 func writeEntry(path string, content []byte, index int, e Entry) error {
 	var document, entry yaml.Node
 	if err := errors.Join(yaml.Unmarshal(content, &document), entry.Encode(e)); err != nil {

@@ -24,8 +24,9 @@ const (
 	DefaultTimeout = 2 * time.Second
 	// firstAgentWait is how long one agent may take before the others are asked too.
 	firstAgentWait = 500 * time.Millisecond
-	// refusedTokenPause is how long a token that an agent has refused is not sent to it again. An
-	// older agent blocks all requests from an address after ten invalid tokens in a minute.
+	// refusedTokenPause is how long to wait before a rejected token is sent to the same agent
+	// again. Agents of earlier versions block all requests from an address after ten invalid tokens
+	// in a minute.
 	refusedTokenPause = 15 * time.Second
 )
 
@@ -88,8 +89,8 @@ func (c *Cluster) Observe(ctx context.Context) Observation {
 	return o
 }
 
-// rank orders the answers by usefulness. Among errors, those that the operator can correct, such as a
-// wrong CA, say more than a host that is down.
+// rank returns how useful the response is; higher is better. An error that the operator can
+// correct, such as a wrong CA, ranks above the error that a host is down.
 func (a answer) rank() int {
 	switch {
 	case a.isCurrent():
@@ -173,7 +174,8 @@ func (c *Cluster) close() {
 type agent struct {
 	address string
 	client  *api.Client
-	// isAnonymous is true if there are no credentials, or the connection cannot protect them. The agent then withholds all free text.
+	// isAnonymous is true if no credentials are sent, because there are none or the connection is
+	// unencrypted. The agent then omits all free-form text from its status.
 	isAnonymous bool
 
 	mu        sync.Mutex

@@ -17,8 +17,8 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// Credentials names the files with which the agents of a cluster are verified and accessed. In a
-// path, {cluster} stands for the cluster's name.
+// Credentials holds the paths of the files that are needed to verify a cluster's agents and to
+// authenticate to them. In a path, {cluster} stands for the cluster's name.
 type Credentials struct {
 	CA        string `yaml:"ca,omitempty"`
 	TokenFile string `yaml:"token_file,omitempty"`

@@ -14,8 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// EtcdSourceName is the name under which an unreachable etcd appears among the clusters. It stands for
-// the clusters that could not be listed, and is not a valid cluster name.
+// EtcdSourceName is the name of a placeholder entry that appears in the list of clusters when the
+// external etcd is unreachable. The entry stands for the clusters that could not be listed. The
+// name is not a valid cluster name.
 const EtcdSourceName = "(etcd)"
 
 // Etcd is an external etcd that the clusters share as their store.

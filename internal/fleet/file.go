@@ -38,7 +38,8 @@ type Entry struct {
 	err   error  // why the cluster cannot be queried
 }
 
-// Label names follow the rule of Prometheus, because service discovery passes them on.
+// labelNamePattern accepts only valid Prometheus label names, because the labels are passed on to
+// Prometheus service discovery.
 var labelNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
 
 const labelNameRule = "a name of letters, digits and underscores that begins with a letter"

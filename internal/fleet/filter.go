@@ -55,7 +55,8 @@ func (f Filter) MatchesNode(n api.NodeStatus) bool {
 	return (f.Site == "" || n.Site == f.Site) && (f.Host == "" || n.Address == f.Host)
 }
 
-// CanEvaluate reports whether the observation has everything that the filter's site and host need.
+// CanEvaluate reports whether the observation contains the node information that is needed to
+// evaluate the filter's Site and Host conditions.
 func (f Filter) CanEvaluate(o Observation) bool {
 	lacksAddress := slices.ContainsFunc(o.Status.Nodes, func(n api.NodeStatus) bool { return n.Address == "" })
 	return f.Site == "" && f.Host == "" || o.Err == nil && (f.Host == "" || !lacksAddress)
@@ -70,8 +71,9 @@ func (f Filter) selects(o Observation) bool {
 	return f.matchesCluster(o.Cluster) && (f.Site == "" && f.Host == "" || !f.CanEvaluate(o) || slices.ContainsFunc(o.Status.Nodes, f.MatchesNode))
 }
 
-// matchesCluster evaluates the conditions that need no query. An unreachable etcd matches all of them,
-// because its clusters are not known.
+// matchesCluster reports whether the cluster matches the filter's names and labels, which needs no
+// query. The placeholder for an unreachable etcd always matches, because its clusters are not
+// known.
 func (f Filter) matchesCluster(c *Cluster) bool {
 	if c.Name == EtcdSourceName {
 		return true

@@ -25,14 +25,15 @@ type Sources struct {
 	Local func() ([]Entry, error)
 	// EtcdEndpoints replaces the endpoints of the file's external etcd.
 	EtcdEndpoints []string
-	// Credentials apply where the file has none.
+	// Credentials are the defaults for values that the fleet file does not set.
 	Credentials Credentials
 	// Timeout is how long the agents of one cluster may take to respond. Zero means DefaultTimeout.
 	Timeout time.Duration
 }
 
-// Fleet is a set of clusters. It reads its sources again for every survey, so that a long-running
-// command notices new clusters and replaced credentials. It is safe for concurrent use.
+// Fleet is a set of clusters. It rereads its sources (fleet file, local sockets, etcd) each time it
+// lists the clusters, so that a long-running command notices new clusters and replaced credentials.
+// It is safe for concurrent use.
 type Fleet struct {
 	sources Sources
 
@@ -65,8 +66,9 @@ func (f *Fleet) Close() {
 	}
 }
 
-// Clusters returns all clusters, sorted by name. It fails only if there are none, the fleet file is
-// invalid or the local clusters cannot be listed. Any other problem is the result of the cluster that it affects.
+// Clusters returns all clusters, sorted by name. It fails only if there are no clusters, the fleet
+// file is invalid or the local clusters cannot be listed. Any other problem is reported when the
+// affected cluster is queried.
 func (f *Fleet) Clusters(ctx context.Context) ([]*Cluster, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,8 +108,9 @@ func (f *Fleet) LastListed(name string) (*Cluster, error) {
 	return nil, fmt.Errorf("the fleet has no cluster %s", name)
 }
 
-// listEntries returns the entries of all sources. An entry of the file replaces a discovered
-// cluster of the same name, and takes its agents if it has none.
+// listEntries returns the cluster entries from all sources. An entry in the fleet file overrides a
+// discovered cluster of the same name. If that entry lists no agents, the discovered agents are
+// used.
 func (f *Fleet) listEntries(ctx context.Context) (entries []Entry, err error) {
 	var file File
 	if f.sources.File != "" {
@@ -155,8 +158,8 @@ func (f *Fleet) listEntries(ctx context.Context) (entries []Entry, err error) {
 	return entries, nil
 }
 
-// markDuplicateNames makes the entries that share a name fail, because a command or a catalogue could
-// confuse their clusters.
+// markDuplicateNames sets an error on all entries that share a name. Otherwise a command or the
+// exported catalogue could confuse these clusters.
 func markDuplicateNames(entries []Entry) {
 	places := map[string][]string{}
 	for _, e := range entries {

@@ -68,8 +68,8 @@ func NewMonitor(ctx context.Context, f *Fleet, filter Filter, interval time.Dura
 // Interval returns the time between two queries of a cluster.
 func (m *Monitor) Interval() time.Duration { return m.interval }
 
-// MaxAge returns the age at which an observation is no longer shown. Polling replaces it earlier,
-// unless this process was suspended or is overloaded.
+// MaxAge returns the age after which an observation is too old to show. An observation normally
+// never gets this old, unless this process was suspended or is overloaded.
 func (m *Monitor) MaxAge() time.Duration { return 2 * (m.interval + m.fleet.sources.Timeout) }
 
 // Run polls the clusters and reads the sources again, until ctx is canceled.
@@ -148,7 +148,8 @@ func (m *Monitor) View(now time.Time) View {
 	}
 	m.mu.Unlock()
 	for i, o := range v.Observations {
-		// The monotonic clock stops while the host is suspended, and the wall clock can be set back.
+		// Use the larger of the monotonic age and the wall clock age: the monotonic clock stops
+		// while the host is suspended, and the wall clock can be set back.
 		if age := max(now.Sub(o.At), now.Round(0).Sub(o.At)); o.Err == nil && age > m.MaxAge() {
 			v.Observations[i] = Observation{Cluster: o.Cluster, At: o.At, Err: fmt.Errorf("the last response is more than %s old", m.MaxAge())}
 		}

@@ -30,7 +30,8 @@ type HTTP struct {
 	Login   Login    `yaml:"login"`
 	// TokenCluster is the cluster whose tokens give access to the page and the API.
 	TokenCluster string `yaml:"token_cluster"`
-	// RequireLogin refuses anonymous users, who otherwise see the list without free text.
+	// RequireLogin rejects anonymous users. If it is false, they see the list of clusters, but
+	// without free-form text such as error details.
 	RequireLogin bool `yaml:"require_login"`
 }
 
@@ -53,8 +54,8 @@ type Login struct {
 
 // Catalogue names the table that `baton fleet serve` keeps current, and the account for it.
 type Catalogue struct {
-	// Cluster is the cluster of the fleet whose primary has the table. Address is the alternative:
-	// host:port, or the path of a socket.
+	// Cluster names the fleet's cluster whose primary stores the table. Alternatively, Address
+	// names the database server, as host:port or as the path of a socket.
 	Cluster      string `yaml:"cluster"`
 	Address      string `yaml:"address"`
 	Table        string `yaml:"table"` // DATABASE.TABLE

@@ -30,7 +30,7 @@ func compareHealth(a, b Health) int {
 	return cmp.Compare(slices.Index(worstFirst, a), slices.Index(worstFirst, b))
 }
 
-// The states of a cluster in addition to the phases of its record.
+// The values of Summary.State, in addition to the cluster phases such as "steady".
 const (
 	StateUnknown   = "unknown"
 	StateObserving = "observing" // the agents are in observe mode, and there is no record

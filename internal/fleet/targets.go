@@ -13,9 +13,9 @@ type TargetGroup struct {
 	Labels  map[string]string `json:"labels"`
 }
 
-// Targets returns the agents of the clusters that match a filter. It keeps the agents of a cluster
-// that does not respond, because Prometheus can only alert on a target that it still has. ok is false
-// while the list may be incomplete.
+// Targets returns the Prometheus scrape targets: the agents of the clusters that match a filter.
+// The agents of an unreachable cluster stay in the list, because Prometheus cannot alert on a
+// removed target. ok is false while the list may be incomplete.
 func (m *Monitor) Targets(filter Filter) (groups []TargetGroup, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -40,9 +40,9 @@ func (m *Monitor) Targets(filter Filter) (groups []TargetGroup, ok bool) {
 	return groups, m.wasListed
 }
 
-// targetsOf returns the agents that the cluster's entry lists, and those that the status adds. If the
-// entry uses other addresses than the agents publish, such as DNS names, only the entry counts, so that
-// no agent is scraped twice.
+// targetsOf returns the Prometheus targets of one cluster: the agents listed in its entry, plus the
+// other agents in its status. If the entry has addresses that the agents do not publish, such as
+// DNS names, only the entry is used. This avoids scraping an agent twice.
 func targetsOf(c *Cluster, st api.Status) (groups []TargetGroup) {
 	nodes := map[string]api.NodeStatus{}
 	var published []string
