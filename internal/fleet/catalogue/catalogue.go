@@ -56,8 +56,9 @@ func Build(all []fleet.Observation) []Row {
 	return rows
 }
 
-// rowsOf returns the row of a cluster, followed by its hosts and endpoints if its state is known. All
-// rows come from one status, so their roles belong to their epoch.
+// rowsOf returns the row for a cluster, followed by the rows for its hosts and endpoints if its
+// state is known. All rows are built from the same status, so the roles in the rows are consistent
+// with the epoch.
 func rowsOf(o fleet.Observation) []Row {
 	s, st := o.Summary(), o.Status
 	rows := []Row{{Item: api.Item{Item: ItemCluster, Name: s.Name, Kind: s.Kind, Role: s.State, Target: string(s.Primary), Site: s.Site},
@@ -139,7 +140,7 @@ func whyUnhealthy(st api.Status, n api.NodeStatus) string {
 	case n.ReplError != "":
 		return "replication has stopped: " + n.ReplError
 	case st.HasRecord && st.Phase != cluster.PhaseSteady:
-		return "" // the replicas are changing their source
+		return "" // During a failover or switchover, replicas stop briefly to change their source.
 	case !n.Receiving || n.ApplierStopped:
 		return "the server does not receive or apply transactions"
 	case !slices.ContainsFunc(st.Nodes, func(source api.NodeStatus) bool { return string(source.Name) == n.Source }):

@@ -48,9 +48,10 @@ func (t Table) Transactions(all []fleet.Observation) (scripts []string) {
 	return scripts
 }
 
-// writeCluster writes the statements for one cluster. The cluster's own row serializes the writers and
-// decides for all rows whether the observation is newer. A condition on each row would not be enough: a
-// late writer would insert a node again that a newer epoch has removed.
+// writeCluster writes the SQL statements that update one cluster's rows. They first lock the row
+// for the cluster itself, which serializes concurrent writers. That row alone decides whether the
+// observation is newer than the stored one. Comparing row by row would not be enough: a delayed
+// writer would reinsert a node that a newer epoch has removed.
 func (t Table) writeCluster(b *strings.Builder, o fleet.Observation) {
 	rows, table := rowsOf(o), t.quoted()
 	name, observedAt := literal(o.Cluster.Name, nameType), literal(rows[0].ObservedAt, "")
@@ -95,8 +96,9 @@ const (
 	maxTextLength = 16000
 )
 
-// literal returns a value as SQL. Other than plain text is written in hexadecimal, because the meaning
-// of a backslash depends on sql_mode. Empty text is NULL, as it is with EMPTY_STRING_IS_NULL.
+// literal returns a value as an SQL literal. Text with special characters is written in
+// hexadecimal, because the meaning of a backslash depends on sql_mode. Empty text is always written
+// as NULL, to give the same result as the sql_mode EMPTY_STRING_IS_NULL.
 func literal(value any, sqlType string) string {
 	switch v := value.(type) {
 	case time.Time:
