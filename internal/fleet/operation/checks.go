@@ -11,9 +11,11 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// The functions in this file return a wait step and true while their condition is not met.
+// The check functions in this file do not block. Each returns a wait step and true if its condition
+// is not met yet, and false otherwise.
 
-// awaitStore waits until the agent can read and change the cluster record.
+// awaitStore returns a wait step until the agent can read and change the cluster record in the
+// store.
 func awaitStore(st api.Status) (step, bool) {
 	switch {
 	case st.Store.Unreachable:
@@ -24,7 +26,8 @@ func awaitStore(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// awaitSteady waits until a primary serves and no other operation is in progress.
+// awaitSteady returns a wait step until a primary serves clients and no other operation is in
+// progress.
 func awaitSteady(st api.Status) (step, bool) {
 	if s, waits := awaitStore(st); waits {
 		return s, true
@@ -44,8 +47,8 @@ func awaitSteady(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// awaitEndpoints waits until all endpoints point to their target. It ignores the host-local
-// endpoints of the given nodes.
+// awaitEndpoints returns a wait step until all endpoints point to the expected node. It ignores the
+// endpoints that are local to the hosts of the ignored nodes.
 func awaitEndpoints(st api.Status, ignored []cluster.NodeName) (step, bool) {
 	for _, e := range st.Endpoints {
 		if !e.Settled && !e.Unverifiable && e.Wanted != "" && !slices.Contains(ignored, e.On) {
@@ -55,7 +58,8 @@ func awaitEndpoints(st api.Status, ignored []cluster.NodeName) (step, bool) {
 	return step{}, false
 }
 
-// awaitServer waits until a node's agent reports, and its server or service is up.
+// awaitServer returns a wait step until the node's agent responds and its database server or
+// service is up.
 func awaitServer(st api.Status, n api.NodeStatus) (step, bool) {
 	switch {
 	case n.RuntimeRole == api.RoleUnreachable:
@@ -69,8 +73,8 @@ func awaitServer(st api.Status, n api.NodeStatus) (step, bool) {
 	return step{}, false
 }
 
-// awaitNode waits until a node is healthy. A replica must replicate, and lag by at most maxLag
-// beyond its configured delay.
+// awaitNode returns a wait step until the node is healthy. A replica must also be replicating, with
+// a lag of at most maxLag plus its configured delay.
 func awaitNode(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, bool) {
 	if s, waits := awaitServer(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
 		return s, waits
@@ -104,8 +108,8 @@ func awaitNodes(st api.Status, maxLag time.Duration, matches func(api.NodeStatus
 	return step{}, false
 }
 
-// awaitAcks waits until a replica acknowledges commits, if the cluster is lossless and has a
-// replica that could.
+// awaitAcks returns a wait step until at least one replica acknowledges commits (semi-sync). This
+// applies only if the cluster is in lossless mode and has a replica that could acknowledge.
 func awaitAcks(st api.Status) (step, bool) {
 	if !st.Service && st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) == 0 && switchoverPreview(st).Candidate != "" {
 		return waitStep("no replica acknowledges commits"), true
@@ -113,11 +117,11 @@ func awaitAcks(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// awaitSurvival waits until the cluster would keep serving without the nodes of a forecast, after a
-// switchover if they include the primary.
+// awaitSurvival returns a wait step until the forecast f shows that the cluster would keep serving
+// without f.Nodes. If these nodes include the primary, a switchover is assumed to happen first.
 func awaitSurvival(f cluster.LossForecast) (step, bool) {
-	// A switchover is not prevented by what only blocks an automatic failover, such as a pause or
-	// a manual site. Only missing nodes matter.
+	// Consider only the reasons that mean that too few nodes remain. Other reasons, such as a pause
+	// or a site with manual failover, block an automatic failover but not a switchover.
 	missing := slices.DeleteFunc(slices.Clone(f.Reasons), func(r cluster.ReadinessReason) bool {
 		return !slices.Contains([]cluster.Reason{cluster.NoStoreQuorum, cluster.NoLeaseQuorum, cluster.TooFewAckReplicas}, r.Reason)
 	})
@@ -130,8 +134,9 @@ func awaitSurvival(f cluster.LossForecast) (step, bool) {
 	return step{}, false
 }
 
-// awaitOtherAckReplica waits while commits depend on the nodes of a forecast only because another
-// replica has not joined the ack set yet.
+// awaitOtherAckReplica returns a wait step while commits would stall without f.Nodes for one reason
+// only: another replica has not yet joined the ack set (the replicas whose semi-sync
+// acknowledgements count).
 func awaitOtherAckReplica(f cluster.LossForecast) (step, bool) {
 	if f.Outcome == cluster.LossCommitsStall && hasReason(f, cluster.AckSetLeft) {
 		return waitStep("without %s, %s", api.JoinNames(f.Nodes), describeReasons(f.Reasons)), true
@@ -174,8 +179,8 @@ func noCandidate(st api.Status, excluded []cluster.NodeName) step {
 	return waitStep("%s", withReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
 }
 
-// canSelectNodes reports whether the status shows which nodes are at a place. An agent of an earlier
-// version reports no addresses.
+// canSelectNodes reports whether the status shows which nodes are in the site or on the host that
+// place names. An agent of an earlier version reports no node addresses.
 func canSelectNodes(st api.Status, place fleet.Filter) bool {
 	return place.CanEvaluate(fleet.Observation{Status: st})
 }

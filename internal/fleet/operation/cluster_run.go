@@ -95,9 +95,10 @@ func (c *clusterRun) checkEpoch() error {
 		st.Epoch, c.epoch, st.Headline(), timeline.FormatReason(st.Reason, st.Detail))
 }
 
-// execute performs the steps until the goal is reached and the cluster has passed its check.
+// execute performs the operation's steps until the cluster has reached the desired state and has
+// passed the final check.
 func (c *clusterRun) execute(ctx context.Context) error {
-	mustObserve := false // true if the pause is due once the work on the node or cluster has ended
+	mustObserve := false // If true, observe the cluster for Pause before the next node or the end.
 	for {
 		s, err := c.awaitStep(ctx, 0)
 		if err == nil && mustObserve && (s.kind == stepDone || s.node.Name != "") {
@@ -120,8 +121,9 @@ func (c *clusterRun) execute(ctx context.Context) error {
 	}
 }
 
-// awaitStep returns the first step after the given pause that is not a wait. Its timeout measures
-// the time without progress, so that a replica may take long to catch up.
+// awaitStep polls the cluster until pause has passed and the next step is not a wait step, and
+// returns that step. The timeout counts only time without progress, so a replica that is catching
+// up may take as long as it needs.
 func (c *clusterRun) awaitStep(ctx context.Context, pause time.Duration) (step, error) {
 	pauseEnd := time.Now().Add(pause)
 	deadline, leastBacklog := pauseEnd.Add(c.run.Timeout), uint64(math.MaxUint64)
@@ -166,7 +168,8 @@ func (c *clusterRun) perform(ctx context.Context, s step) error {
 	if s.completesNode {
 		c.progress.completed = append(c.progress.completed, q.Node)
 	}
-	// Saving before every request also finds an unwritable journal before the first change.
+	// Save the journal before every request. An unwritable journal is then detected before the
+	// first change.
 	if err := c.run.Journal.save(c.planned, c.progress.completed); err != nil {
 		return err
 	}
@@ -191,8 +194,9 @@ func (c *clusterRun) runCommand(ctx context.Context, n api.NodeStatus) error {
 	return nil
 }
 
-// reserveHost waits until no other cluster works on a host. It fails once the run has stopped, so
-// that a command that has failed in one cluster does not start for further nodes of the others.
+// reserveHost waits until no other cluster's operation is using the host, and reserves the host. It
+// fails if the run has stopped. A command that failed in one cluster is therefore not started on
+// further nodes of other clusters.
 func (c *clusterRun) reserveHost(ctx context.Context, address string) error {
 	c.releaseHost()
 	c.notify(EventWait, "another cluster is working on host "+address)
@@ -213,7 +217,8 @@ func (c *clusterRun) releaseHost() {
 	}
 }
 
-// cleanUp submits the goal's requests for a run that has stopped early, also after an interruption.
+// cleanUp submits the operation's cleanup requests after a run has stopped early. It also works
+// after the user has interrupted the command.
 func (c *clusterRun) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()

@@ -27,9 +27,9 @@ type Command struct {
 var (
 	// placeholderPattern matches {name}, and also the shell's own ${name}, which is left unchanged.
 	placeholderPattern = regexp.MustCompile(`\$?\{[a-z]+\}`)
-	// plainWordPattern matches the values that have no special meaning in any quoting, and that no
-	// program takes for an option. Quoting other values would not be enough, because ssh passes its
-	// arguments to a second shell.
+	// plainWordPattern matches the values that are safe to insert into a shell command: they
+	// contain no special characters and do not look like an option. Other values are rejected
+	// instead of quoted, because ssh passes its arguments to a second shell.
 	plainWordPattern = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_:.-]*$`)
 )
 
@@ -125,7 +125,8 @@ func (c Command) run(ctx context.Context, clusterName string, n api.NodeStatus, 
 // maxLineBytes is the length at which a line of a command's output is split.
 const maxLineBytes = 4 << 10
 
-// lineWriter passes on the non-empty lines that are written to it, without credentials.
+// lineWriter splits its input into lines, redacts credentials, and passes each non-empty line to
+// print.
 type lineWriter struct {
 	print   func(line string)
 	partial []byte

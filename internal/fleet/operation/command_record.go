@@ -15,13 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// A command outlives a roll that is killed, and is left to finish, because ending an upgrade halfway
-// could damage the server. While it runs, a file identifies its process, so that the next roll on
-// this machine does not start a second copy.
+// If `baton fleet roll` is killed, the shell command that it started keeps running. This is
+// intended, because stopping an upgrade halfway could damage the server. While the command runs, a
+// PID file identifies its process, so that the next roll on this machine does not start the command
+// again.
 
 func commandRecordPrefix(rollPID int) string { return fmt.Sprintf("command-%d-", rollPID) }
 
-// runRecorded is like cmd.Run, and records the process in StateDir while it runs.
+// runRecorded is like cmd.Run, but keeps a PID file for the process in StateDir while the process
+// runs.
 func (c Command) runRecorded(cmd *exec.Cmd) error {
 	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
 		return fmt.Errorf("save a record of the running command (XDG_STATE_HOME selects the directory): %w", err)
@@ -45,8 +47,8 @@ func (c Command) runRecorded(cmd *exec.Cmd) error {
 	return fmt.Errorf("record the command: %w", recordErr)
 }
 
-// MayBeRunningFor reports whether a command that a roll on this machine has started may still be
-// running. A record that cannot be read is no evidence that its command has ended.
+// MayBeRunningFor reports whether a shell command that the given roll process started on this
+// machine may still be running. If a PID file cannot be read, its command is assumed to be running.
 func (c Command) MayBeRunningFor(roll Owner) bool {
 	entries, err := os.ReadDir(c.StateDir)
 	if err != nil {

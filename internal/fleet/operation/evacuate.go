@@ -13,19 +13,20 @@ import (
 	"github.com/baton-db/baton/internal/fleet"
 )
 
-// Evacuation is the goal in which a site or a host has no primary, and all its nodes are in
-// maintenance.
+// Evacuation is a Goal that moves the primary out of a site or off a host, and puts all nodes there
+// in maintenance mode.
 type Evacuation struct {
-	Place fleet.Filter // its Site or Host is evacuated
-	// PrimariesOnly moves the primaries, but puts no node in maintenance and does not check that
-	// the cluster would survive without the place.
+	Place fleet.Filter // Place.Site or Place.Host names what to evacuate.
+	// If PrimariesOnly is true, the evacuation only moves the primaries. It puts no node in
+	// maintenance mode, and does not check that the cluster would keep serving without the site or
+	// host.
 	PrimariesOnly bool
-	MaxLag        time.Duration // the replication lag up to which a replica may take over
+	MaxLag        time.Duration // the maximum replication lag of the replica to promote
 	Why           string
 }
 
-// evacuationMarker returns the start of the reason text by which an evacuation's maintenance
-// entries are recognized.
+// evacuationMarker returns the prefix of the maintenance reason that an evacuation sets. The prefix
+// identifies the nodes that this evacuation has put in maintenance mode.
 func evacuationMarker(place fleet.Filter) string {
 	marker := "baton fleet evacuate"
 	if place.Site != "" {
@@ -37,11 +38,12 @@ func evacuationMarker(place fleet.Filter) string {
 	return marker
 }
 
-// hasMarker reports whether a reason text was made by withReason from the marker.
+// hasMarker reports whether reason is the prefix alone, or the prefix followed by the text that
+// withReason appends.
 func hasMarker(why, marker string) bool { return why == marker || strings.HasPrefix(why, marker+": ") }
 
-// unavailableNodes returns the nodes that the cluster must do without: those at the place, and
-// those on which another operator works.
+// unavailableNodes returns the nodes that will not be available to the cluster: the nodes in the
+// evacuated site or on the evacuated host, and the nodes that are in maintenance mode.
 func (e Evacuation) unavailableNodes(st api.Status) []cluster.NodeName {
 	return nodesWhere(st, func(n api.NodeStatus) bool { return e.Place.MatchesNode(n) || maintenanceOf(st, n.Name) != nil })
 }
@@ -82,12 +84,13 @@ func (e Evacuation) next(v view, p progress) step {
 			return s
 		}
 	}
-	// An endpoint that is wrong already would fail the check after the switchover.
+	// If an endpoint already points to the wrong node, the check after the switchover would fail.
 	if s, waits := awaitEndpoints(st, selected); waits && mustMove {
 		return s
 	}
 
-	// The replicas go first, so that neither the switchover nor a failover can promote them.
+	// Put the replicas in maintenance mode first, so that neither the switchover nor a failover can
+	// promote them.
 	for _, n := range selected {
 		if !e.PrimariesOnly && n != st.Primary && maintenanceOf(st, n) == nil {
 			return beginMaintenance(st, n, withReason(marker, e.Why))
@@ -99,7 +102,8 @@ func (e Evacuation) next(v view, p progress) step {
 	return e.checkResult(v, selected)
 }
 
-// checkSurvival returns a step and true if the cluster would not keep serving without the place.
+// checkSurvival returns a wait or refusal step, and true, if the cluster would not keep serving
+// without the evacuated site or host.
 func (e Evacuation) checkSurvival(v view) (step, bool) {
 	switch {
 	case e.PrimariesOnly:
@@ -116,7 +120,8 @@ func (e Evacuation) checkSurvival(v view) (step, bool) {
 	return s, waits
 }
 
-// checkResult waits until clients reach the primary, and commits do not depend on the place.
+// checkResult returns a wait step until clients reach the primary and commits no longer depend on
+// the evacuated site or host.
 func (e Evacuation) checkResult(v view, selected []cluster.NodeName) step {
 	s, waits := awaitEndpoints(v.Status, selected)
 	if !waits {
@@ -128,8 +133,9 @@ func (e Evacuation) checkResult(v view, selected []cluster.NodeName) step {
 	return s.expectedIf(true)
 }
 
-// chooseTarget returns the node outside the place that the primary role moves to, or "" if there is
-// none. It follows the cluster's own ranking as far as the status shows it.
+// chooseTarget returns the node to promote, which is outside the evacuated site or host, or "" if
+// there is none. It follows the cluster's own ranking of candidates, as far as the status shows
+// that ranking.
 func (e Evacuation) chooseTarget(v view) cluster.NodeName {
 	preview := switchoverPreview(v.Status)
 	eligible := []cluster.NodeName{preview.Candidate}
@@ -201,8 +207,9 @@ func describeRemainder(st api.Status, without []cluster.NodeName, primary cluste
 	return fmt.Sprintf("%s, with %s %s", text, role, api.JoinNames(others))
 }
 
-// cleanUp ends the maintenance that this run began if another operator's work was in the way. After
-// any other problem the nodes stay in maintenance, so that the same command can continue.
+// cleanUp returns the requests that end the maintenance started by this run, if the run stopped
+// because of a conflict with another operator's work. After any other problem the nodes stay in
+// maintenance mode, so that repeating the command continues the evacuation.
 func (e Evacuation) cleanUp(st api.Status, p progress) (requests []api.OperationRequest) {
 	for _, m := range st.Maintenance {
 		if p.hasConflict && slices.Contains(p.added, m.Node) && hasMarker(m.Why, evacuationMarker(e.Place)) {

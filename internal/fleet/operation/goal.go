@@ -15,19 +15,23 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// A Goal is the state to which an operation brings each cluster.
+// A Goal defines an operation, such as an evacuation or a pause. It decides the steps that bring a
+// cluster to the desired state.
 type Goal interface {
-	// forecastsNeeded returns the sets of nodes whose loss next needs a forecast for.
+	// forecastsNeeded returns sets of nodes. For each set, the caller asks the agent what would
+	// happen if those nodes were lost, and passes these forecasts to the other methods.
 	forecastsNeeded(st api.Status, p progress) [][]cluster.NodeName
-	// next returns the next step.
+	// next returns the next step toward the desired state, based on the cluster's current status.
 	next(v view, p progress) step
 	// describe returns what the remaining steps would do.
 	describe(v view, p progress) Plan
-	// cleanUp returns the requests that leave the cluster in order after a run has stopped early.
+	// cleanUp returns the requests that undo or mark unfinished work in the cluster after a run has
+	// stopped early.
 	cleanUp(st api.Status, p progress) []api.OperationRequest
 }
 
-// view is the input of a decision: a cluster's status, and the forecasts that the goal asked for.
+// view is the input from which a Goal decides the next step: a cluster's status, and the forecasts
+// of node loss that the Goal requested.
 type view struct {
 	api.Status
 	// forecasts is empty if the agent is too old to compute them.
@@ -60,7 +64,8 @@ const (
 	stepCommand                 // run the command of a roll
 )
 
-// A step is the result of one decision.
+// A step is what a Goal decides to do next in a cluster: finish, wait, refuse, submit a request or
+// run a shell command.
 type step struct {
 	kind stepKind
 	text string // what the step does, or why it waits or refuses
@@ -71,10 +76,11 @@ type step struct {
 	// completesNode is true for the request that ends the work of a roll on a node.
 	completesNode bool
 
-	// isExpected is true for a wait that results from an earlier step of the same operation. A plan
-	// refuses a cluster for any other wait.
+	// isExpected is true if an earlier step of the same operation caused this wait. During
+	// planning, a cluster is refused if it has to wait for any other reason.
 	isExpected bool
-	// backlog is the number of transactions that a wait is for. A decrease counts as progress.
+	// backlog is, for a wait step, the number of transactions that a replica still lacks. A
+	// decrease counts as progress.
 	backlog uint64
 	// isConflict is true for a refusal because of another operator's work.
 	isConflict bool
@@ -99,8 +105,8 @@ func (s step) expectedIf(isExpected bool) step {
 	return s
 }
 
-// beginMaintenance returns the step that puts a node in maintenance, or replaces the reason of the
-// entry that st shows.
+// beginMaintenance returns the step that puts a node in maintenance mode. If st shows that the node
+// is already in maintenance mode, the step replaces the reason text.
 func beginMaintenance(st api.Status, n cluster.NodeName, why string) step {
 	expect := cluster.ExpectNoEntry
 	if m := maintenanceOf(st, n); m != nil {
@@ -141,8 +147,8 @@ func nodesWhere(st api.Status, matches func(api.NodeStatus) bool) (names []clust
 	return names
 }
 
-// withReason appends the operator's reason, if there is one, to the text by which an operation
-// recognizes its own entries.
+// withReason returns "prefix: why", or only prefix if why is empty. An operation uses the prefix to
+// recognize the maintenance and the pauses that it has set.
 func withReason(marker, why string) string {
 	if why == "" {
 		return marker

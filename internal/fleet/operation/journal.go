@@ -15,12 +15,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// journalLifetime is how long an unfinished roll can be continued. The limit keeps an abandoned
-// roll from making a later one skip nodes.
+// journalLifetime is how long an unfinished roll can be continued. Without this limit, the journal
+// of an abandoned roll could cause a later roll to skip nodes.
 const journalLifetime = 24 * time.Hour
 
-// A Journal remembers on the operator's machine for which nodes a command has succeeded. A roll
-// needs one if the status does not show which nodes are done. A nil Journal remembers nothing.
+// A Journal records the nodes for which a roll's command has succeeded, in files on the operator's
+// machine. A roll needs a Journal if the cluster status does not show which nodes are done. A nil
+// Journal records nothing.
 type Journal struct {
 	Dir     string
 	Command string
@@ -28,8 +29,8 @@ type Journal struct {
 	StartOver bool
 }
 
-// file returns the file of one cluster. Its name depends on the addresses, because two fleets may
-// use the same cluster name.
+// file returns the path of one cluster's journal file. The file name also depends on the node
+// addresses, because two fleets may use the same cluster name.
 func (j *Journal) file(st api.Status) string {
 	key := fmt.Appendf(nil, "%q %q", j.Command, st.Cluster)
 	for _, n := range st.Nodes {

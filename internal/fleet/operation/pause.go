@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// pauseMarker is the start of the reason text by which a fleet-wide pause is recognized.
+// pauseMarker is the prefix of the reason text of every pause that `baton fleet pause` sets.
 const pauseMarker = "baton fleet pause"
 
-// FleetPauseReason returns the operator's reason for a cluster's pause, and false if the cluster is
-// not paused by Pause.
+// FleetPauseReason returns the reason that the operator gave to `baton fleet pause`. found is false
+// if the cluster is not paused, or was paused by another command.
 func FleetPauseReason(st api.Status) (why string, found bool) {
 	if st.Paused == nil || !hasMarker(st.Paused.Why, pauseMarker) {
 		return "", false
@@ -19,11 +19,11 @@ func FleetPauseReason(st api.Status) (why string, found bool) {
 	return strings.TrimPrefix(strings.TrimPrefix(st.Paused.Why, pauseMarker), ": "), true
 }
 
-// Pause is the goal in which a cluster is paused. An existing pause keeps its reason, so that
-// Resume does not end it.
+// Pause is a Goal that pauses automatic failover in a cluster. If the cluster is already paused,
+// that pause keeps its reason text, so that Resume does not end it.
 type Pause struct{ Why string }
 
-// Resume is the goal in which the pause that Pause set with the same reason has ended.
+// Resume is a Goal that ends a cluster's pause, if Pause set that pause with the same reason.
 type Resume struct{ Why string }
 
 func (Pause) forecastsNeeded(api.Status, progress) [][]cluster.NodeName  { return nil }
@@ -50,7 +50,8 @@ func (g Resume) next(v view, _ progress) step {
 func (g Pause) describe(v view, _ progress) Plan  { return describeOtherPause(v.Status, g.Why) }
 func (g Resume) describe(v view, _ progress) Plan { return describeOtherPause(v.Status, g.Why) }
 
-// describeOtherPause returns a plan that names the cluster's pause if it has another reason.
+// describeOtherPause returns a plan with a note that the cluster stays paused, if the cluster was
+// paused with a different reason than why. Otherwise it returns an empty plan.
 func describeOtherPause(st api.Status, why string) Plan {
 	if st.Paused == nil || st.Paused.Why == withReason(pauseMarker, why) {
 		return Plan{}

@@ -55,7 +55,7 @@ type Result struct {
 	Outages []Outage `json:"outages,omitempty"`
 }
 
-// problem is an error that determines the state of a cluster.
+// problem is an error that also specifies the State to report for the cluster.
 type problem struct {
 	state State
 	text  string

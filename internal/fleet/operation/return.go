@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/fleet"
 )
 
-// Return is the goal in which the nodes of an evacuated site or host are healthy and no longer in
-// maintenance. It ends only the maintenance that the evacuation began, and moves no primary.
+// Return is a Goal that ends the evacuation of a site or host, and waits until the nodes there are
+// healthy. It ends only the maintenance that the evacuation started, and moves no primary.
 type Return struct {
 	Place  fleet.Filter
 	MaxLag time.Duration // the replication lag at which a replica has caught up

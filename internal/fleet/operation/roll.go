@@ -18,21 +18,23 @@ import (
 // interruption, its command therefore runs again.
 type Roll struct {
 	Command Command
-	Place   fleet.Filter // its Site or Host, if set, limits the nodes
-	// UntilVersion and RestartedSince, if set, define when a node needs no command: its server has
-	// at least that version, and has started since that time.
+	Place   fleet.Filter // If Place.Site or Place.Host is set, only the nodes there are included.
+	// UntilVersion and RestartedSince are optional conditions for skipping a node. A node is
+	// skipped if it meets all conditions that are set: its server has at least version
+	// UntilVersion, and was started at or after RestartedSince.
 	UntilVersion   string
 	RestartedSince time.Time
 	MaxLag         time.Duration // the replication lag at which a replica has caught up
 	Why            string
 
 	Owner Owner // this process
-	// HasEnded reports whether another roll is known to run no longer, so that this one may
-	// continue its work.
+	// HasEnded reports whether the given process of another roll is known to have ended. If so,
+	// this roll may continue that roll's work.
 	HasEnded func(Owner) bool
 }
 
-// HasCriterion reports whether the status of a node shows that the node is done.
+// HasCriterion reports whether UntilVersion or RestartedSince is set. In that case, a node's status
+// shows whether the node still needs the command.
 func (r Roll) HasCriterion() bool { return r.UntilVersion != "" || !r.RestartedSince.IsZero() }
 
 func (r Roll) hasVersion(n api.NodeStatus) bool {
@@ -53,8 +55,9 @@ func (r Roll) isDone(st api.Status, n api.NodeStatus, p progress) bool {
 		(slices.Contains(p.completed, n.Name) || r.HasCriterion() && r.hasVersion(n) && r.hasRestartedInTime(n))
 }
 
-// pendingNodes returns the nodes that still need the command, in the order of the roll. A node goes
-// before its replication source, because replication to an older version is not reliable.
+// pendingNodes returns the nodes that still need the command, in the order in which to handle them.
+// A replica comes before its replication source, because replication from a newer to an older
+// server version is not reliable.
 func (r Roll) pendingNodes(st api.Status, p progress) []cluster.NodeName {
 	pending := nodesWhere(st, func(n api.NodeStatus) bool { return r.selects(n) && !r.isDone(st, n, p) })
 	rank := func(name cluster.NodeName) int {
@@ -129,7 +132,8 @@ func (r Roll) next(v view, p progress) step {
 	return s
 }
 
-// checkPreconditions returns a refusal and true if waiting would not make the roll possible.
+// checkPreconditions returns a refusal step and true if the roll is blocked by a problem that
+// waiting cannot solve.
 func (r Roll) checkPreconditions(v view, pending []cluster.NodeName) (step, bool) {
 	switch {
 	case len(v.forecasts) < len(pending):
@@ -173,8 +177,8 @@ func (r Roll) awaitHealthyCluster(st api.Status) (step, bool) {
 	return awaitAcks(st)
 }
 
-// continueNode returns the next step for a node that this roll, or one that has ended, has put in
-// maintenance.
+// continueNode returns the next step for a node in maintenance mode. Either this roll or an
+// earlier, interrupted roll has started that maintenance.
 func (r Roll) continueNode(st api.Status, n api.NodeStatus, p progress) (s step) {
 	m := *maintenanceOf(st, n.Name)
 	hasRun := p.command.node == n.Name && p.command.hasSucceeded
@@ -192,8 +196,8 @@ func (r Roll) continueNode(st api.Status, n api.NodeStatus, p progress) (s step)
 		if s, stops := r.checkCommandResult(st, n, p.command); stops {
 			return s
 		}
-		// The maintenance ends before the replica catches up, because only then does Baton start
-		// its replication.
+		// End the maintenance before waiting for the replica to catch up, because Baton does not
+		// start replication on a node in maintenance mode.
 		s = endMaintenance(m)
 		s.completesNode = true
 	}
@@ -201,7 +205,9 @@ func (r Roll) continueNode(st api.Status, n api.NodeStatus, p progress) (s step)
 	return s
 }
 
-// checkCommandResult returns a step and true until the node reports what the command should achieve.
+// checkCommandResult returns a wait or refusal step, and true, until the node reports the expected
+// result of the command: its server is up and, if required, has the target version or has
+// restarted.
 func (r Roll) checkCommandResult(st api.Status, n api.NodeStatus, c commandState) (step, bool) {
 	if s, waits := awaitServer(st, n); waits {
 		return s, true
@@ -238,8 +244,9 @@ func (r Roll) describe(v view, p progress) Plan {
 	return plan
 }
 
-// cleanUp ends the maintenance of a node for which no command has started. It marks any other entry
-// of this roll as stopped, so that a roll on any machine may continue.
+// cleanUp returns the requests for the nodes that this roll has left in maintenance mode. If a
+// node's command has not started, its maintenance ends. Otherwise its maintenance reason is marked
+// as stopped, so that a later roll from any machine may continue.
 func (r Roll) cleanUp(st api.Status, p progress) (requests []api.OperationRequest) {
 	for _, m := range st.Maintenance {
 		switch {

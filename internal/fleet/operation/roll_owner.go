@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// The starts of the reason texts by which a roll's maintenance entries are recognized.
+// The prefixes of the maintenance reasons that a roll sets.
 const (
 	rollMarker        = "baton fleet roll"
 	stoppedRollMarker = rollMarker + " (stopped)"
@@ -18,8 +18,8 @@ const (
 
 var rollOwnerPattern = regexp.MustCompile(`^` + rollMarker + ` \(process (\d+) on (.*?)\)(?:$|: )`)
 
-// Owner identifies the process that runs a roll. Its maintenance entries name it, so that another
-// process can distinguish a running roll from an interrupted one.
+// Owner identifies the process that runs a roll. The roll's maintenance reasons name this process,
+// so that another process can distinguish a running roll from an interrupted one.
 type Owner struct {
 	Host string
 	PID  int

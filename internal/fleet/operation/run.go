@@ -16,8 +16,8 @@ import (
 
 const (
 	defaultPollInterval = 250 * time.Millisecond
-	// defaultPlanGracePeriod is how long a plan waits for a condition before it refuses a cluster,
-	// so that a moment of replication lag does not count.
+	// defaultPlanGracePeriod is how long planning waits for a precondition before it refuses a
+	// cluster. Brief replication lag therefore does not cause a refusal.
 	defaultPlanGracePeriod = 3 * time.Second
 	// MaxConcurrentClusters is the number of clusters that are queried or paused at the same time.
 	MaxConcurrentClusters = 32
@@ -30,10 +30,11 @@ type Options struct {
 	Pause time.Duration
 	// Timeout limits the time for which a step may make no progress.
 	Timeout time.Duration
-	// Canary is the cluster that goes first and alone. By default, it is the first one with a
-	// switchover.
+	// Canary is the cluster that is changed first, before any other cluster starts. By default, it
+	// is the first cluster that needs a switchover.
 	Canary string
-	// Independent changes all clusters regardless of problems and failovers, and without a canary.
+	// If Independent is true, all clusters are changed, even after a problem or a failover in one
+	// of them. No cluster goes first as a canary.
 	Independent bool
 	Journal     *Journal
 	// Notify receives the progress. Calls do not overlap.
@@ -56,7 +57,7 @@ type Event struct {
 	Kind    EventKind
 	Cluster string
 	Text    string
-	// Ended and Total count the clusters that need changes.
+	// Total is the number of clusters that need changes. Ended is how many of them are finished.
 	Ended, Total int
 }
 
@@ -76,7 +77,8 @@ type Run struct {
 	ended, total int
 }
 
-// NewRun returns a run that brings the clusters to the goal. Call Plan, and then Execute.
+// NewRun returns a run of the operation that goal defines, on the given clusters. Call Plan, and
+// then Execute.
 func NewRun(goal Goal, clusters []Cluster, o Options) *Run {
 	r := &Run{Options: o, goal: goal, pollInterval: defaultPollInterval, planGracePeriod: defaultPlanGracePeriod}
 	if roll, isRoll := goal.(Roll); isRoll {
@@ -106,7 +108,8 @@ func (r *Run) Plan(ctx context.Context) []Result {
 func (r *Run) chooseCanary() int {
 	for _, isSuitable := range []func(Result) bool{
 		func(c Result) bool { return c.Cluster == r.Canary },
-		// A node on which a roll has stopped must succeed before the command runs elsewhere.
+		// If an earlier roll stopped at a node, the command must succeed on that node before it
+		// runs in other clusters.
 		func(c Result) bool { return r.runCommand != nil && len(c.Maintenance) > 0 },
 		func(c Result) bool { return c.Plan.MovesTo != "" },
 	} {
@@ -117,8 +120,9 @@ func (r *Run) chooseCanary() int {
 	return -1
 }
 
-// Execute changes the clusters that the plan accepted, and returns the result for all clusters. The
-// canary goes alone. After the first problem no further cluster starts.
+// Execute changes the clusters that the plan accepted, and returns the results for all clusters.
+// The canary cluster is changed first, on its own. After the first problem, no further cluster
+// starts.
 func (r *Run) Execute(ctx context.Context) []Result {
 	planned := slices.DeleteFunc(slices.Clone(r.clusters), func(c *clusterRun) bool { return c.result.State != StatePlanned })
 	r.total = len(planned)

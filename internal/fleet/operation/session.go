@@ -30,11 +30,11 @@ type Cluster struct {
 	Connect func(context.Context) (Agent, error)
 }
 
-// callTimeout limits an API call that does not wait for the cluster.
+// callTimeout is the timeout for API calls that return without waiting for a change in the cluster.
 const callTimeout = 10 * time.Second
 
-// session talks to one agent of a cluster for as long as that agent works, so that each status
-// includes the effect of the requests before it.
+// session keeps using the same agent of a cluster until that agent fails. This ensures that each
+// status includes the effect of the earlier requests.
 type session struct {
 	Cluster
 	agent Agent
@@ -75,8 +75,8 @@ func (s *session) readForecasts(ctx context.Context, sets [][]cluster.NodeName) 
 	return forecasts, nil
 }
 
-// execute submits a request and waits until it is done. It withdraws a switchover that has not begun
-// when the timeout expires or ctx ends, so that the primary does not move later.
+// execute submits a request and waits until it is done. If the timeout expires or ctx ends, it
+// cancels a switchover that has not begun yet, so that the primary does not move later.
 func (s *session) execute(ctx context.Context, q api.OperationRequest, timeout time.Duration) (api.RequestState, error) {
 	state, err := s.submit(ctx, q)
 	if e, isAPIError := errors.AsType[*api.Error](err); isAPIError && e.Status == http.StatusConflict {
@@ -107,8 +107,8 @@ func (s *session) execute(ctx context.Context, q api.OperationRequest, timeout t
 	return state, fmt.Errorf("request %s %s: %w", id, outcome, err)
 }
 
-// submit submits a request. An interruption does not abort the call, because the request could then
-// be stored without its ID being known.
+// submit submits a request. Canceling ctx does not abort the call: the agent might store the
+// request anyway, and the caller would not know its ID.
 func (s *session) submit(ctx context.Context, q api.OperationRequest) (api.RequestState, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
