@@ -28,9 +28,10 @@ const (
 	errNoSuchTable = 1146
 )
 
-// catalogueWriter writes the monitor's observations to the catalogue table. It connects anew for every
-// round, so it follows a failover of that database. Repeating a write whose outcome is unknown is
-// harmless.
+// catalogueWriter periodically writes the fleet's state to the SQL table that lists all clusters,
+// hosts and endpoints (the catalogue). It opens a new connection each time, so it follows a
+// failover of that database. Writes are idempotent, so a write with an unknown outcome can be
+// repeated.
 type catalogueWriter struct {
 	settings fleet.Catalogue
 	fleet    *fleet.Fleet
@@ -69,7 +70,8 @@ func (w *catalogueWriter) run(ctx context.Context) {
 func (w *catalogueWriter) accountConfig() (*mysql.Config, error) {
 	c := mysql.NewConfig()
 	c.User, c.MultiStatements, c.Logger, c.TLSConfig = w.settings.User, true, &mysql.NopLogger{}, "preferred"
-	// The server ends the transaction of a writer that has disappeared, which releases its locks.
+	// With these timeouts, the server ends the transaction of a disconnected writer and releases
+	// its locks.
 	c.Params = map[string]string{"wait_timeout": "15", "innodb_lock_wait_timeout": "5"}
 	if w.settings.PasswordFile != "" {
 		password, err := config.ReadPasswordFile(w.settings.PasswordFile)
@@ -147,8 +149,9 @@ func (w *catalogueWriter) write(ctx context.Context) error {
 	return nil
 }
 
-// connectToWritableServer refuses a read-only server. An account with many privileges could write
-// there, and would create errant transactions on a replica.
+// connectToWritableServer opens a connection, and returns an error if the server is read-only. A
+// privileged account could write despite read_only, which would create errant transactions on a
+// replica.
 func connectToWritableServer(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
@@ -156,7 +159,7 @@ func connectToWritableServer(ctx context.Context, db *sql.DB) (*sql.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	var readOnly string // Later versions of MariaDB report a word instead of a number.
+	var readOnly string // Later MariaDB versions report read_only as a word, such as OFF.
 	if err = conn.QueryRowContext(ctx, "SELECT @@read_only").Scan(&readOnly); err == nil && readOnly != "0" && readOnly != "OFF" {
 		err = errors.New("the server is read-only: use the address of the primary")
 	}

@@ -90,7 +90,7 @@ func newAuthenticator(o fleet.ServeOptions) *auth.Authenticator {
 			return c.Identify(ctx, secret)
 		}
 	}
-	// The cookie's name cannot be that of a cluster's web UI on the same host.
+	// The cookie name must differ from the one that a cluster's web UI on the same host uses.
 	return &auth.Authenticator{Tokens: newClusterTokens(identify, time.Now), Now: time.Now, CookieName: "baton.fleet",
 		TrustedProxies: config.HTTP{Proxies: o.HTTP.Proxies}.TrustedProxies()}
 }

@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	// recheckInterval is how long a cluster's answer about a valid token is used. A revoked token
-	// remains valid here for up to this long.
+	// recheckInterval is how long a successful token check is cached. This server therefore accepts
+	// a revoked token for up to this long.
 	recheckInterval = 5 * time.Second
-	// refusalMemory is how long a refused token is not sent to the cluster again.
+	// refusalMemory is how long the rejection of a token is cached. During this time the token is
+	// not sent to the cluster again.
 	refusalMemory = time.Minute
 	// sessionLifetime is how long a browser session lasts, and how long a valid token is accepted while
 	// its cluster does not respond.
@@ -29,21 +30,24 @@ const (
 
 var errNoTokenCluster = errors.New("this server accepts no tokens: start it with --token-cluster NAME")
 
-// clusterTokens accepts the tokens of one cluster of the fleet, which checks each of them. It keeps the
-// browser sessions in memory. It implements auth.TokenService.
+// clusterTokens authenticates users with the API tokens of one cluster of the fleet, by asking that
+// cluster to verify each token. It keeps the browser sessions in memory. It implements
+// auth.TokenService.
 type clusterTokens struct {
-	// identify asks the cluster. It is nil if there is no such cluster.
+	// identify asks the cluster who owns a token. It is nil if no cluster is configured for tokens.
 	identify func(ctx context.Context, secret string) (auth.Principal, error)
 	now      func() time.Time
-	// refusals limits the invalid tokens that reach the cluster. After ten in a minute, its agents no
-	// longer say that a token is invalid, and older agents refuse all requests from this host.
+	// refusals limits the rate at which invalid tokens are sent to the cluster. After ten invalid
+	// tokens in a minute, its agents stop reporting that a token is invalid, and older agents
+	// refuse all requests from this host.
 	refusals *rate.Limiter
 
-	// checkMu allows one request to the cluster at a time, so that refusals cannot be exceeded.
+	// checkMu serializes the token checks, so that concurrent checks cannot exceed the rate limit
+	// in refusals.
 	checkMu  sync.Mutex
 	mu       sync.Mutex
-	tokens   map[string]checkedToken // by secret
-	sessions map[string]session      // by secret
+	tokens   map[string]checkedToken // keyed by the token's secret
+	sessions map[string]session      // keyed by the session's secret
 }
 
 // checkedToken is the cluster's last answer about a token.
@@ -114,7 +118,8 @@ func (t *clusterTokens) lastAnswer(secret string) (known checkedToken, isDue boo
 	return known, !t.now().Before(known.recheckAt)
 }
 
-// askCluster returns the cluster's answer about a token. If there is none, it returns the last one.
+// askCluster asks the cluster to verify a token, and caches the result. If the cluster does not
+// respond, it returns the previously cached result.
 func (t *clusterTokens) askCluster(ctx context.Context, secret string) (checkedToken, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()
@@ -155,7 +160,7 @@ func (t *clusterTokens) CreateSession(_ context.Context, who auth.Principal) (st
 		return "", fmt.Errorf("the limit of %d sessions is reached", maxSessions)
 	}
 	s := session{user: who.Name, role: who.Role, expires: now.Add(sessionLifetime)}
-	for secret, known := range t.tokens { // A revoked token may have had the same name.
+	for secret, known := range t.tokens { // Use the newest match: a revoked token may have had the same name.
 		if who.Token != "" && known.who.Name == who.Token && known.answerAt.After(t.tokens[s.token].answerAt) {
 			s.token = secret
 		}
