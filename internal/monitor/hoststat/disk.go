@@ -65,7 +65,7 @@ func ReadDiskStats(dir string) (DiskStats, error) {
 		return DiskStats{}, fmt.Errorf("stat %s: %w", dir, err)
 	}
 	major, minor := unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev))
-	if major == 0 { // anonymous device (btrfs): use the mount source
+	if major == 0 { // Without a real device number, as on btrfs, use the mount source.
 		mountinfo, err := os.ReadFile("/proc/self/mountinfo")
 		if err != nil {
 			return DiskStats{}, fmt.Errorf("read the mount options of %s: %w", dir, err)
@@ -138,9 +138,9 @@ func parseDiskStats(stats []byte, major, minor uint32) (DiskStats, error) {
 	return DiskStats{}, ErrNoDisk
 }
 
-// AverageLatency returns the average time per disk request since the earlier sample before; elapsed
-// is the age of that sample. If requests are in flight but none has completed, it returns elapsed
-// as a lower bound. It returns 0 for an idle disk.
+// AverageLatency returns the average time per disk request since an earlier sample. elapsed is the
+// time since that sample. If requests are in flight but none has completed, it returns elapsed as a
+// lower bound. It returns 0 for an idle disk.
 func (t DiskStats) AverageLatency(before DiskStats, elapsed time.Duration) time.Duration {
 	switch done := t.Requests - before.Requests; {
 	case t.Requests < before.Requests || t.TotalTime < before.TotalTime:

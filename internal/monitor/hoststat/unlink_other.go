@@ -2,5 +2,6 @@
 
 package hoststat
 
-// sysUnlink matches no system call: newer architectures have only unlinkat.
+// sysUnlink is deliberately an invalid system call number, because newer architectures have only
+// unlinkat and not unlink.
 const sysUnlink = -2
