@@ -34,7 +34,7 @@ const (
 	ClassHostBlocked        ResultClass = "blocked"              // the server responds but blocks this host
 	ClassServerError        ResultClass = "server-error"         // the server responds with another error
 	ClassLocalError         ResultClass = "unavailable"          // this host lacks the privilege or a socket to send the probe
-	ClassNotApplicable      ResultClass = "not-applicable"       // the target is not expected to respond now; earlier results are discarded
+	ClassNotApplicable      ResultClass = "not-applicable"       // No response is expected now; earlier results are discarded.
 )
 
 // Result is the result of one probe. A result of class ClassLocalError or ClassNotApplicable says
@@ -173,8 +173,8 @@ func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
 }
 
 // ResetConnectErrors logs in on a new connection, which resets the server's count of aborted
-// connections from this host. The persistent connections never reset it, so rare aborts, such as a
-// delayed port probe, would add up to max_connect_errors.
+// connections from this host. Queries on the persistent probe connections never reset that count.
+// Rare aborts, such as from a delayed port probe, would otherwise add up to max_connect_errors.
 func (p *Prober) ResetConnectErrors(ctx context.Context) { ReadServerID(ctx, p.target) }
 
 // ConnectTo probes the port of a target once.
