@@ -1,6 +1,7 @@
 package reasons
 
-// chaptersZH maps each chapter's English title to its Chinese title and introduction.
+// chaptersZH maps the English title of each category of reason codes to its Chinese title and
+// introduction.
 var chaptersZH = map[string][2]string{
 	"Why a primary was replaced": {"主库为什么被替换",
 		"新 epoch 的原因，显示在历史和 `baton status` 中。"},

@@ -33,7 +33,7 @@ func (r Entry) Localize(language string) Entry {
 	return r
 }
 
-// Localize returns the chapter and its entries in the given language; see Entry.Localize.
+// Localize returns the category and its entries in the given language; see Entry.Localize.
 func (c Category) Localize(language string) Category {
 	if language != "zh" {
 		return c

@@ -2,8 +2,9 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// serviceTexts has the English texts for a service cluster that cannot be derived by replacing the
-// database terms. If a field is empty, the entry's text is used with those terms replaced.
+// serviceTexts holds English texts that replace a reason code's texts in a service cluster. It is
+// needed where replacing the database terms is not enough. For an empty field, the normal text is
+// used with the database terms replaced.
 var serviceTexts = map[cluster.Reason]translation{
 	cluster.PrimaryResigned: {
 		evidence:    "Nothing listened on one of service.ports, the host shut down, or the agent was stopped. The agent fenced its host before it requested an election.",
