@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// partitionDelayThreshold is the delay in observing store changes above which a node is considered
-// to have been partitioned, and not just to have a slow watch.
+// partitionDelayThreshold distinguishes a network partition from a slow store watch. A node that
+// observes store changes with a longer delay is considered to have been partitioned.
 const partitionDelayThreshold = Millis(100 * time.Millisecond)
 
 // unknownOffsetBound represents an unknown bound on a clock offset.
@@ -18,9 +18,10 @@ const unknownOffsetBound = time.Duration(math.MaxInt64)
 // alignClocks determines what each node's clock showed at the time of the first cluster record
 // change.
 //
-// No node can observe a write to the store before its writer made it. Each pair of a write and an
-// observation therefore bounds the offset between two clocks from one side. Writes in both
-// directions bound it from both sides, and the remaining interval is the accuracy of the alignment.
+// A node can observe a store write only after the write was made. So if node B observes a write of
+// node A, this gives an upper bound on how far B's clock is ahead of A's. A write of B that A
+// observes gives a lower bound. The distance between the two bounds determines the accuracy of the
+// alignment.
 func alignClocks(sources []*nodeBootTimeline, changes []Change) {
 	first := changes[0].Rev
 	ref := referenceClockSource(sources, first)
@@ -34,10 +35,10 @@ func alignClocks(sources []*nodeBootTimeline, changes []Change) {
 
 	ref.timeZero = 0
 
-	// So far, time zero is the start of the reference clock. Move it to the first cluster record
-	// change, as timed by the node that made the change, or else by the first node that observed
-	// it. If neither has saved its timeline yet, use the next change with a known time, or else the
-	// earliest event.
+	// Until here, time zero is the start of the reference clock. Move time zero to the first
+	// cluster record change. Use the time from the node that made the change, or else from the
+	// first node that observed it. If no such node has saved its timeline yet, use the next change
+	// with a known time. If there is none, use the earliest event.
 	at, seen := clusterRecordChangeTime(sources, first)
 	for _, c := range changes[1:] {
 		if seen {
@@ -84,9 +85,9 @@ func firstEventTime(sources []*nodeBootTimeline) cluster.Instant {
 	return at
 }
 
-// referenceClockSource returns the node timeline whose clock the others are aligned to: that of the
-// node that made the first cluster record change, or else of the node that made the most store
-// changes. The sources are sorted, so every node breaks ties in the same way.
+// referenceClockSource chooses the node timeline to whose clock all others are aligned. It prefers
+// the node that made the first cluster record change, and otherwise the node that made the most
+// store changes. sources is sorted, so every node makes the same choice in a tie.
 func referenceClockSource(sources []*nodeBootTimeline, first cluster.Revision) *nodeBootTimeline {
 	best, most := sources[0], -1
 	for _, src := range sources {
@@ -107,8 +108,8 @@ func referenceClockSource(sources []*nodeBootTimeline, first cluster.Revision) *
 	return best
 }
 
-// clockOffset returns how far src's clock is ahead of ref's, the accuracy of that estimate, and
-// whether an estimate exists.
+// clockOffset estimates how far the clock of src is ahead of the clock of ref, and returns the
+// accuracy of the estimate. ok is false if no estimate is possible.
 func clockOffset(sources []*nodeBootTimeline, ref, src *nodeBootTimeline) (off, within time.Duration, ok bool) {
 	atMost, least := minClockOffsetUpperBound(sources, ref, src), minClockOffsetUpperBound(sources, src, ref)
 	switch {

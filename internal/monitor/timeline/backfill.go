@@ -17,8 +17,9 @@ type BackFill struct {
 	Recovered uint64           `json:"brought"`         // number of transactions applied on the new primary
 	GTIDs     string           `json:"gtids,omitempty"` // the GTIDs of those transactions
 
-	// Missing is the number of transactions that were not recovered. It is valid only if Known is
-	// true. These transactions may be lost although they were confirmed to clients.
+	// Known is true if the number of unrecovered transactions could be determined. Missing is then
+	// that number. The missing transactions may be lost although clients received a commit
+	// confirmation.
 	Known        bool   `json:"known"`
 	Missing      uint64 `json:"left"`
 	MissingGTIDs string `json:"left_gtids,omitempty"`

@@ -35,8 +35,8 @@ func waterfallRows(s Switch) ([]waterfallRow, timeScale) {
 		rs = append(rs, waterfallRow{change: &s.Changes[i], start: at, end: at})
 	}
 	for i := range s.Spans {
-		// Steps that ended before the failover or switchover began are unrelated to it, except for
-		// the hooks that it waited for.
+		// Omit the steps that ended before the failover or switchover began, because they are
+		// unrelated. Keep hook steps, because the failover or switchover waited for them.
 		if sp := &s.Spans[i]; (sp.End() >= s.Began || sp.Step.isHook()) && !s.isTransientFailure(*sp) {
 			rs = append(rs, waterfallRow{span: sp, start: sp.Start - s.Began, end: sp.End() - s.Began})
 		}
@@ -55,9 +55,9 @@ func (s Switch) isTransientFailure(failed Span) bool {
 	})
 }
 
-// chooseTimeScale returns a chart scale that covers everything until the new epoch reaches the
-// steady phase. Much later steps, such as a replica that reconnects a minute later, run off the
-// edge so that they do not compress the rest.
+// chooseTimeScale returns the time range of the chart, which covers all steps until the cluster is
+// back in the steady phase. Much later steps, such as a replica that reconnects a minute later, are
+// cut off. Otherwise the other bars would become too short to read.
 func chooseTimeScale(s Switch, rs []waterfallRow) timeScale {
 	core := s.totalDuration()
 	for _, c := range s.Changes {

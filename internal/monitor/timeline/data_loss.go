@@ -28,8 +28,9 @@ func (s Switch) DataLoss() string {
 	case s.Kind == KindBootstrap, s.Service:
 		return ""
 	case s.BackFill != nil:
-		// The result of recovering transactions from the old primary's binlog (back-fill) replaces
-		// the warning about asynchronous replication. The other data loss risks are still reported.
+		// A back-fill recovers transactions from the old primary's binary log. Its result replaces
+		// the general warning about asynchronous replication. The other data loss risks are still
+		// reported.
 		risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.Asynchronous)) })
 		if len(risks) > 0 {
 			return "possible: " + strings.Join(risks, "; ") + "; " + Sanitize(s.BackFill.String())

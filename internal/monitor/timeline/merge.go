@@ -24,7 +24,7 @@ type nodeBootTimeline struct {
 // other nodes also saw.
 type storeObservation struct {
 	at       cluster.Instant
-	isWriter bool // this node wrote the change, so no other node saw it earlier
+	isWriter bool // This node wrote the change, so no other node saw it earlier.
 }
 
 type epochEvent struct {
@@ -216,8 +216,8 @@ func lastCandidateChoice(parts []NodePart) *Choice {
 	return last.Choice
 }
 
-// maxDuration is the longest duration in a timeline. Clamping to it prevents overflows in the chart
-// arithmetic, whatever was stored.
+// maxDuration is the longest duration in a timeline. Stored durations are clamped to this limit, so
+// that even invalid values cannot cause an overflow when the chart is computed.
 const maxDuration = 100 * time.Hour
 
 func toMillis(d time.Duration) Millis {

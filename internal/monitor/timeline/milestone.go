@@ -105,10 +105,11 @@ func extractMilestones(s Switch) []Milestone {
 	return ms
 }
 
-// findStepOfNewPrimary finds when the new primary completed the given step during this failover or
-// switchover. It ignores repetitions after the cluster has returned to the steady phase, such as
-// rebinding a VIP that was removed externally. It uses such a late step only if there is no earlier
-// one, as when a rolled-back switchover reopens the firewall gate.
+// findStepOfNewPrimary returns the successful run of the given step on the new primary. It prefers
+// a run that started before the cluster returned to the steady phase. Later runs are usually
+// unrelated, such as rebinding a VIP that another program removed. A later run is used only if
+// there is no earlier one, for example when a rolled-back switchover reopens the firewall to
+// clients.
 func (s Switch) findStepOfNewPrimary(step Step) (Span, bool) {
 	here := func(sp Span) bool { return sp.Step == step && sp.Node == s.To }
 	steady := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseSteady })
@@ -140,8 +141,8 @@ func selectSuccessfulStep(spans []Span, match func(Span) bool, better func(a, b 
 	return best, found
 }
 
-// SlowestMilestone returns the milestone that clients waited for longest. Each wait is measured
-// from the previous milestone, or from the last write if that was later.
+// SlowestMilestone returns the milestone for which clients waited longest. Each wait is measured
+// from the previous milestone, or from the old primary's last write if that write was later.
 func (s Switch) SlowestMilestone() (Milestone, bool) {
 	var slowest Milestone
 	found := false

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Stall is a period shortly after a failover or switchover in which the new primary had already
-// accepted writes, but then completed none.
+// Stall is a second interruption of writes shortly after a failover or switchover: the new primary
+// had begun to complete writes, but then completed none for a time.
 type Stall struct {
 	At     Millis `json:"at_ms"`
 	Took   Millis `json:"took_ms"`
@@ -96,17 +96,18 @@ func (s Switch) fencedTime() Millis {
 	return Millis(maxDuration)
 }
 
-// stepStopsWrites reports whether the old primary accepted no writes from the start of the given step.
+// stepStopsWrites reports whether the step shows that the old primary stopped accepting writes when
+// the step started.
 func (s Switch) stepStopsWrites(sp Span) bool {
 	if sp.Node != s.From || sp.Outcome == OutcomeFalseAlarm {
 		return false
 	}
 	switch sp.Step {
-	case StepSuspendClients, StepSetReadOnly: // switchover steps; stopping the writes may take several attempts
+	case StepSuspendClients, StepSetReadOnly: // These are switchover steps. Stopping the writes may take several attempts.
 		return sp.Outcome == OutcomeOK && sp.Phase == cluster.PhaseHandoff && !s.isInAbortedAttempt(sp)
 	case StepWriteStall:
 		return sp.Outcome != OutcomeOK // a write stall that ended does not count, because writes resumed
-	case StepDrain: // a service pauses its clients in this step
+	case StepDrain: // In a service cluster, this step already blocks the clients.
 		return s.Service && sp.Outcome == OutcomeOK
 	case StepDetectFailure:
 		return true
@@ -130,13 +131,15 @@ func (s Switch) stepShowsPrimaryUnreachable(sp Span) bool {
 	return sp.Node != s.From && sp.Step == StepDetectFailure && sp.Outcome != OutcomeFalseAlarm && sp.Took > 0
 }
 
-// isUnreachableReason reports whether the primary was replaced because other nodes could not reach
-// it. Clients may then have lost it too, although it could still have accepted writes.
+// isUnreachableReason reports whether why means that the primary was replaced because other nodes
+// could not reach it. In that case, clients may have lost contact too, even if the primary still
+// accepted writes.
 func isUnreachableReason(why cluster.Reason) bool {
 	return why == cluster.LeaseExpired || why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 }
 
-// servingStartTime returns when the new primary completed the last step that clients need.
+// servingStartTime returns when the new primary became ready for clients: it had the lease, an open
+// firewall, a writable server and the VIPs.
 func (s Switch) servingStartTime() (Millis, bool) {
 	gate, found := s.findStepOfNewPrimary(StepOpenFirewallGate)
 	at := gate.End()

@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Limits on what one node keeps, so that a cluster that fails over repeatedly for a week exhausts
-// neither memory nor the store.
+// Limits on the history that one node keeps. They prevent a cluster that fails over repeatedly for
+// a week from exhausting the memory or the store.
 const (
 	maxEventsPerEpoch       = 200
 	maxObservationsPerEpoch = 64
@@ -19,7 +19,7 @@ const (
 	maxClockSyncPoints      = 64
 	maxEarlierBoots         = 2 // number of earlier host boots kept in an epoch's timeline
 
-	maxEventAgeBeforeFailover  = time.Minute // events longer ago than this are not part of a new failover or switchover
+	maxEventAgeBeforeFailover  = time.Minute // Older events are not added to a new failover or switchover.
 	maxEventDelayAfterFailover = time.Minute // later steps do not belong to the finished failover or switchover
 )
 
@@ -28,7 +28,7 @@ type Options struct {
 	Node  cluster.NodeName
 	Clock string                 // the host's boot ID, which identifies the monotonic clock
 	Now   func() cluster.Instant // returns the current time on the monotonic clock
-	// Service is true in a service cluster.
+	// Service is true if the cluster protects a service, such as a proxy, instead of a database.
 	Service bool
 }
 
@@ -56,8 +56,8 @@ type epochTimeline struct {
 	savedSeq uint64
 }
 
-// recordedEvent is an event that is shared between the timeline that contains it and the
-// RunningStep that ends it.
+// recordedEvent is an Event with its recording state. The timeline that contains the event and the
+// RunningStep that ends the event point to the same recordedEvent.
 type recordedEvent struct {
 	Event
 	ended bool
@@ -84,9 +84,9 @@ func (r *Recorder) addObservation(s RecordObservation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.Rev <= r.rev {
-		// A node learns of its own cluster record write twice: from the store's response and from
-		// the watch. The earlier one gives the more accurate time, and only the response comes with
-		// the reason.
+		// A node learns of its own write to the cluster record twice: from the store's response and
+		// from the store watch. Keep the time of whichever arrives first, because it is more
+		// accurate. Take the reason from the response, because the watch event has none.
 		r.attachRecordChangeReason(s)
 		return
 	}
@@ -172,9 +172,11 @@ func (r *Recorder) takeOngoingWriteStalls() (stalls []*recordedEvent) {
 }
 
 // RecordClockSyncPoint records when this node saw a store change that all nodes watch, such as a
-// lease renewal or a node's published state, but not a cluster record change. Merge uses these
-// times to align the nodes' clocks. A node calls it when the watch delivers the change, and with
-// mine set when the store confirms its own write. The earlier of the two times is kept.
+// lease renewal or a node's published state. Cluster record changes are recorded separately. Merge
+// uses these times to align the nodes' clocks.
+//
+// Call it when the store watch delivers a change. Also call it, with isOwnWrite set, when the store
+// confirms this node's own write. The earlier of the two times is kept.
 func (r *Recorder) RecordClockSyncPoint(rev cluster.Revision, mine bool) {
 	at := r.Now()
 	r.mu.Lock()
@@ -230,7 +232,7 @@ func (r *Recorder) BeginStepAt(step Step, at cluster.Instant, detail string) *Ru
 // call has an effect.
 func (s *RunningStep) End(outcome Outcome, detail string) {
 	if s == nil {
-		return // no step was recorded
+		return // A nil RunningStep means that the step is not being recorded.
 	}
 	at := s.recorder.Now()
 	s.recorder.mu.Lock()
@@ -273,8 +275,8 @@ func (r *Recorder) assignEventToTimeline(e *recordedEvent) {
 	}
 }
 
-// addUnassignedEvent keeps an event from the steady phase for as long as it may turn out to be the
-// cause of the next failover or switchover.
+// addUnassignedEvent stores an event that occurred during normal operation (the steady phase). The
+// event is kept while it could still turn out to be the cause of the next failover or switchover.
 func (r *Recorder) addUnassignedEvent(e *recordedEvent) {
 	r.unassignedEvents = slices.DeleteFunc(r.unassignedEvents, func(o *recordedEvent) bool {
 		switch {

@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RestoreTimeline restores the timeline that an earlier run of this agent stored for an epoch, so
-// that the next save does not overwrite it. It may be called after this run has already recorded
-// events. A timeline from another boot is kept separately, because its times are meaningless on the
-// current clock.
+// RestoreTimeline loads an epoch's timeline that this agent stored before it restarted, so that the
+// next save does not overwrite that timeline. It may be called after new events have been recorded.
+// A timeline from an earlier boot of the host is kept separately, because its times are not
+// comparable with the current monotonic clock.
 func (r *Recorder) RestoreTimeline(p NodePart) bool {
 	if p.Node != r.Node || p.Schema > Schema {
 		return false
@@ -35,7 +35,7 @@ func (r *Recorder) RestoreTimeline(p NodePart) bool {
 
 	var before []*recordedEvent
 	for _, e := range p.Events {
-		// A step that was still open ended with the previous agent process.
+		// A step that was still running was aborted when the previous agent process exited.
 		before = append(before, &recordedEvent{Event: e, ended: true, owner: own})
 	}
 	own.events = append(before, own.events...)
@@ -43,8 +43,9 @@ func (r *Recorder) RestoreTimeline(p NodePart) bool {
 	return true
 }
 
-// mergeByRevision merges the observations of two agent runs, sorted by revision. For duplicates it
-// keeps the earlier run's, which saw the change when it happened.
+// mergeByRevision merges the observations from before and after an agent restart, sorted by
+// revision. For a duplicate revision it keeps the observation from before the restart, which has
+// the real time of the change.
 func mergeByRevision[T any](earlier, later []T, rev func(T) cluster.Revision) []T {
 	all := slices.Clone(earlier)
 	for _, s := range later {
@@ -56,9 +57,9 @@ func mergeByRevision[T any](earlier, later []T, rev func(T) cluster.Revision) []
 	return all
 }
 
-// restoreSteadyPhaseStart restores the time at which the epoch reached the steady phase, if that happened
-// before this agent started. It then checks the unassigned events again, because they may belong to
-// the end of that epoch's failover or switchover.
+// restoreSteadyPhaseStart restores the time at which the epoch reached the steady phase, if that
+// was before this agent started. It then tries again to assign the events that belong to no
+// timeline yet, because they may be the last steps of that epoch's failover or switchover.
 func (r *Recorder) restoreSteadyPhaseStart(p *epochTimeline) {
 	if !r.hasSeenClusterRecord || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.steadyAtStartup {
 		return
@@ -87,8 +88,8 @@ func (p *epochTimeline) steadyPhaseStart() cluster.Instant {
 	return at
 }
 
-// keepTimelineOfEarlierBoot keeps the timeline from an earlier boot of this host, so that it is saved with
-// the current boot's timeline of the same epoch, if there is one.
+// keepTimelineOfEarlierBoot keeps a timeline that was recorded before this host rebooted. If the
+// current boot also has a timeline for that epoch, both are saved together.
 func (r *Recorder) keepTimelineOfEarlierBoot(p NodePart) {
 	all := append(p.EarlierBoots, p)
 	all[len(all)-1].EarlierBoots = nil

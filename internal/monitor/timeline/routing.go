@@ -14,9 +14,9 @@ const (
 	hookStepPrefix           = "hook "
 )
 
-// RouteCheckStep returns the name of the timeline step in which node n checks, from its own
-// network, which server clients reach. The step's detail is the result, and its duration includes
-// the request to n.
+// RouteCheckStep returns the name of the timeline step in which node n checks which server the
+// clients in its network reach. The step's detail is the result of the check. The step's duration
+// includes the round trip to n.
 func RouteCheckStep(n cluster.NodeName) Step { return Step(routeCheckStepPrefix + n) }
 
 // EndpointStep returns the name of the timeline step in which an endpoint is pointed to the new
@@ -32,7 +32,7 @@ func HookStep(name string) Step { return Step(hookStepPrefix + name) }
 
 func (s Step) isHook() bool { return strings.HasPrefix(string(s), hookStepPrefix) }
 
-// isRoutingStep reports whether a step records where clients were observed to be routed.
+// isRoutingStep reports whether the step records the server to which clients are routed.
 func (s Step) isRoutingStep() bool {
 	return strings.HasPrefix(string(s), routeCheckStepPrefix) || strings.HasPrefix(string(s), endpointStepPrefix) ||
 		strings.HasPrefix(string(s), endpointStatusStepPrefix)

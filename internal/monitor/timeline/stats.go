@@ -55,8 +55,9 @@ func (s Switch) firstCommitWait() Millis {
 	return *s.Writing - *s.Serving
 }
 
-// FirstCommitDuration returns a function that measures how long the first write waited in a
-// completed failover or switchover of the given kind. It usually waits for a replica to connect.
+// FirstCommitDuration returns a function that measures how long the new primary's first write
+// waited, in a completed failover or switchover of the given kind. That write usually waits for a
+// semi-sync replica to connect.
 func FirstCommitDuration(kind Kind) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
 		return s.firstCommitWait(), s.Kind == kind && s.Ended && s.Serving != nil
@@ -74,10 +75,10 @@ func ElectionDuration(s Switch) (Millis, bool) {
 	return *s.Serving - s.Changes[i].At + s.firstCommitWait(), true
 }
 
-// MilestoneDuration returns a function that measures how long a completed failover or switchover of
-// the given kind took to reach the given milestones. Each milestone is timed from the one before
-// it, and the times are added. Milestones that clients do not wait for, such as attaching the
-// replicas or writing the epoch marker, are skipped because they run in parallel.
+// MilestoneDuration returns a function that measures the total time spent on the given milestones
+// in a completed failover or switchover of the given kind. The time of a milestone is counted from
+// the previous milestone. Milestones that are reached in parallel and that clients do not wait for
+// are skipped, such as attaching the replicas or writing the epoch's first transaction.
 func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bool) {
 	return func(s Switch) (took Millis, known bool) {
 		if s.Kind != kind || !s.Ended || s.Serving == nil {
@@ -118,9 +119,9 @@ func FailoverDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	}
 }
 
-// RoutingVerificationDelay returns the time from when the new primary was serving until the last of the
-// other nodes confirmed that clients are routed to it, including the request to that node. Nodes
-// that did not confirm it are ignored.
+// RoutingVerificationDelay returns how long it took, after the new primary began serving, until the
+// other nodes had confirmed that clients reach it. The time includes the round trip to the last of
+// these nodes. Nodes that sent no confirmation are ignored.
 func RoutingVerificationDelay(s Switch) (took Millis, known bool) {
 	if s.Serving == nil || !s.Ended {
 		return 0, false

@@ -32,7 +32,8 @@ type Switch struct {
 	// Ended is true if the cluster returned to the steady phase. Otherwise the failover or
 	// switchover is still in progress, or the node timeline that records its end is missing.
 	Ended bool `json:"ended"`
-	// Service is true in a service cluster. Its outage is the time in which no node served clients.
+	// Service is true if the cluster protects a service instead of a database. The outage is then
+	// the time during which no node served clients.
 	Service bool `json:"service,omitempty"`
 
 	From   cluster.NodeName `json:"from,omitempty"`
@@ -48,8 +49,8 @@ type Switch struct {
 	// gate, a writable server and the VIPs. It is nil if unknown.
 	Serving *Millis `json:"serving_ms,omitempty"`
 	// Stopped is the last time at which the old primary is known to have accepted writes. Writing
-	// is when the first write completed on the new primary. Stalls are the periods soon after that
-	// in which no write completed.
+	// is the time at which the first write completed on the new primary. Stalls are the periods
+	// shortly after Writing in which no write completed.
 	Stopped *Millis `json:"stopped_ms,omitempty"`
 	Writing *Millis `json:"writing_ms,omitempty"`
 	Stalls  []Stall `json:"stalls,omitempty"`
@@ -74,8 +75,7 @@ type Change struct {
 	Why      cluster.Reason `json:"why,omitempty"`
 	Evidence string         `json:"evidence,omitempty"`
 	At       Millis         `json:"at_ms"`
-	// TimeUnknown is true if no node's timeline shows how long after the previous cluster record
-	// change this one happened.
+	// TimeUnknown is true if no node's timeline has a usable time for this change.
 	TimeUnknown bool `json:"guessed,omitempty"`
 }
 
@@ -131,7 +131,7 @@ func GroupByPrimaryChange(parts []NodePart) []Switch {
 
 	for i, e := range epochs {
 		if i > 0 && e != epochs[i-1]+1 {
-			flush() // start a new group, because the epochs in between are missing
+			flush() // Start a new group, because there is a gap in the epoch numbers.
 		}
 		group = append(group, byEpoch[e]...)
 		if slices.ContainsFunc(byEpoch[e], reachesSteadyPhase) {

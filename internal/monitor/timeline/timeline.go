@@ -28,11 +28,11 @@ const (
 	StepDetectFailure          Step = "detect"        // from the first sign of failure until this node declares the failure
 	StepConfirmFailure         Step = "confirm"       // from the declared failure until the cluster decides to fail over
 	StepFence                  Step = "fence"         // all actions that stop clients from writing on this node
-	StepCloseFirewallGate      Step = "close-gate"    // during fencing, the firewall is closed to clients
-	StepDestroySockets         Step = "sockets"       // during fencing, the client sockets are destroyed
+	StepCloseFirewallGate      Step = "close-gate"    // Fencing step: the firewall blocks clients.
+	StepDestroySockets         Step = "sockets"       // Fencing step: the client sockets are destroyed.
 	StepSetReadOnly            Step = "read-only"     // during fencing or a switchover, read_only is set and verified
 	StepRemoveVIPs             Step = "drop-address"  // during fencing, the VIPs are removed
-	StepKillServer             Step = "kill-server"   // during fencing, the server is killed if the fencing SQL times out
+	StepKillServer             Step = "kill-server"   // Fencing step: the server is killed if its SQL times out.
 	StepDrain                  Step = "drain"         // a switchover waits for open transactions to finish
 	StepSuspendClients         Step = "hold-gate"     // a switchover makes clients wait for the new primary
 	StepBlockReplication       Step = "block"         // a replica blocks its connection to the old source
@@ -43,13 +43,13 @@ const (
 	StepApplyRelayLog          Step = "apply"         // the server applies all received transactions
 	StepBackFill               Step = "back-fill"     // async mode: recover transactions from the failed primary's binlog
 	StepKillBlockingSession    Step = "obstacle"      // kill a session that blocks the promotion
-	StepPromote                Step = "promote"       // promote the server to primary
+	StepPromote                Step = "promote"       // The server is promoted to primary.
 	StepAcquireLease           Step = "lease"         // the new primary acquires the lease
 	StepOpenFirewallGate       Step = "open-gate"     // the firewall is opened to clients
-	StepSetWritable            Step = "writable"      // make the server writable
+	StepSetWritable            Step = "writable"      // The server is made writable.
 	StepBindVIPs               Step = "address"       // bind and announce the VIPs
 	StepVIPLost                Step = "address-lost"  // a VIP was removed from the primary externally
-	StepResetClientConnections Step = "tickle"        // reset the client connections of a failed host
+	StepResetClientConnections Step = "tickle"        // The client connections to a failed host are reset.
 	StepWriteEpochMarker       Step = "marker"        // the first transaction of the epoch is acknowledged
 	StepVerifyEndpoints        Step = "verify"        // verify that the endpoints point to this node
 	StepStartReplication       Step = "follow"        // a replica starts replicating from the new primary
@@ -64,7 +64,7 @@ const (
 	OutcomeUnfinished Outcome = ""        // the step had not ended when the timeline was saved
 	OutcomeOK         Outcome = "ok"      // the step succeeded, or the suspected failure was confirmed
 	OutcomeFailed     Outcome = "failed"  // the step failed; its detail gives the cause
-	OutcomeFalseAlarm Outcome = "cleared" // the suspected failure turned out not to be one
+	OutcomeFalseAlarm Outcome = "cleared" // The suspected failure was a false alarm.
 )
 
 // NodePart is the timeline that one node recorded during one epoch. It is stored under
@@ -78,13 +78,13 @@ type NodePart struct {
 	Clock string `json:"clock"`
 	// Seq is the version number of this timeline. It increases with every change.
 	Seq uint64 `json:"seq"`
-	// Service is true in a service cluster.
+	// Service is true if the cluster protects a service, such as a proxy, instead of a database.
 	Service bool `json:"service,omitempty"`
 
 	Observations []RecordObservation `json:"sights"`            // cluster record changes, sorted by revision
 	Beacons      []Beacon            `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision
 	Events       []Event             `json:"events,omitempty"`  // this node's steps, in the order in which they started
-	Choice       *Choice             `json:"choice,omitempty"`  // set only by the node that wrote the election result
+	Choice       *Choice             `json:"choice,omitempty"`  // the candidate choice; set only on the node that decided the election
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.
 	EarlierBoots []NodePart `json:"before,omitempty"`
 
@@ -131,10 +131,10 @@ func SummarizeRecord(r cluster.Record) RecordSummary {
 	}
 }
 
-// Beacon is a reference point for clock alignment: the time at which a node saw a store change that
-// every node watches, such as a lease renewal or a node's published state, just before the epoch
-// began. Beacons allow aligning the clock of a partitioned node, which observed the cluster record
-// changes much later than the others.
+// Beacon is a reference point for aligning the nodes' clocks. It is the time at which a node saw a
+// store change shortly before the epoch began. The change is one that all nodes watch, such as a
+// lease renewal. These points are needed for a partitioned node, because that node sees the cluster
+// record changes much later than the other nodes.
 type Beacon struct {
 	Rev         cluster.Revision `json:"rev"`
 	At          cluster.Instant  `json:"at"`

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Waterfall is the layout of a waterfall chart, for callers that draw it themselves. Positions and
-// widths are fractions of the chart's width.
+// Waterfall is the layout of a Gantt-style chart with one bar per step of a failover or switchover.
+// It is for callers that draw the chart themselves. Positions and widths are fractions of the
+// chart's width.
 type Waterfall struct {
 	Ticks []WaterfallTick
 	Rows  []WaterfallBar
@@ -22,7 +23,7 @@ type WaterfallTick struct {
 type WaterfallBar struct {
 	Change      *Change
 	Span        *Span
-	Start       Millis // relative to Switch.Began
+	Start       Millis // start time of the row, relative to Switch.Began
 	Left, Width float64
 	IsCutOff    bool // true if the step ends after the end of the chart
 	Color       int  // the index of the node's colour
