@@ -1,9 +1,9 @@
 // Package advise recommends the driver and connection pool settings that a client needs to survive
 // a failover or switchover of this cluster.
 //
-// It is pure: its only input about the cluster is a ClusterInfo value, from which rules.go derives
-// all timeouts. Each client kind only supplies the names and units that its driver uses. Every key
-// and unit must match the driver's own documentation or source code.
+// The package does no I/O. Its only input about the cluster is a ClusterInfo value, from which
+// rules.go derives all timeouts. Each kind of client only supplies the setting names and units that
+// its driver uses. These must match the driver's own documentation or source code.
 package advise
 
 import (
@@ -31,12 +31,12 @@ type Setting struct {
 	Key    string          `json:"key"`
 	Value  string          `json:"value"` // the value in the driver's format
 	Reason string          `json:"reason"`
-	// Call is the function that applies the setting, if it is not the connect call: setsockopt,
-	// ini_set or query.
+	// Call names the function that applies the setting: setsockopt, ini_set or query. It is empty
+	// if no separate call is needed.
 	Call string `json:"call,omitempty"`
 
-	// caveat is a side effect of the setting, which the code to paste states in a comment. {key}
-	// stands for Key.
+	// caveat describes a side effect of the setting. It appears as a comment in the generated code.
+	// {key} in the text is replaced with Key.
 	caveat string
 }
 
@@ -76,7 +76,8 @@ type Advice struct {
 	Settings []Setting      `json:"settings"`
 	Avoid    []AntiPattern  `json:"avoid"`
 	Retry    RetryPolicy    `json:"retry"`
-	// Files contain all client settings, ready to paste. Snippet and Language repeat the first file.
+	// Files contain all client settings, ready to paste. Snippet and Language are copies of the
+	// first file's text and language.
 	Files    []File   `json:"files"`
 	Snippet  string   `json:"snippet"`
 	Language string   `json:"language"`
@@ -142,10 +143,12 @@ const (
 	SysctlFile      = "90-database-client.conf"
 )
 
-// hostFiles returns the files with the settings that the application's code cannot apply reliably.
+// hostFiles returns the JVM security file and the sysctl file for the client's host. They contain
+// the settings that the application's code cannot apply reliably.
 func hostFiles(a Advice) (all []File) {
-	// The JDK's java.security file takes precedence over -Dsun.net.inetaddr.negative.ttl, and
-	// Security.setProperty has no effect after the JVM's first DNS lookup.
+	// A separate file is needed, because the alternatives are unreliable: the JDK's java.security
+	// file overrides -Dsun.net.inetaddr.negative.ttl, and Security.setProperty has no effect after
+	// the JVM's first DNS lookup.
 	if jvm := a.SettingsAtLocation(JVM); len(jvm) > 0 {
 		all = append(all, File{JVMSecurityFile, "properties",
 			"# Start the JVM with -Djava.security.properties=" + JVMSecurityFile + "\n" + formatSettings(jvm, "%s=%s")})

@@ -27,8 +27,8 @@ type ClusterInfo struct {
 	PrimaryAddresses, Readers []ConnectAddress
 	// HasSiteVIPs is true if a failover to another site changes the VIP.
 	HasSiteVIPs bool
-	// Proxies lists the cluster's proxy endpoints by name and kind. Baton does not know at which
-	// address clients reach them.
+	// Proxies lists the cluster's proxies by name and kind. Baton does not know the addresses at
+	// which clients connect to these proxies.
 	Proxies []string
 	// HasProxySQL is true if clients may connect through ProxySQL.
 	HasProxySQL bool
@@ -90,8 +90,9 @@ func (f ClusterInfo) ForAddress(host string, port int) ClusterInfo {
 	return f
 }
 
-// canResetAfterHostLoss reports whether the new primary takes over the IP address of a client's
-// connections, and therefore resets them, after the old primary's host is lost.
+// canResetAfterHostLoss reports whether the client's open connections are reset after the old
+// primary's host is lost. That is possible only if the new primary takes over the IP address that
+// the client connects to.
 func (f ClusterInfo) canResetAfterHostLoss() bool {
 	return !f.preferredAddress().Name && !f.HasSiteVIPs
 }

@@ -35,8 +35,9 @@ func goClientKinds() []Kind {
 	}
 }
 
-// connectorDeadHostTimeout returns a value for the connector's TCP_USER_TIMEOUT. It is short only
-// if nothing else ends the connections to a lost host.
+// connectorDeadHostTimeout returns the TCP_USER_TIMEOUT to recommend for the connector of Baton's
+// Go client package. The value is short only if no other mechanism would close the connections to a
+// failed host.
 func connectorDeadHostTimeout(r timeouts) timeLimit {
 	if short := r.socketKeepalive.userTimeout; short.value > 0 && len(r.clusterInfo.Agents) == 0 {
 		return short
@@ -141,7 +142,8 @@ func (r timeouts) rejectReadOnlyDSNParameter() Setting {
 	return s
 }
 
-// dsnQuery returns the parameters of the DSN. The driver unescapes values, but not keys.
+// dsnQuery returns the query string of the DSN. Only the values are escaped, because the driver
+// does not unescape the keys.
 func dsnQuery(a Advice) string {
 	parameters := a.SettingsAtLocation(URL)
 	for i := range parameters {
@@ -150,8 +152,8 @@ func dsnQuery(a Advice) string {
 	return queryString(parameters)
 }
 
-// clientSourceExpr returns Go code for the fastest available client.Source: the agents if they
-// serve HTTP, and otherwise a fixed address.
+// clientSourceExpr returns Go code for the client.Source that finds a new primary fastest. It uses
+// the agents if they serve HTTP, and otherwise a fixed address.
 func clientSourceExpr(f ClusterInfo) string {
 	if len(f.Agents) == 0 {
 		return fmt.Sprintf("client.Address(%q)", f.preferredAddress().HostPort())

@@ -93,8 +93,9 @@ func javaClientKinds() []Kind {
 	}
 }
 
-// hikariConnectionTimeout returns HikariCP's connectionTimeout. The pool validates idle connections one
-// at a time, so those to a lost host can use up the whole timeout unless they are reset.
+// hikariConnectionTimeout returns HikariCP's connectionTimeout setting. The pool validates idle
+// connections one at a time. If the connections to a failed host are not reset, validating them can
+// use up the whole timeout.
 func hikariConnectionTimeout(r timeouts) Setting {
 	s := r.acquireConnection.millisSetting(Pool, "connectionTimeout")
 	if !r.clusterInfo.canResetAfterHostLoss() {
@@ -119,8 +120,9 @@ func jvmDNSSettings(r timeouts) []Setting {
 			secondsSetting(JVM, "networkaddress.cache.negative.ttl")}
 }
 
-// springFile renders the pool's configuration for Spring Boot. Without the type, Spring Boot chooses
-// the pool by the class path, and ignores the settings of any other pool.
+// springFile renders the connection pool's configuration for Spring Boot. It sets
+// spring.datasource.type. Without that key, Spring Boot would choose a pool from the class path and
+// ignore the settings of any other pool.
 func springFile(a Advice, pool, class string) File {
 	var settings strings.Builder
 	for _, s := range a.SettingsAtLocation(Pool) {
@@ -136,7 +138,8 @@ func springFile(a Advice, pool, class string) File {
 {settings}`, "class", class, "url", jdbcURL("mysql", a), "pool", pool, "settings", settings.String())}
 }
 
-// tomcatPostProcessorFile renders what Spring Boot's properties cannot express for Tomcat's pool.
+// tomcatPostProcessorFile renders a Java class that applies the Tomcat pool settings that cannot be
+// expressed as Spring Boot properties.
 func tomcatPostProcessorFile(a Advice) File {
 	return File{"PoolPostProcessor.java", "java", renderCode(a, "// ", `import java.sql.Connection;
 import java.sql.SQLException;
@@ -161,7 +164,8 @@ public class PoolPostProcessor implements BeanPostProcessor {
 `, "loop", javaRetryLoop(a, "super.getConnection()", 16))}
 }
 
-// javaRetryLoop renders a method body that evaluates connect until it returns a connection.
+// javaRetryLoop renders the body of a Java method that retries the expression connectExpr until it
+// returns a connection.
 func javaRetryLoop(a Advice, connect string, indent int) string {
 	var b strings.Builder
 	for line := range strings.Lines(renderCode(a, "// ", `long start = System.nanoTime();

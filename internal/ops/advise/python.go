@@ -78,15 +78,17 @@ func socketOptions(a Advice, socket string) string {
 	return text
 }
 
-// pythonConnect renders a module whose function connect uses a driver directly.
+// pythonConnect renders a Python module with a function named connect, which calls the database
+// driver directly, without a pool.
 func pythonConnect(module, failure, fd string, a Advice) []File {
 	return pythonFiles(a, "import "+module+"\n\ndef connect():\n", module+`.connect(
                 host="{host}", port={port}, user="app", password=os.environ["DB_PASSWORD"], database="shop",
 {args}            )`, failure, fd, "args", formatSettings(pythonConnectArgs(a), "                %s=%s,"))
 }
 
-// pythonFiles renders a module that begins with head, whose last line declares a function. That
-// function evaluates connect until it does not raise failure, and sets the socket options on fd.
+// pythonFiles renders a Python module that begins with header. The last line of header must declare
+// a function. The generated function body retries connectExpr while it raises exceptionClass, and
+// then sets the socket options on the file descriptor fdExpr.
 func pythonFiles(a Advice, head, connect, failure, fd string, words ...string) []File {
 	return []File{{"database.py", "python", renderCode(a, "# ", "{caveats}import os, random, socket, time\n"+head+
 		`    end, pause = time.monotonic() + {for_s}, {first_s}

@@ -14,14 +14,15 @@ const (
 	defaultWaitTimeout = 8 * time.Hour
 )
 
-// sysctlRetransmissionTime is how long Linux retransmits with the recommended net.ipv4.tcp_retries2.
+// sysctlRetransmissionTime is how long Linux retransmits TCP data before it gives up, with the
+// recommended value of net.ipv4.tcp_retries2.
 const sysctlRetransmissionTime = 25 * time.Second
 
 // timeouts holds the recommended time limits for the clients of a cluster. All client kinds take
 // their values from it.
 type timeouts struct {
 	connect, acquireConnection, pingTimeout timeLimit // timeouts of client operations
-	read, write                             timeLimit // zero unless the user states the duration of the longest statement
+	read, write                             timeLimit // statement timeouts; zero unless the user passes --longest
 	lifetime, idle, pingInterval            timeLimit // time limits of a pooled connection
 	dnsTTL                                  timeLimit // DNS cache time; zero if clients use no DNS name
 
@@ -31,8 +32,8 @@ type timeouts struct {
 
 	outage      time.Duration // the estimated duration of a failover
 	waitTimeout time.Duration // the servers' wait_timeout
-	// otherSiteOutage is how long a failover to another site lasts for a client that finds the site
-	// VIP through a DNS name. It is zero for other clients.
+	// otherSiteOutage is the outage time of a failover to another site, for a client that resolves
+	// a DNS name to the current site's VIP. It is zero for other clients.
 	otherSiteOutage time.Duration
 	clusterInfo     ClusterInfo
 }
@@ -61,8 +62,8 @@ func deriveTimeouts(f ClusterInfo) (r timeouts) {
 	outage := ceilSeconds(lease + time.Second)
 	r.outage = outage
 
-	// The kernel retransmits an unanswered SYN after 1, 3 and 7 s. After that, a new attempt
-	// reaches the new primary sooner.
+	// Limit a connection attempt to 5 s. The kernel retransmits an unanswered SYN only after 1, 3
+	// and 7 s, so a new attempt reaches the new primary sooner than a longer wait.
 	r.connect = newTimeLimit(min(outage, 5*time.Second), "timeout of one connection attempt: about as long as a failover (%s); after that a new attempt is faster", outage)
 	r.acquireConnection = newTimeLimit(max(10*time.Second, 3*outage), "time to wait for a connection: longer than a failover (%s), so that the program waits instead of failing", outage)
 	if name := f.preferredAddress(); f.HasSiteVIPs && name.Name {
@@ -115,8 +116,9 @@ func newTimeLimit(value time.Duration, why string, other ...time.Duration) timeL
 	return timeLimit{value: value, reason: why}
 }
 
-// serverSetting returns the recommended wait_timeout. It must be long enough for pools, but an
-// abandoned session holds its locks for that long.
+// serverSetting returns the recommended wait_timeout of the servers. The value must be long enough
+// for connection pools. It must not be too long, because an abandoned session holds its locks until
+// the timeout.
 func (r timeouts) serverSetting() Setting {
 	wait := min(max(r.waitTimeout, time.Hour), 8*time.Hour)
 	l := newTimeLimit(wait, "long enough for pools, and abandoned sessions are still closed")
@@ -180,12 +182,14 @@ func (p keepalive) probeCountSetting(where SettingLocation, key string) Setting 
 	return fixedSetting(where, key, strconv.Itoa(p.count), "number of unanswered keepalive probes after which the connection is closed")
 }
 
-// rejectReadOnlyStatement fails on a read-only server (error 1242), because the subquery returns two
-// rows there. It contains no comma, because Spring would split it into a list.
+// rejectReadOnlyStatement is an SQL statement that deliberately fails on a read-only server, where
+// its subquery returns two rows (error 1242). It must not contain a comma, because Spring would
+// split the statement into a list.
 const rejectReadOnlyStatement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 
-// rejectReadOnlySetting returns rejectReadOnlyStatement as the initial statement of new connections.
-// It does not apply behind ProxySQL, which would lock the session to one hostgroup.
+// rejectReadOnlySetting returns a setting that runs rejectReadOnlyStatement on every new
+// connection. It returns an empty setting if clients may use ProxySQL, because the statement would
+// make ProxySQL lock the session to one hostgroup.
 func (r timeouts) rejectReadOnlySetting(where SettingLocation, key string) Setting {
 	if r.clusterInfo.HasProxySQL {
 		return Setting{}
@@ -195,8 +199,9 @@ func (r timeouts) rejectReadOnlySetting(where SettingLocation, key string) Setti
 	return s
 }
 
-// poolExhaustedTimeout returns the timeout of a pool that waits only for a free connection, and
-// returns a failed connection attempt at once. The code to paste retries those attempts.
+// poolExhaustedTimeout returns the recommended time to wait for a free connection when all
+// connections of a pool are in use. It is for pools that do not retry a failed connection attempt.
+// The generated code retries such attempts instead.
 func (r timeouts) poolExhaustedTimeout() timeLimit {
 	return newTimeLimit(r.acquireConnection.value, "time to wait while all connections are in use: it does not cover a failed connection attempt, which the code to paste retries")
 }

@@ -44,9 +44,11 @@ func formatSettings(all []Setting, format string) string {
 	return b.String()
 }
 
-// renderCode fills in a template of code like fillPlaceholders. It also replaces {host} and {port};
-// {for}, {first} and {most} with the retry policy in milliseconds; {for_s}, {first_s} and {most_s}
-// with the same in seconds; and {caveats} with comment lines that start with the given prefix.
+// renderCode fills in a code template like fillPlaceholders. It also replaces these placeholders:
+//   - {host}, {port}: the address to connect to
+//   - {for}, {first}, {most}: total retry time, initial delay and maximum delay, in milliseconds
+//   - {for_s}, {first_s}, {most_s}: the same three values in seconds
+//   - {caveats}: the settings' side effects, as comment lines that start with commentPrefix
 func renderCode(a Advice, commentPrefix, template string, words ...string) string {
 	var caveats strings.Builder
 	for _, s := range a.Settings {
@@ -68,8 +70,8 @@ func queryString(all []Setting) string {
 	return strings.Join(parts, "&")
 }
 
-// fillPlaceholders replaces placeholders such as {host} in text. words holds pairs of name and
-// value; the first pair for a name counts.
+// fillPlaceholders replaces placeholders such as {host} in text. replacements holds pairs of name
+// and value. If a name occurs twice, the first pair is used.
 func fillPlaceholders(text string, words ...string) string {
 	for i := 0; i+1 < len(words); i += 2 {
 		words[i] = "{" + words[i] + "}"
