@@ -27,10 +27,12 @@ type Options struct {
 	DryRun bool // only report what would be removed
 	// Cluster limits the cleanup to one cluster. If it is empty, all clusters are cleaned.
 	Cluster string
-	// Config is the configuration of Cluster, or nil. A route does not show its cluster, so no route is
-	// removed if Cluster is set and Config is nil.
+	// Config is the configuration of Cluster, or nil. It is needed to find the cluster's routes,
+	// because a route does not identify its cluster. If Cluster is set and Config is nil, no route
+	// is removed.
 	Config *config.Config
-	// ForceOpenGate also removes the firewall gate of a server that may accept writes.
+	// ForceOpenGate removes the firewall rules for the database port even if the server may accept
+	// writes.
 	ForceOpenGate bool
 	// ReadOnly reports whether a cluster's database server on this host is read-only. An error
 	// means that the state is unknown.
@@ -75,8 +77,8 @@ func (c *cleaner) removeResource(kind, name string, remove func() error) {
 // Clean removes the leftover resources. The agents of the affected clusters must not be running.
 func Clean(ctx context.Context, o Options) (Report, error) {
 	c := &cleaner{Options: o, report: Report{DryRun: o.DryRun, Removed: []Resource{}, Kept: []Resource{}}}
-	// Remove the VIPs and routes that direct clients to this host first, and the firewall tables
-	// that block clients from the server last.
+	// First remove the VIPs and routes, which direct clients to this host. Remove the firewall
+	// tables last, because they keep clients away from the server.
 	err := errors.Join(c.removeAddresses(), c.removeRoutes(), c.removeTables(ctx))
 	return c.report, err
 }
@@ -131,8 +133,9 @@ func routeOptionsOf(cfg *config.Config) (all []route.Options) {
 	return all
 }
 
-// tableNamePattern matches the names of the tables of the gate, the VIPs and the drills, and
-// captures the cluster. The name of a cluster contains neither an underscore nor a dot.
+// tableNamePattern matches the names of Baton's nftables tables (for the database port, the VIPs
+// and drills), and captures the cluster name. A cluster name contains neither an underscore nor a
+// dot.
 var tableNamePattern = regexp.MustCompile(`^baton_(?:([^_.]+)(?:\.readers)?(?:_mute|_mac)?|drill_([^_.]+))$`)
 
 // clusterOfTable returns the cluster that a firewall table belongs to, or "" if it is unknown.
@@ -162,14 +165,14 @@ func (c *cleaner) removeTables(ctx context.Context) error {
 	return nil
 }
 
-// reasonToKeepFirewallGate returns why a firewall gate must be kept, or "" if it can be removed. It
-// is kept if the server behind it may accept writes, because another server may be the primary by
-// now.
+// reasonToKeepFirewallGate returns why a leftover firewall table must be kept, or "" if it can be
+// removed. A table is kept if the server that it protects may accept writes, because another server
+// may be the primary by now.
 func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.LeftoverTable) string {
 	if c.ForceOpenGate || len(t.Ports) == 0 || !hasListener(t.Ports) {
 		return ""
 	}
-	if len(t.ServiceVIPs) > 0 { // the gate of a service covers only its VIPs, which are removed first
+	if len(t.ServiceVIPs) > 0 { // A service's firewall rules cover only its VIPs, which were removed first.
 		if slices.ContainsFunc(c.report.Kept, func(r Resource) bool { return r.Kind == "address" }) {
 			return "a VIP could not be removed, and another node may be active by now"
 		}
@@ -188,7 +191,7 @@ func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.Leftover
 
 // hasListener reports whether a TCP socket listens on one of the ports.
 func hasListener(ports []uint16) bool {
-	const listening = 10 // TCP_LISTEN
+	const listening = 10 // the kernel's number for the TCP state LISTEN
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		sockets, err := netlink.SocketDiagTCP(family)
 		if err != nil && family == unix.AF_INET {
