@@ -23,12 +23,14 @@ type Server struct {
 	Ports  []int  // the TCP ports on which it listens, in ascending order
 	// DataDir is the server's working directory, which is its data directory.
 	DataDir string
-	// Program is the path of the server's binary. It is empty if a dynamic loader runs the server.
+	// Program is the path of the server's binary. It is empty if the server was started explicitly
+	// through a dynamic loader such as ld.so.
 	Program string
 	// OptionFileArgs are the arguments that select its option files, such as --defaults-file.
 	OptionFileArgs []string
-	// ControlGroupUnit is the system service that contains the process, or "". For a server that an
-	// operator started from a shell, that can be an unrelated service such as ssh.service.
+	// ControlGroupUnit is the systemd service whose cgroup contains the process, or "". If an
+	// operator started the server from a shell, this can be an unrelated service such as
+	// ssh.service.
 	ControlGroupUnit string
 }
 
@@ -77,20 +79,20 @@ func inspectProcess(pid int, sockets map[string]string, ports map[string]int) (s
 	}
 	dir := fmt.Sprintf("/proc/%d", pid)
 	s = Server{PID: pid, OptionFileArgs: command.OptionFileArgs}
-	s.DataDir, _ = os.Readlink(dir + "/cwd") // the process has exited, or belongs to another user
+	s.DataDir, _ = os.Readlink(dir + "/cwd") // This fails if the process has exited or belongs to another user.
 	switch binary, _ := os.Readlink(dir + "/exe"); {
 	case len(command.Launcher) > 0:
 	case filepath.IsAbs(command.Program) && isSameFile(command.Program, dir+"/exe"):
-		s.Program = command.Program // keeps a link such as /usr/local/mysql, which survives an upgrade
+		s.Program = command.Program // Keep symlinks such as /usr/local/mysql; they stay valid after an upgrade.
 	default:
 		s.Program = strings.TrimSuffix(binary, " (deleted)")
 	}
-	cgroup, _ := os.ReadFile(dir + "/cgroup") // the unit stays unknown
+	cgroup, _ := os.ReadFile(dir + "/cgroup") // If the read fails, the systemd unit stays unknown.
 	if m := systemUnitPattern.FindSubmatch(cgroup); m != nil {
 		s.ControlGroupUnit = string(m[1])
 	}
 
-	descriptors, _ := os.ReadDir(dir + "/fd") // the process has exited, or belongs to another user
+	descriptors, _ := os.ReadDir(dir + "/fd") // This fails if the process has exited or belongs to another user.
 	for _, fd := range descriptors {
 		target, _ := os.Readlink(dir + "/fd/" + fd.Name()) // the descriptor may be closed by now
 		if path, ok := sockets[target]; ok && (s.Socket == "" || xSocketPattern.MatchString(s.Socket)) {
