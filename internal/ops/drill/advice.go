@@ -10,8 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// buildAdvice returns the changes that would have improved this drill's result: first for lost
-// writes, then for the clients, and last for the cluster in the given outage scenario.
+// buildAdvice returns recommendations that would have improved this drill's result. Those about
+// lost writes come first, then those about the clients, and last those about the cluster in the
+// given outage scenario.
 func buildAdvice(r *Report, scenario string, b api.OutageEstimate) (all []string) {
 	if r.Writes.HasLoss() {
 		all = append(all, "Acknowledged writes can be lost while the cluster replicates asynchronously: check the durability in `baton status`, and run `baton lost` on the old primary.")
@@ -56,7 +57,8 @@ func buildClientAdvice(r *Report) (all []string) {
 	return all
 }
 
-// isMuchLonger reports whether a is more than twice b, and by more than the probes' intervals explain.
+// isMuchLonger reports whether a is more than twice as long as b, and more than one second longer.
+// The probe intervals can explain a smaller difference.
 func isMuchLonger(a, b timeline.Millis) bool { return a > 2*b && (a-b).Duration() > time.Second }
 
 func hasReadOnlyError(w ProbeResult) bool {

@@ -79,14 +79,15 @@ func trackClient(c Client, before clientSample, after []clientSample, faultAt ti
 	return c
 }
 
-// clientSampler collects the client samples of a drill. The first sample is taken before the fault.
+// clientSampler periodically records which clients are connected to which server during a drill.
+// The first sample is taken before the fault.
 type clientSampler struct {
 	mu      sync.Mutex
 	samples []clientSample
 }
 
-// sampleInterval is how often the servers' connection lists are read. The lists are long if there
-// are many clients.
+// sampleInterval is how often the servers' connection lists are read. Reading them is expensive if
+// there are many clients.
 const sampleInterval = 500 * time.Millisecond
 
 func (ls *clientSampler) run(ctx context.Context, d *drill) {

@@ -10,15 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// networkBlockTable returns the drill's nftables table. Its name cannot collide with the table of a
-// firewall gate, because cluster names contain no underscore. `baton clean` recognizes both.
+// networkBlockTable returns the nftables table with which a drill blocks the network. Its name
+// cannot collide with a cluster's normal firewall table, because cluster names contain no
+// underscore. `baton clean` recognizes both tables.
 func networkBlockTable(cluster string) *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyINet, Name: "baton_drill_" + cluster}
 }
 
-// blockNetwork drops all traffic of this host except on the loopback interface. The kernel ends the
-// block by itself after the given duration, because the rule matches only until the elements of its
-// set expire.
+// blockNetwork drops all traffic of this host, except on the loopback interface. The kernel ends
+// the block automatically after the given duration: the drop rule matches an nftables set whose
+// elements expire then.
 func blockNetwork(cluster string, duration time.Duration) error {
 	c, err := nftables.New()
 	if err != nil {

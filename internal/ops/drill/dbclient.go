@@ -44,7 +44,7 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 		if rows, err = newRowWriter(o.WriteTable); err != nil {
 			return nil, err
 		}
-		c.Params = map[string]string{"autocommit": "1"} // otherwise a successful INSERT may be uncommitted
+		c.Params = map[string]string{"autocommit": "1"} // Without autocommit, a successful INSERT may be uncommitted.
 	}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
@@ -102,7 +102,8 @@ func (w *dbClient) checkWritable(ctx context.Context) error {
 
 const readOnlyQuery = "SELECT @@global.read_only NOT IN ('0', 'OFF')"
 
-// checkNotReadOnly returns errReadOnly if the result of readOnlyQuery says so.
+// checkNotReadOnly returns errReadOnly if result, the row from readOnlyQuery, shows that the server
+// is read-only.
 func checkNotReadOnly(result *sql.Row) error {
 	var readOnly bool
 	if err := result.Scan(&readOnly); err != nil {

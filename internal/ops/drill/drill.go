@@ -153,8 +153,8 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	return d.report, err
 }
 
-// waitForRecovery waits until the cluster and all probes are healthy again. An incomplete recovery
-// is not an error; it is recorded in the report.
+// waitForRecovery waits until the cluster and all probes are healthy again. If they do not recover
+// in time, it records that in the report and returns no error.
 func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 	limit := time.Now().Add(recoveryTimeout)
 	var healthySince time.Time // when the cluster and all probes became healthy
@@ -237,8 +237,9 @@ func (d *drill) completeReport(faultAt time.Time) {
 	r.Advice = buildAdvice(r, d.fault.OutageScenario, budget)
 }
 
-// checkWrites looks for the drill's acknowledged rows on the primary. It deletes the rows unless the
-// operator may want to examine them.
+// checkWrites checks that the primary has every row whose INSERT was acknowledged to the drill. If
+// no row is missing, it deletes the rows. Otherwise it keeps them, so that the operator can examine
+// them.
 func (d *drill) checkWrites() WriteCheck {
 	if d.WriteTable == "" {
 		return WriteCheck{NotCheckedWhy: "pass --connect and --write-table to check"}
@@ -263,8 +264,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// invalidInputError returns an error that the operator must fix first. conflictError returns an
-// error for a cluster that cannot run a drill now. Both mean that nothing was changed.
+// invalidInputError returns an error for invalid input, which the operator must correct. The
+// similar conflictError is for a cluster that cannot run a drill now. After either error, nothing
+// was changed.
 func invalidInputError(format string, args ...any) error {
 	return &api.Error{Status: http.StatusBadRequest, Message: fmt.Errorf(format, args...).Error()}
 }

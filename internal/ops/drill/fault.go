@@ -17,9 +17,9 @@ type Fault struct {
 	Help string
 	// OutageScenario is the name of the matching outage scenario in the output of `baton doctor`.
 	OutageScenario   string
-	Disruptive       bool // clients notice the fault
+	Disruptive       bool // True if clients notice the fault.
 	OnPrimaryHost    bool // the command must run on the primary's host
-	NeedsServerStart bool // the server must be started afterwards
+	NeedsServerStart bool // True if the server must be started again after the fault.
 	KeepsAddress     bool // the primary's host keeps the VIP during the fault
 
 	descriptionFormat string      // format string that takes the primary's name

@@ -24,7 +24,7 @@ var pageTemplate = template.Must(template.New("report").Funcs(template.FuncMap{
 	"typed": func(i int) bool { return i%2 == 1 },
 	"picture": func(s timeline.Switch) (template.HTML, error) {
 		var b bytes.Buffer
-		err := timeline.WriteSVG(&b, s) // SVG escapes all text itself
+		err := timeline.WriteSVG(&b, s) // timeline.WriteSVG escapes all text, so the result is safe HTML.
 		return template.HTML(b.String()), err
 	},
 }).Parse(pageText))

@@ -33,8 +33,8 @@ type faultSpec struct {
 	Process  proc.ID       `json:"process"` // the process to kill or stop
 	Duration time.Duration `json:"lasts"`
 	Cluster  string        `json:"cluster"`
-	// Socket is the server's socket, and Start is the command that starts the server. StartGrace is
-	// how long the injector waits for Baton or systemd to start the server first.
+	// Socket is the server's socket, and Start is the command that starts the server. The injector
+	// runs Start only if neither Baton nor systemd has started the server within StartGrace.
 	Socket     string        `json:"socket,omitempty"`
 	Start      []string      `json:"start,omitempty"`
 	StartGrace time.Duration `json:"patience,omitempty"`
@@ -191,7 +191,7 @@ func (o faultSpec) runInInjectorProcess(ctx context.Context) error {
 	injector := exec.Command("/proc/self/exe")
 	injector.Args = []string{InjectorProcessName}
 	injector.Dir = "/"
-	injector.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // shields the injector from Ctrl-C and terminal hangups
+	injector.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // A new session protects the injector from Ctrl-C and terminal hangups.
 	in, err := injector.StdinPipe()
 	if err != nil {
 		return err

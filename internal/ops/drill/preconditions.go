@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// checkPreconditions rejects a drill on the wrong cluster or on a cluster that would not recover
-// from it. It returns the expected duration of the outage.
+// checkPreconditions returns an error if the operator named the wrong cluster, or if the cluster
+// would not recover from the drill. Otherwise it returns the expected duration of the outage.
 func (d *drill) checkPreconditions(ctx context.Context) (expected string, err error) {
 	c := d.Config
 	switch {

@@ -18,8 +18,8 @@ type probeSchedule struct {
 	timeout  time.Duration // timeout of one check
 }
 
-// An application's pool has several connections, so a probe uses several workers. With more
-// workers, a hung server would count so many aborted handshakes that it blocks this host
+// Each probe uses several workers, because an application's pool has several connections. Do not
+// add many more: a hung server would count so many aborted handshakes that it would block this host
 // (max_connect_errors).
 var (
 	databaseSchedule  = probeSchedule{workers: 4, interval: 100 * time.Millisecond, timeout: time.Second}
@@ -28,7 +28,7 @@ var (
 
 // probe checks a target repeatedly and records the time of each success and failure.
 type probe struct {
-	target, name string // see ProbeResult
+	target, name string // the values for ProbeResult.Target and ProbeResult.Name
 	check        func(context.Context) error
 	schedule     probeSchedule
 	workers      sync.WaitGroup

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Schema is the version of the Report document. New fields do not change it.
+// Schema is the version of the JSON format of Report. Adding a field does not change the version.
 const Schema = 1
 
 // Report is the result of a drill. All times are relative to the moment of the fault.
@@ -22,8 +22,8 @@ type Report struct {
 	From     cluster.NodeName `json:"from,omitempty"`
 	To       cluster.NodeName `json:"to,omitempty"` // primary after the drill
 
-	// OnFailedHost is true if the probes ran on a host that the fault cut off from the cluster, so
-	// that their outages differ from those of other clients.
+	// OnFailedHost is true if the probes ran on the host that the fault isolated from the cluster.
+	// The measured outages then differ from the outages that other clients see.
 	OnFailedHost bool `json:"on_failed_host,omitempty"`
 
 	Writes  WriteCheck    `json:"writes"`
@@ -77,8 +77,8 @@ type Client struct {
 	Host   string `json:"host"`
 	Before int    `json:"before"` // connections to the primary before the fault
 	After  int    `json:"after"`
-	// Back is the time by which the client had reconnected to the primary. It is nil if the client
-	// never lost its connection or is Missing.
+	// Back is the time after the fault by which the client had reconnected to the primary. It is
+	// nil if the client never lost its connection, or has not reconnected (Missing is true).
 	Back    *timeline.Millis `json:"back_ms,omitempty"`
 	Missing bool             `json:"missing,omitempty"`
 }

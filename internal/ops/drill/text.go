@@ -57,7 +57,8 @@ func writeList(b *strings.Builder, title string, lines []string) {
 	}
 }
 
-// headline states the outage of the application, or else that of its database address.
+// headline describes the application's outage in one phrase. If the application was not monitored,
+// it describes the outage of the database address.
 func (r *Report) headline() string {
 	w, ok := r.probeResult(targetApplication)
 	if !ok {
@@ -76,7 +77,7 @@ func (r *Report) headline() string {
 	return text
 }
 
-// describeFault describes the fault and what became of the cluster.
+// describeFault describes the fault and, if the primary changed, which node took over.
 func (r *Report) describeFault() string {
 	text := r.What
 	if r.To != "" && r.To != r.From {
@@ -85,10 +86,12 @@ func (r *Report) describeFault() string {
 	return text
 }
 
-// durationRow is one of the durations of a drill, with what it includes.
+// durationRow is one row of the report's table of durations: a name, a duration and an explanation
+// of what the duration includes.
 type durationRow struct{ Name, Value, Meaning string }
 
-// durations lists the durations of the drill from the servers to the application.
+// durations returns the rows of the report's table of durations: the outage of the servers, of the
+// database address and of the application, and then the duration of the whole drill.
 func (r *Report) durations() (all []durationRow) {
 	if len(r.Switches) > 0 {
 		meaning := "between the writes that the agents saw on the old and the new primary"
@@ -112,7 +115,8 @@ func (r *Report) durations() (all []durationRow) {
 
 func formatMillis(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) }
 
-// clientsNote explains the table of clients, or why it is empty.
+// clientsNote returns the note below the report's table of clients. The note explains the rows, or
+// why the table is empty.
 func (r *Report) clientsNote() string {
 	switch {
 	case r.ClientsWhy != "":
@@ -146,7 +150,8 @@ func (w ProbeResult) Verdict() string {
 }
 
 // Waits returns a text that compares the longest wait for a response during the drill with the
-// normal wait. It returns "" if the text from Verdict already covers that wait.
+// longest wait before the fault. It returns "" if the text of Verdict already includes that
+// information.
 func (w ProbeResult) Waits() string {
 	if n := len(w.Outages); n == 1 || n > 1 && w.Outages[n-1].Open {
 		return ""
@@ -158,7 +163,8 @@ func (w ProbeResult) Waits() string {
 // Name returns the client as user@host, as the server lists it.
 func (c Client) Name() string { return c.User + "@" + c.Host }
 
-// State describes when the client reconnected.
+// State returns the client's reconnection status as text: "not yet", "never disconnected", or the
+// time that it took to reconnect.
 func (c Client) State() string {
 	switch {
 	case c.Missing:

@@ -7,8 +7,9 @@ import (
 	"os"
 )
 
-// tlsConfigWithCA returns a TLS configuration that requires a certificate signed by the CA in the file
-// ca. The driver adds the host that it connects to as the name to verify.
+// tlsConfigWithCA returns a TLS configuration that requires a server certificate signed by the CA
+// in the file ca. ServerName is not set, because the MySQL driver sets it to the host that it
+// connects to.
 func tlsConfigWithCA(ca string) (*tls.Config, error) {
 	pem, err := os.ReadFile(ca)
 	if err != nil {

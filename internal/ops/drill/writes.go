@@ -22,15 +22,16 @@ type WriteCheck struct {
 	NotCheckedWhy string `json:"not_checked_why,omitempty"`
 	Acknowledged  int    `json:"acknowledged"`
 	Lost          int    `json:"lost"`
-	// PossiblyLost counts the transactions of any client that only this host's server had after the
-	// fault, and that may have been acknowledged.
+	// PossiblyLost is the number of transactions, from any client, that existed only on this host's
+	// server after the fault. Only transactions that may have been acknowledged to a client are
+	// counted.
 	PossiblyLost int `json:"possibly_lost,omitempty"`
 }
 
 // HasLoss reports whether acknowledged writes were lost, or may have been.
 func (c WriteCheck) HasLoss() bool { return c.Lost > 0 || c.PossiblyLost > 0 }
 
-// Verdict answers whether writes were lost.
+// Verdict returns a text that says whether acknowledged writes were lost, and how many.
 func (c WriteCheck) Verdict() string {
 	var text string
 	switch {
@@ -47,7 +48,8 @@ func (c WriteCheck) Verdict() string {
 	return text
 }
 
-// countPossiblyLost sums the possibly acknowledged transactions in the reports since the fault.
+// countPossiblyLost counts the lost transactions that may have been acknowledged to clients. It
+// uses only the `baton lost` reports that were created since the fault.
 func countPossiblyLost(reports []api.LostReport, faultAt time.Time) (n int) {
 	for _, r := range reports {
 		at, err := time.Parse(time.RFC3339, r.At)
@@ -109,8 +111,8 @@ func (w *rowWriter) check(ctx context.Context, pool *sql.DB) WriteCheck {
 	return c
 }
 
-// readRows returns the drill's rows on a writable server. The transaction and the locking read keep
-// a proxy from sending the query to a replica.
+// readRows returns the numbers of the drill's rows, and fails if the server is read-only. It uses a
+// transaction and a locking read, so that a proxy does not send the query to a replica.
 func (w *rowWriter) readRows(ctx context.Context, pool *sql.DB) (map[int64]bool, error) {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
