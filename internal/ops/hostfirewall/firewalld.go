@@ -13,8 +13,8 @@ type firewalld struct {
 	zones       []section
 	defaultZone string
 	services    map[string][]string // the ports of each service that a zone uses, such as 3306/tcp
-	// hasOtherRules is true if direct rules or the operator's own policies exist, which may admit
-	// more than the zones do.
+	// hasOtherRules is true if firewalld has direct rules or user-defined policies. These may allow
+	// connections that the zones do not allow.
 	hasOtherRules bool
 }
 
@@ -130,7 +130,7 @@ func (f *firewalld) Verdict(from Source, port int) Verdict {
 			return !isNetwork // an IP set or a MAC address may select another zone
 		})
 	})
-	isDenied := false // a rich rule that denies comes before everything that accepts
+	isDenied := false // A rich rule that denies takes precedence over all rules that accept.
 	for _, rule := range zone.richRules {
 		switch action := richActionPattern.FindStringSubmatch(rule); {
 		case action == nil || !f.richRuleCoversPort(rule, port):
@@ -185,8 +185,9 @@ func containsTCPPort(entries []string, port int) bool {
 	})
 }
 
-// OpenCommands changes the runtime and the permanent configuration separately, because a reload
-// would discard the operator's other runtime rules.
+// OpenCommands returns two firewall-cmd commands: one for the runtime configuration and one for the
+// permanent configuration. This avoids a reload, which would discard the operator's other runtime
+// rules.
 func (f *firewalld) OpenCommands(from Source, ports []int) [][]string {
 	command := []string{"firewall-cmd", "--zone=" + f.zoneOf(from).name}
 	for _, port := range ports {

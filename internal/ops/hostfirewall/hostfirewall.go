@@ -19,7 +19,8 @@ type Firewall interface {
 	Name() string
 	// Verdict returns what the firewall does with a TCP connection from another host.
 	Verdict(from Source, port int) Verdict
-	// OpenCommands returns the commands that admit a source to the ports, now and after a reboot.
+	// OpenCommands returns the commands that allow a remote host to connect to the ports, both now
+	// and after a reboot.
 	OpenCommands(from Source, ports []int) [][]string
 }
 
@@ -32,12 +33,13 @@ type Source struct {
 // Verdict is the effect of a firewall on a connection.
 type Verdict int
 
-// The verdicts.
+// The possible results for a connection.
 const (
 	Open   Verdict = iota
 	Closed         // no rule admits the connection
-	// Unknown means that no rule that this package can interpret admits the connection, but another
-	// rule may, such as one that refers to an IP set.
+	// Unknown means that the result cannot be determined. None of the rules that this package
+	// understands allows the connection, but another rule might, such as one that refers to an IP
+	// set.
 	Unknown
 )
 

@@ -43,7 +43,7 @@ func (f ufw) Verdict(from Source, port int) Verdict {
 		case !r.coversSource(from) || !r.coversDestination(from, port):
 		case r.action == "ALLOW":
 			return Open
-		default: // LIMIT admits only six connections in 30 seconds
+		default: // LIMIT also counts as closed: it allows only six connections in 30 seconds.
 			return Closed
 		}
 	}
@@ -66,7 +66,9 @@ func (r ufwRule) coversSource(from Source) bool {
 	return ok && network.Contains(from.Address)
 }
 
-// coversDestination assumes that a destination address in the rule is the address of this node.
+// coversDestination reports whether the rule applies to the given TCP port and to the interface on
+// which the connection arrives. It assumes that a destination address in the rule is this node's
+// address.
 func (r ufwRule) coversDestination(from Source, port int) bool {
 	to, device, hasDevice := strings.Cut(ufwNotePattern.ReplaceAllString(r.to, ""), " on ")
 	if hasDevice && strings.TrimSpace(device) != from.Interface {
@@ -81,7 +83,8 @@ func (r ufwRule) coversDestination(from Source, port int) bool {
 	return true
 }
 
-// OpenCommands puts the rule first, so that it precedes any rule that denies.
+// OpenCommands returns a ufw command that inserts an allow rule at the top of the list, so that it
+// precedes any deny rule.
 func (ufw) OpenCommands(from Source, ports []int) [][]string {
 	var list []string
 	for _, port := range ports {
