@@ -63,8 +63,8 @@ type address struct {
 	device string
 	mac    string
 	site   string
-	// replacedDevice is the network interface that an earlier imported file gave for this VIP, if
-	// it differs from the current one.
+	// replacedDevice is set if two inputs name different network interfaces for this VIP. It is the
+	// interface from the earlier input.
 	replacedDevice string
 }
 
@@ -72,11 +72,12 @@ type address struct {
 type hook struct {
 	name          string
 	sourceSetting string // name of the imported setting
-	// script is the keepalived notify script that the hook runs, and router identifies its block. They
-	// prevent duplicate hooks when the files of several hosts name the same script.
+	// script is the keepalived notify script that the hook runs, and router identifies the
+	// keepalived block that names the script. Both are used to avoid duplicate hooks when the files
+	// of several hosts name the same script.
 	script, router string
 	args           []string
-	phaseEntry     string // the before: entry, in YAML syntax
+	phaseEntry     string // the hook's "before:" entry, in YAML syntax
 	afterPhase     string
 	runsOn         string
 	timeout        time.Duration
@@ -118,7 +119,7 @@ func (d *configDraft) nodeForServer(text string) *node {
 	return n
 }
 
-// serverPort returns the port of the servers that have none of their own.
+// serverPort returns the database port for the nodes that do not specify their own port.
 func (d *configDraft) serverPort() int {
 	port, _ := strconv.Atoi(d.keys["server.port"])
 	return cmp.Or(port, 3306)
@@ -153,8 +154,9 @@ func (d *configDraft) setReplicationAccount(user, password string) {
 	d.replicationAccount = replicationAccount{cmp.Or(user, d.replicationAccount.user), cmp.Or(password, d.replicationAccount.password)}
 }
 
-// importDuration sets a configuration key to the setting's value, which is a number of units, or has
-// Go's duration format if unit is 0. If the value is not positive, Baton's default is used.
+// importDuration sets a configuration key to the duration in the imported setting s. The setting's
+// value is a number that is multiplied by unit. If unit is 0, the value has Go's duration format
+// instead. If the duration is not positive, Baton's default is used.
 func (d *configDraft) importDuration(s *Setting, key string, unit time.Duration) {
 	t, err := time.ParseDuration(s.Value)
 	if unit != 0 {
@@ -190,8 +192,8 @@ type mailTarget struct {
 	to           []string
 }
 
-// addMailTarget adds an email notification target. The files of several hosts yield one target per
-// mail server, with all recipients and the first sender.
+// addMailTarget adds an email notification target. Targets with the same mail server are merged:
+// the result has all recipients, and the sender from the first file.
 func (d *configDraft) addMailTarget(server, from string, to []string) {
 	if server == "" || len(to) == 0 {
 		return
@@ -210,8 +212,8 @@ func (d *configDraft) addMailTarget(server, from string, to []string) {
 	}
 }
 
-// writeMailTargets adds the email targets to the configuration, or corrects the report if the files
-// have only a part of the mail settings.
+// writeMailTargets adds the email targets to the configuration. If the imported mail settings are
+// too incomplete for any target, it marks those settings as not converted in the import report.
 func (d *configDraft) writeMailTargets() {
 	for i, t := range d.mailTargets {
 		name := "mail"

@@ -195,8 +195,8 @@ func (d *configDraft) missingSettings() config.Findings {
 	return found
 }
 
-// serverFlavor returns the flavor of the servers, or "" if it is unknown. The unit name mysql proves
-// nothing, because MariaDB's packages provide it too.
+// serverFlavor returns whether the servers run MySQL or MariaDB, or "" if that is unknown. A
+// systemd unit named mysql does not imply MySQL, because MariaDB's packages also provide that name.
 func (d *configDraft) serverFlavor() string {
 	name := cmp.Or(d.flagValues.Flavor, d.flavor)
 	if name == "" && strings.HasPrefix(d.flagValues.ServerUnit, "mariadb") {

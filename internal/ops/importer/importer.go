@@ -35,7 +35,7 @@ func supportedTools() []failoverTool {
 		{"replication-manager", isReplicationManager, readReplicationManager},
 		{"mha", isMHA, readMHA},
 		{"mysync", isMySync, readMySync},
-		{"keepalived", isKeepalived, readKeepalived}, // last, because it needs the nodes that the other files name
+		{"keepalived", isKeepalived, readKeepalived}, // keepalived must be last: it needs the nodes from the other tools' files.
 	}
 }
 
@@ -71,7 +71,8 @@ type Options struct {
 	Instances []string
 	// ReaderInstances are the names of the keepalived instances whose VIPs belong on replicas.
 	ReaderInstances []string
-	// AcceptChanges confirms the differences between the old tool's failover policy and Baton's.
+	// AcceptChanges is true if the operator accepts the differences between the old tool's failover
+	// policy and Baton's.
 	AcceptChanges bool
 }
 

@@ -48,7 +48,7 @@ func readKeepalived(d *configDraft, files []inputFile) error {
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
 	}
-	for _, n := range d.flagValues.Nodes { // a unicast peer may be a witness
+	for _, n := range d.flagValues.Nodes { // Merge again, because a unicast peer may turn out to be a witness.
 		d.mergeNode(n)
 	}
 	d.importPriorities(hosts)
@@ -72,7 +72,8 @@ func withoutRepeatedSettings(settings []Setting) []Setting {
 	})
 }
 
-// requireOneInterfacePerVIP asks for the interface of a VIP on which the hosts' files disagree.
+// requireOneInterfacePerVIP asks the operator to choose the interface of a VIP if the hosts' files
+// name different interfaces for it.
 func (d *configDraft) requireOneInterfacePerVIP() {
 	for i, a := range d.addresses {
 		if a.replacedDevice != "" && !slices.ContainsFunc(d.flagValues.Addresses, func(given config.Address) bool { return given.Address == a.ip }) {
@@ -168,7 +169,7 @@ func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 			setting := one.toSetting(strings.Join(s.words, " "))
 			setting.Outcome, setting.Why = NoEquivalent, "Baton assigns a reader VIP to any healthy replica, and runs no script for it"
 			k.recordSetting(setting)
-		case keyword != "priority": // importPriorities handles that later, when all hosts' files are read
+		case keyword != "priority": // importPriorities imports the priority after all hosts' files are read.
 			k.importInstanceSetting(s, one, "--instance")
 		}
 	}
@@ -185,8 +186,8 @@ func (k *keepalivedImporter) sourceNode(instance keepalivedStatement) (self *nod
 	return self
 }
 
-// nodeForIP returns the node with the given IP address. A new node gets no host name, because
-// keepalived never passed one to its scripts.
+// nodeForIP returns the node with the given IP address, and creates the node if necessary. A new
+// node gets no host name, because keepalived does not pass host names to its scripts.
 func (k *keepalivedImporter) nodeForIP(ip string) *node {
 	known := len(k.nodes)
 	n := k.nodeForHost(ip)
@@ -233,7 +234,8 @@ func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, ad
 	}
 }
 
-// importInstanceSetting imports any other statement of a vrrp_instance or vrrp_sync_group block.
+// importInstanceSetting imports a statement of a vrrp_instance or vrrp_sync_group block that the
+// caller does not handle itself.
 func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement, kind string) {
 	one := s.toSetting(strings.Join(block.words, " "))
 	switch name := s.words[0]; {
@@ -288,7 +290,8 @@ func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, ki
 		}
 	}
 	h.script, h.router = s.words[1], virtualRouterOf(block)
-	// Only notify gets arguments, so only its script can act differently for two instances.
+	// Reuse an existing hook for the same script. The keyword "notify" is the exception: its script
+	// receives the instance as an argument, so each instance needs its own hook.
 	i := slices.IndexFunc(k.hooks, func(other hook) bool {
 		return other.sourceSetting == h.sourceSetting && other.script == h.script && (other.router == h.router || h.sourceSetting != "notify")
 	})

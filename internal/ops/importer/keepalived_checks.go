@@ -56,8 +56,8 @@ func (w trackWeight) withOptions(words []string) trackWeight {
 	return w
 }
 
-// describeChange returns a note for the operator that Baton ignores this keepalived weight and
-// moves the VIPs when the event occurs. It returns "" if the weight is 0.
+// describeChange returns a note for the operator: Baton ignores this keepalived weight, and moves
+// the VIPs whenever the given event occurs. It returns "" if the weight is 0.
 func (w trackWeight) describeChange(event string) string {
 	if w.value == 0 {
 		return ""
@@ -100,9 +100,9 @@ func (k *serviceImporter) importTrackEntry(settingName, keyword string, tracked 
 	k.recordSetting(one)
 }
 
-// addCheck adds a health check to the configuration and returns it. If the same keepalived block
-// was already imported from another host's file, it returns the existing check instead. If the two
-// differ, it asks the operator to resolve that.
+// addCheck adds a health check to the configuration and returns the check. If the same keepalived
+// block was already imported from another host's file, it returns the existing check instead. If
+// the hosts define that block differently, it also asks the operator to resolve the difference.
 func (k *serviceImporter) addCheck(c serviceCheck, name string) serviceCheck {
 	i := slices.IndexFunc(k.service.checks, func(other serviceCheck) bool { return other.source == c.source })
 	if i < 0 {
@@ -133,7 +133,8 @@ func (t *checkTranslator) disable(reason string) {
 	t.check.disabledReason = cmp.Or(t.check.disabledReason, reason)
 }
 
-// devTCPPattern matches the bash redirection that tutorials use as a TCP check.
+// devTCPPattern matches the bash redirection "</dev/tcp/HOST/PORT", which tutorials use as a TCP
+// check.
 var devTCPPattern = regexp.MustCompile(`^\s*<\s*/dev/tcp/([\w.:-]+)/(\d+)\s*$`)
 
 // translateScript translates a vrrp_script block, with keepalived's defaults.

@@ -14,7 +14,7 @@ import (
 // keepalivedHost is the keepalived configuration of one host.
 type keepalivedHost struct {
 	path       string
-	configID   string // the ID that selected the conditional lines of the file, if it has any
+	configID   string // the host ID that selected the file's conditional (@ID) lines, if any
 	statements []keepalivedStatement
 	node       *node // nil while it is not known which node this is
 }
@@ -41,7 +41,7 @@ func (d *configDraft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost
 		ids = append(ids, strings.TrimLeft(s.words[0], "@^"))
 	}
 	if slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) != nil }) {
-		for _, n := range d.dataNodes() { // the IDs are host names, so add the other nodes: a negated line (@^ID) applies to them
+		for _, n := range d.dataNodes() { // The IDs are node names. Add the other nodes, because @^ID lines apply to them.
 			if n.name != "" && !slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) == n }) {
 				ids = append(ids, n.name)
 			}
@@ -130,7 +130,7 @@ func (d *configDraft) identifyHosts(hosts []*keepalivedHost) {
 		}
 		names := slices.Concat([]string{h.configID, baseName(h.path), filepath.Base(filepath.Dir(h.path))}, h.globalDef("router_id"))
 		if h.configID != "" {
-			names = append([]string{h.configID}, h.globalDef("router_id")...) // the file describes several hosts, so its path identifies none
+			names = append([]string{h.configID}, h.globalDef("router_id")...) // The file describes several hosts, so its path cannot identify one.
 		}
 		for _, name := range names {
 			h.node = cmp.Or(h.node, d.dataNodeNamed(name))
@@ -157,7 +157,8 @@ func (d *configDraft) importPriorities(hosts []*keepalivedHost) {
 	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return len(d.selectedInstances(h)) == 0 })
 	d.identifyHosts(hosts)
 	isComplete := len(d.nodesWithoutConfigFile(hosts)) == 0
-	// A database cluster often has further replicas that do not run keepalived.
+	// In a database cluster, two known priorities are enough, because it often has additional
+	// replicas that do not run keepalived.
 	isComparable := isComplete || d.service == nil && len(d.dataNodes())-len(d.nodesWithoutConfigFile(hosts)) > 1
 	terms := d.wording()
 	for _, h := range hosts {

@@ -14,11 +14,11 @@ func (d *configDraft) includesInstance(name string) bool {
 	return len(d.instances) == 0 && !slices.Contains(d.readerInstances, name) || slices.Contains(d.instances, name)
 }
 
-// checkInstanceSelection returns an error if the operator selected an instance that does not exist.
-// It asks for a selection if the instances cannot be assumed to belong together, because all VIPs in
-// addresses: move together.
+// checkInstanceSelection returns an error if the operator selected a VRRP instance that does not
+// exist. If keepalived may move the instances independently, it asks the operator to select
+// instances. The reason is that Baton moves all VIPs of the "addresses" list together.
 func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
-	movesWith := map[string]string{} // for each instance, its sync group or its own name
+	movesWith := map[string]string{} // maps each instance to its sync group, or to its own name
 	for _, h := range hosts {
 		for _, instance := range h.blocks("vrrp_instance") {
 			name := instance.arguments()
@@ -52,10 +52,10 @@ func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 	return nil
 }
 
-// hasConflictingPreferences reports whether two instances of a host move independently and rank the
-// host differently.
+// hasConflictingPreferences reports whether host h has two independent VRRP instances whose
+// priorities rank h differently among the hosts.
 func (d *configDraft) hasConflictingPreferences(h *keepalivedHost, hosts []*keepalivedHost) bool {
-	ranks := map[string]string{} // by sync group or instance
+	ranks := map[string]string{} // keyed by sync group, or by instance if it is in no group
 	for _, instance := range d.selectedInstances(h) {
 		unit := cmp.Or(h.syncGroupOf(instance.arguments()), instance.arguments())
 		ranks[unit] = cmp.Or(ranks[unit], describeRank(h, instance, hosts))
@@ -63,8 +63,9 @@ func (d *configDraft) hasConflictingPreferences(h *keepalivedHost, hosts []*keep
 	return len(slices.Compact(slices.Sorted(maps.Values(ranks)))) > 1
 }
 
-// describeRank returns a text that is equal for two instances of a host if they rank it equally. It
-// compares the priority with that of the other hosts, if their files are known.
+// describeRank returns a key that describes how a VRRP instance ranks host h among the hosts. Two
+// instances have the same key if they give h the same rank. If the other hosts' files are known,
+// the key compares h's priority with theirs.
 func describeRank(h *keepalivedHost, instance keepalivedStatement, hosts []*keepalivedHost) string {
 	var comparisons []int
 	for _, other := range hosts {
@@ -80,8 +81,9 @@ func describeRank(h *keepalivedHost, instance keepalivedStatement, hosts []*keep
 	return fmt.Sprint(priorityOf(instance), strings.EqualFold(instance.value("state"), "MASTER"))
 }
 
-// virtualRouterOf identifies an instance or a sync group across hosts, which may name an instance
-// differently.
+// virtualRouterOf returns a key that identifies the same VRRP instance or sync group on all hosts.
+// It prefers virtual_router_id to the name, because the hosts may use different names for an
+// instance.
 func virtualRouterOf(block keepalivedStatement) string {
 	return cmp.Or(block.value("virtual_router_id"), block.arguments())
 }

@@ -159,7 +159,8 @@ func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inn
 	return nil, all, endStatement()
 }
 
-// maxIncludeDepth is the nesting depth above which the files are assumed to include each other.
+// maxIncludeDepth is the maximum nesting depth of include statements. Deeper nesting is treated as
+// an include loop.
 const maxIncludeDepth = 100
 
 // readIncludes reads the files that an include pattern matches. A relative pattern is resolved from

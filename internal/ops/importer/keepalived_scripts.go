@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// splitCommandLine splits a script of keepalived into a program and its arguments. Quotes group
-// words, and a backslash escapes the next character. needsShell reports shell syntax outside of
-// quotes, such as a pipe.
+// splitCommandLine splits a keepalived script command into the program and its arguments. Quotes
+// group words, and a backslash escapes the next character. needsShell is true if there is shell
+// syntax, such as a pipe, outside quotes.
 func splitCommandLine(line string) (words []string, needsShell bool) {
 	var word strings.Builder
 	var quote rune
@@ -35,7 +35,7 @@ func splitCommandLine(line string) (words []string, needsShell bool) {
 			word.Reset()
 		}
 	}
-	if isInWord { // a quote is not closed
+	if isInWord { // The line ends inside an unclosed quote.
 		words = append(words, strings.TrimSuffix(word.String(), " "))
 	}
 	return words, needsShell || len(words) > 0 && words[0] == "[["
@@ -112,7 +112,7 @@ func inspectScript(line string) (effects scriptEffects) {
 		switch f, err := readInputFile(words[0]); {
 		case err != nil:
 			effects.unreadableFile = words[0]
-		case !strings.Contains(f.text, "\x00"): // not a binary program
+		case !strings.Contains(f.text, "\x00"): // Search the file only if it is text and not a binary program.
 			text += "\n" + shellCommentPattern.ReplaceAllString(f.text, "")
 		}
 	}

@@ -35,7 +35,9 @@ func (k *keepalivedImporter) importVirtualServer(block keepalivedStatement) {
 			if isDatabase && n.port == 0 {
 				n.port = port
 			}
-			// A host that watches its own server lists only that one, with a script that gives up the VIP.
+			// If there is only one real_server and it has a notify_down script, the host monitors
+			// its own server and gives up the VIP when that server fails. That server is therefore
+			// this host.
 			if _, hasScript := s.child("notify_down"); hasScript && len(servers) == 1 && k.host.node == nil {
 				k.host.node = n
 			}

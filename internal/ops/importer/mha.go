@@ -25,8 +25,8 @@ var (
 	commandCommentPattern = regexp.MustCompile(`\s(#|//)[^'"]*$`)
 )
 
-// parseINI parses an INI file. A comment starts with #, ; or //, at the start of a line or after a
-// space. In a password, only a ; that is surrounded by spaces starts one.
+// parseINI parses an INI file. A comment starts with "#", ";" or "//", at the start of a line or
+// after a space. In a password value, only a ";" with spaces on both sides starts a comment.
 func parseINI(f inputFile) ([]iniSection, error) {
 	var all []iniSection
 	for i, line := range strings.Split(f.text, "\n") {
@@ -274,8 +274,9 @@ func (d *configDraft) importMHAScript(s Setting, common func(string) string) {
 		words = append(words, "--pid-file", file)
 	}
 	if s.Name == "master_ip_online_change_script" {
-		// MHA switches only after --command=stop has succeeded. Such scripts often make the new primary
-		// read-only, so stop must not run during the promotion.
+		// MHA starts the switchover only after the script has succeeded with --command=stop. That
+		// call often makes the new primary read-only, so it must run before the promotion and not
+		// during it.
 		stop := h
 		stop.name, stop.phaseEntry, stop.runsOn, stop.veto = h.name+"-stop", "before: [handoff]", "old", true
 		d.addScriptHook(stop, "mha", s.Name, append(words, s.Value)...)

@@ -44,7 +44,7 @@ func (d *configDraft) importYAMLMapping(f inputFile, above string, n *yaml.Node)
 			value = value.Alias
 		}
 		if value.Kind == yaml.MappingNode && len(value.Content) > 0 && value.Content[0].Kind == yaml.MappingNode {
-			value = &yaml.Node{Value: "{{ … }}"} // YAML reads a template's variable as nested mappings
+			value = &yaml.Node{Value: "{{ … }}"} // The YAML parser reads a template variable {{ … }} as nested mappings.
 		}
 		if value.Kind == yaml.MappingNode {
 			d.importYAMLMapping(f, above+name.Value+".", value)

@@ -40,7 +40,7 @@ func stripJSONComments(text string) string {
 		return len(text)
 	}
 
-	comma := -1 // index of the last comma, while only white space follows it
+	comma := -1 // index of the last comma if only white space has followed it, else -1
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':
@@ -233,8 +233,9 @@ func importPromotionFilters(d *configDraft, s *Setting) {
 	s.markImported("nodes[].never", "")
 }
 
-// importRecoveryFilters checks that orchestrator recovered this cluster automatically. The filters
-// may also match the primary's host name, which the files do not contain.
+// importRecoveryFilters checks whether RecoverMasterClusterFilters enabled automatic failover for
+// this cluster, and reports a policy change if no filter matches the cluster name. The result is
+// uncertain: a filter may also match the primary's host name, which the files do not contain.
 func importRecoveryFilters(d *configDraft, s *Setting) {
 	matchesCluster := func(filter string) bool {
 		if alias, ok := strings.CutPrefix(filter, "alias="); ok {
@@ -250,7 +251,8 @@ func importRecoveryFilters(d *configDraft, s *Setting) {
 	}
 }
 
-// policyChangeIfSet returns a rule action for a restriction that Baton cannot import.
+// policyChangeIfSet returns a rule action for a failover restriction that Baton cannot import. The
+// action reports a policy change if the setting is enabled.
 func policyChangeIfSet(change, advice string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
 		if s.Outcome, s.Why = BuiltIn, "it is disabled or empty"; !isOff(s.Value) {

@@ -2,8 +2,8 @@ package importer
 
 import "strings"
 
-// orchestratorDefaults lists those defaults of orchestrator that are not empty, 0 or false, for the
-// settings that Baton does not import.
+// orchestratorDefaults lists orchestrator's default values for the settings that Baton does not
+// import. Defaults that are empty, 0 or false are omitted.
 const orchestratorDefaults = `
 	ListenAddress=:3000 AgentsServerPort=:3001 StatusEndpoint=/api/status BackendDB=mysql RaftBind=127.0.0.1:10008 DefaultRaftPort=10008
 	ExpectFailureAnalysisConcensus=true MySQLOrchestratorMaxPoolConnections=128 MySQLOrchestratorPort=3306 MySQLTopologyUseMixedTLS=true

@@ -29,21 +29,24 @@ func (d *configDraft) reportPolicyChange(s *Setting, key, change, advice string)
 	}
 }
 
-// reportAutomaticFailover records that the old tool may not have failed over by itself. cause
-// describes the setting's value.
+// reportAutomaticFailover records a policy change: Baton fails over automatically, but the old tool
+// may not have done so. cause describes the value of the old setting.
 func (d *configDraft) reportAutomaticFailover(s *Setting, cause string) {
 	d.reportPolicyChange(s, "automation", cause+", but Baton fails over automatically",
 		"To keep failovers manual, run `baton pause` as soon as Baton is active")
 }
 
-// reportDefaultManualFailover handles a file that lacks the setting that enables automatic failover.
+// reportDefaultManualFailover reports a policy change for a file that lacks the setting that
+// enables automatic failover. Without that setting, the old tool's failovers were manual.
 func (d *configDraft) reportDefaultManualFailover(f inputFile, name string) {
 	s := Setting{File: f.path, Name: name}
 	d.reportAutomaticFailover(&s, "it is not set, so automatic failover was off")
 	d.recordSetting(s)
 }
 
-// reportNamedChannel is the rule action for the name of the old tool's replication channel.
+// reportNamedChannel is the rule action for the setting that names the old tool's replication
+// channel. It reports a policy change if a name is set, because Baton uses only the default
+// channel.
 func reportNamedChannel(d *configDraft, s *Setting) {
 	if s.Value == "" {
 		s.Outcome, s.Why = BuiltIn, "Baton also uses the default channel"
@@ -66,8 +69,8 @@ func (d *configDraft) rejectValueOfKey(s *Setting, key, expected string) {
 	d.keys[key] = Placeholder
 }
 
-// parseBoolean returns the value of a boolean setting. It rejects any other value and then returns
-// ok = false.
+// parseBoolean returns the value of a boolean setting. If the value is not a boolean, it reports
+// the value as invalid and returns ok = false.
 func (d *configDraft) parseBoolean(s *Setting, key string) (value, ok bool) {
 	if n, err := strconv.ParseUint(s.Value, 10, 32); err == nil {
 		return n > 0, true
@@ -79,8 +82,8 @@ func (d *configDraft) parseBoolean(s *Setting, key string) (value, ok bool) {
 	return false, false
 }
 
-// setKey sets a configuration key from a setting. It asks the operator if the file of another host
-// or tool has set a different value.
+// setKey sets a configuration key from an imported setting. If the file of another host or tool has
+// already set a different value, it asks the operator to choose one.
 func (d *configDraft) setKey(s *Setting, key, value string) {
 	s.markImported(key, value)
 	if old, isSet := d.keys[key]; isSet && old != value {

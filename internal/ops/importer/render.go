@@ -248,7 +248,7 @@ func (d *configDraft) hooksText() string {
 // addScriptHook adds a hook that runs an imported script through `baton hook`, with the arguments
 // that the old tool passed.
 func (d *configDraft) addScriptHook(h hook, tool, event string, words ...string) {
-	if h.veto { // a stop of the server waits only one minute for the switchover
+	if h.veto { // Keep the hook short: a stopping server waits only one minute for the switchover.
 		h.timeout = min(h.timeout, 50*time.Second)
 	}
 	h.args = append([]string{"baton", "hook", tool, event}, words...)

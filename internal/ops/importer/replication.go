@@ -10,9 +10,10 @@ import (
 // replicationAccount is the account that the old tool's replicas connect with.
 type replicationAccount struct{ user, password string }
 
-// adoptReplicationAccount imports the account only if the files contain both its name and its
-// clear-text password. Otherwise Baton creates its own account, because a generated password would
-// not match the existing one. It also does so if the old tool replicated as an administrator.
+// adoptReplicationAccount imports the old replication account if the files contain both its name
+// and its clear-text password. The password is required because a generated one would not match the
+// existing account. If either is missing, or the account is an administrator, Baton creates its own
+// account instead.
 func (d *configDraft) adoptReplicationAccount() {
 	a, cause := d.replicationAccount, "the files lack the account's name or clear-text password"
 	if a.user == "root" || a.user != "" && a.user == d.adminUser {
@@ -34,5 +35,6 @@ func (d *configDraft) adoptReplicationAccount() {
 // value is USER or USER:PASSWORD.
 func noteAdminUser(d *configDraft, s *Setting) { d.adminUser, _, _ = strings.Cut(s.Value, ":") }
 
-// adminAccountAdvice is the explanation for that account.
+// adminAccountAdvice is the note in the import report about the account with which the old tool
+// managed the servers.
 const adminAccountAdvice = "`baton setup` creates accounts with fewer privileges; drop this one after the migration"

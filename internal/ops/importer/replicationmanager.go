@@ -48,8 +48,8 @@ func readReplicationManager(d *configDraft, files []inputFile) error {
 	return nil
 }
 
-// importFailoverMode checks that replication-manager failed over automatically. The former setting
-// interactive has the value false in that case.
+// importFailoverMode reports a policy change unless replication-manager failed over automatically.
+// That is the case with failover-mode = automatic, or with the older setting interactive = false.
 func importFailoverMode(d *configDraft, s *Setting) {
 	if s.Value != "automatic" && s.Value != "false" {
 		d.reportAutomaticFailover(s, "automatic failover was off")
@@ -85,7 +85,7 @@ func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
 		if isOn, _ := d.parseBoolean(s, "endpoints"); !isOn {
 			return
 		}
-		// Settings that the files lack have replication-manager's defaults.
+		// Use replication-manager's defaults for settings that are missing from the files.
 		var admins []string
 		forEachCSV(cmp.Or(get("proxysql-servers"), "127.0.0.1"), func(server string) {
 			host, _ := splitPort(server)
@@ -120,7 +120,7 @@ func repmanRules(get func(string) string) []rule {
 			s.markImported("nodes[].never", "")
 		}},
 		{names: "replication-credential", action: func(d *configDraft, s *Setting) {
-			user, password, _ := strings.Cut(s.Value, ":") // a Vault path has no colon
+			user, password, _ := strings.Cut(s.Value, ":") // A Vault path has no colon, so it yields no password.
 			d.setReplicationAccount(user, password)
 			s.markImported("server.replication.user", user)
 			s.Why = "the password is written to repl.password"

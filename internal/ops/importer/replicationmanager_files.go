@@ -14,7 +14,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// tomlSection holds the settings of one section, by their current names.
+// tomlSection holds the settings of one section of a replication-manager file, keyed by name.
+// Former setting names are replaced with the current ones.
 type tomlSection map[string]Setting
 
 // tomlSections holds the sections of replication-manager's files, by name.
@@ -56,8 +57,9 @@ func (section tomlSection) inFileOrder() []Setting {
 	})
 }
 
-// readClusterSettings returns the effective settings of the cluster to import. The cluster's section
-// overrides [Default], and saved changes apply only to settings that neither has.
+// readClusterSettings returns the effective replication-manager settings of the cluster to import.
+// The cluster's section overrides [Default]. Changes that were saved from the web UI apply only to
+// settings that are in neither section.
 func (d *configDraft) readClusterSettings(files []inputFile) (tomlSection, error) {
 	sections := tomlSections{}
 	for _, f := range files {
@@ -107,8 +109,9 @@ func (d *configDraft) isSelectedCluster(section string) bool {
 	return d.flagValues.Cluster != "" && (strings.EqualFold(section, d.flagValues.Cluster) || deriveName(section) == d.flagValues.Cluster)
 }
 
-// addSavedSettings adds the saved settings that all lacks, and reports the others. Which of two
-// different values applies depends on the version of replication-manager.
+// addSavedSettings adds to effective the settings that were saved from replication-manager's web
+// UI, unless effective already has them. Those duplicates are only reported, because the version of
+// replication-manager determines which of two different values applies.
 func (d *configDraft) addSavedSettings(all, saved tomlSection) {
 	for _, s := range saved.inFileOrder() {
 		key := cmp.Or(repmanLegacyNames[s.Name], s.Name)
@@ -125,8 +128,9 @@ func (d *configDraft) addSavedSettings(all, saved tomlSection) {
 	}
 }
 
-// readIncludeDirectory reads the files *.toml in the directory that include names, except those that
-// the operator has passed. It reports a failure as a setting, because the passed files may be enough.
+// readIncludeDirectory reads the *.toml files in the directory that the include setting names,
+// except the files that the operator has already passed. A failure is noted in the import report
+// and is not an error, because the passed files may be enough.
 func (d *configDraft) readIncludeDirectory(sections tomlSections, include Setting, passed []inputFile) {
 	dir := include.Value
 	if !filepath.IsAbs(dir) {

@@ -19,7 +19,8 @@ type Setting struct {
 	// Key is the equivalent key in Baton's configuration, or a key that could replace the setting.
 	Key string `json:"key,omitempty"`
 	Why string `json:"why,omitempty"`
-	// IsDefault means that the setting is not imported, and is empty or has the old tool's default.
+	// IsDefault is true if the setting was not imported and its value is empty or the old tool's
+	// default.
 	IsDefault bool `json:"default,omitempty"`
 
 	list           []string // the elements, if the value is a list
