@@ -36,8 +36,9 @@ func MHAScripts() []string {
 // report_script and shutdown_script run for failovers, and master_ip_online_change_script runs for
 // switchovers.
 func (m MHA) ScriptCalls(e Event, parameter, script string) []ScriptCall {
-	// The end of the handoff matters only if the switchover was rolled back. The script then starts the
-	// old primary again, to undo its stop.
+	// The end of a switchover's "handoff" phase needs a call only if the switchover was rolled
+	// back. The script is then called with --command=start for the old primary, to undo the earlier
+	// --command=stop.
 	endsHandoff := e.When == "after" && e.Phase == cluster.PhaseHandoff
 	isRollback := endsHandoff && e.From != "" && e.From == e.To
 	if !isRollback && (endsHandoff || !e.changesPrimary()) || e.Planned != (parameter == "master_ip_online_change_script") {
@@ -99,15 +100,16 @@ func (m MHA) stopOldMasterArgs(old Server) []string {
 	return []string{"--command=stop"}
 }
 
-// sshTarget returns where a server's host accepts ssh connections. Without an ssh_ip, ip is the name
-// in ssh_host.
+// sshTarget returns the host name, IP address and port for ssh connections to a server's host. If
+// the node has ssh_host but no ssh_ip, ip is the value of ssh_host.
 func (m MHA) sshTarget(s Server) (host, ip string, port int) {
 	node := string(s.Node)
 	return cmp.Or(m.SSHHosts[node], s.Host), cmp.Or(m.SSHIPs[node], m.SSHHosts[node], s.IP.String()), cmp.Or(m.SSHPorts[node], m.SSHPort, 22)
 }
 
-// sshArgs returns a server's ssh address and port. MHA passes each only if it differs from the
-// default, and scripts may reject arguments that they do not expect.
+// sshArgs returns the script arguments for a server's ssh address and port. Like MHA, it omits an
+// argument that has the default value, because scripts may reject arguments that they do not
+// expect.
 func (m MHA) sshArgs(s Server, prefix string) (args []string) {
 	host, ip, port := m.sshTarget(s)
 	if host != s.Host || ip != s.IP.String() {
