@@ -21,8 +21,9 @@ const (
 	maxBundleBytes = 512 << 10
 )
 
-// BuildNodeFileBundle returns the files that a new node needs, and any problems with them. If the given key
-// pair has no certificate, the result serves only to check that the node can be added.
+// BuildNodeFileBundle returns the files that a new node needs, and any problems with them. If
+// keyPair has no certificate, the bundle is incomplete and is useful only for checking that the
+// node can be added.
 func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
 	refuse := func(err error) (Bundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
@@ -162,15 +163,15 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 	return all, nil
 }
 
-// hasConfigFile reports whether a directory has its own configuration. Its passwords belong to
-// another cluster and must not be sent to a new node.
+// hasConfigFile reports whether a directory contains a Baton configuration file. A subdirectory
+// with such a file belongs to another cluster, whose passwords must not be sent to a new node.
 func hasConfigFile(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, ConfigFile))
 	return err == nil
 }
 
-// ManualSteps returns the steps that the operator must perform for a new node, such as firewall and
-// endpoint changes, because no agent can.
+// ManualSteps returns the steps for a new node that no agent can perform, such as firewall and
+// endpoint changes. The operator must perform them.
 func ManualSteps(c *config.Config, n config.Node) []string {
 	var notes []string
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }

@@ -1,9 +1,10 @@
-// Package join implements the invitation with which a new host joins a cluster, and assembles the
-// files that the host receives: its configuration, the passwords and the files that they refer to.
+// Package join implements the invitation with which a new host joins a cluster. It also assembles
+// the files that the host receives: its configuration, the passwords, and the other files that the
+// configuration refers to.
 //
-// It opens no connection and writes no file. The data that the cluster stores is not sufficient to
-// join: the secret is only in the invitation, and it encrypts the new node's key. The private keys
-// of this node and of the certificate authority are never among the files.
+// The package opens no connection and writes no file. The data in the cluster's store is not
+// sufficient to join: the new node's key is encrypted with a secret, and only the invitation token
+// contains that secret. The private keys of this node and of the CA are never sent.
 package join
 
 import (
@@ -111,7 +112,7 @@ type Invitation struct {
 	Sealed  []byte       `json:"sealed"` // the node's certificate and key, encrypted with the secret
 	By      string       `json:"by"`     // the operator who created the invitation
 	Created string       `json:"created"`
-	Expires string       `json:"expires"` // RFC 3339
+	Expires string       `json:"expires"` // expiry time in RFC 3339 format
 	// Host is the ID of the first host that presented the token. After that, no other host can use
 	// it.
 	Host string `json:"host,omitempty"`
@@ -183,8 +184,8 @@ func hashSecret(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// newAEAD returns a cipher whose key is derived from the secret. Each secret encrypts only once,
-// with a random nonce that is stored with the ciphertext.
+// newAEAD returns a cipher whose key is derived from the secret. Each secret is used for only one
+// encryption. The nonce is random and is stored with the ciphertext.
 func newAEAD(secret string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, []byte(secret), nil, "baton invitation", 32)
 	if err != nil {
