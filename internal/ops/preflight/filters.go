@@ -44,7 +44,7 @@ func addReplicationFiltersAndDelay(ctx context.Context, server config.Server, a 
 	}
 
 	log, err := queryRows(ctx, pool, logged)
-	if sqlbase.ErrorCode(err) == erParseError { // MySQL before 8.2 has only the old statement
+	if sqlbase.ErrorCode(err) == erParseError { // MySQL before 8.2 supports only SHOW MASTER STATUS.
 		log, err = queryRows(ctx, pool, "SHOW MASTER STATUS")
 	}
 	for _, row := range log {
@@ -57,8 +57,9 @@ func addReplicationFiltersAndDelay(ctx context.Context, server config.Server, a 
 
 const erParseError = 1064
 
-// extractFilters returns the filters among server variables or status columns. Their names match
-// the option file names, except for case.
+// extractFilters returns the replication and binary log filters that are set in values, which holds
+// server variables or status columns. The names are the same as in the option file, except for
+// case.
 func extractFilters(connection string, values map[string]string) (filters []string) {
 	for name, value := range values {
 		name = strings.ToLower(name)

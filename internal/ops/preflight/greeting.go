@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// greetingRecorder captures a server's first packet, which contains its version. That is the only
-// way to identify a server that is too old to have Baton's accounts.
+// greetingRecorder captures a server's greeting (the initial handshake packet), which contains the
+// server version. This is the only way to read the version of a server that is too old to have
+// Baton's accounts.
 type greetingRecorder struct {
 	mu     sync.Mutex
 	packet []byte

@@ -34,8 +34,8 @@ type Host struct {
 	root          string // the file system root; "/" if empty
 }
 
-// A lease shorter than stallSensitiveLease is at risk on a host that stalls occasionally. For such
-// a lease, stalls are measured for stallMeasurementTime.
+// If the host's scheduler stalls occasionally, a lease shorter than stallSensitiveLease may expire
+// by mistake. With such a short lease, the check measures the stalls for stallMeasurementTime.
 const (
 	stallSensitiveLease  = 500 * time.Millisecond
 	stallMeasurementTime = time.Second
@@ -50,7 +50,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	}
 	seen.OtherClusters, seen.HeldClaims = installed.List().Without(h.Config.Cluster).Configs(), h.Config.SavedResourceClaims()
 	seen.ClockSynchronised, err = isClockSynchronised()
-	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid adjtimex, and no decision needs it
+	seen.ClockStatusError = oneLine(err) // Not fatal: sandboxes forbid adjtimex, and no decision uses the result.
 	seen.ClockSource, seen.IsVirtualMachine = h.clockSource(), h.isVirtualMachine()
 	if h.Config.Realtime {
 		g := realtime.CheckPermissions()
@@ -161,7 +161,8 @@ func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	return s
 }
 
-// vipMismatches returns the configuration keys that package vip rejects for this host.
+// vipMismatches checks the configured VIPs against this host's network. It returns the
+// configuration key and the problem for each setting that package vip rejects.
 func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 	var all []config.HostMismatch
 	for _, of := range []struct {
@@ -169,7 +170,7 @@ func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 		addresses    []config.Address
 	}{{"", "", c.Addresses}, {"readers.", "readers", c.Readers.Addresses}} {
 		set := vip.Config{Cluster: c.Cluster, Group: of.group}
-		var keys []string // pairs of an entry's key in set and its key in the file
+		var keys []string // pairs of each VIP's key in the variable set and in the configuration file
 		for i, a := range of.addresses {
 			if !a.IsUsableIn(c.Self().Site) {
 				continue
@@ -221,8 +222,9 @@ var (
 		"/etc/systemd/system/nftables.service", "/etc/systemd/system/nftables.service.d/*.conf"}
 )
 
-// findNftablesFlushSources returns the rule files that remove all tables when they are loaded, and the
-// enabled units that do so when they are stopped or reloaded.
+// findNftablesFlushSources returns the files on this host that would remove all nftables tables,
+// including Baton's. These are rule files that flush the ruleset when loaded, and enabled systemd
+// units that flush it when stopped or reloaded.
 func (h Host) findNftablesFlushSources() []string {
 	enabled, _ := filepath.Glob(h.pathUnderRoot("/etc/systemd/system/*.wants/nftables.service")) // the patterns are valid constants
 	var found []string

@@ -14,8 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// InspectKernel probes the kernel for the features that this node uses. gateErr is the error of
-// fence.CheckGateSupport; the description is valid even then.
+// InspectKernel checks which of the kernel features that this node uses are available. gateErr is
+// set if Baton's firewall rules for the database port cannot be used (see fence.CheckGateSupport).
+// k is valid even then.
 func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gateErr error) {
 	k = cluster.Kernel{Release: kernel.Release(), Mode: cluster.KernelModeNormal}
 	if c.IsWitness() || c.IsService() && len(c.AddressesOf(c.Node)) == 0 {
@@ -42,7 +43,8 @@ func (h Host) addKernelInfo(ctx context.Context, seen *config.HostInfo) {
 	} else {
 		seen.FirewallGateError = oneLine(err)
 	}
-	// A kernel with pidfds is newer than its version says: some sandboxes report a fixed version.
+	// Some sandboxes report a fixed, old kernel version. A kernel that supports pidfds is new
+	// enough, whatever version it reports.
 	seen.IsKernelTooOld = kernel.IsTooOld(seen.Kernel.Release) && !proc.HasPidfd()
 }
 
@@ -50,7 +52,7 @@ func (h Host) addKernelInfo(ctx context.Context, seen *config.HostInfo) {
 // firmware's vendor and product names show it.
 func (h Host) isVirtualMachine() bool {
 	read := func(file string) string {
-		b, _ := os.ReadFile(h.pathUnderRoot(file)) // a missing file shows no hypervisor
+		b, _ := os.ReadFile(h.pathUnderRoot(file)) // A missing file counts as no sign of a hypervisor.
 		return string(b)
 	}
 	firmware := read("/sys/class/dmi/id/sys_vendor") + read("/sys/class/dmi/id/product_name")

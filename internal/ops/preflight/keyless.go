@@ -27,8 +27,8 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 }
 
 // keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
-// columns. It reads row counts only for these tables, because that makes the server open each
-// table.
+// columns. It reads row counts only for these tables, because reading a row count makes the server
+// open the table.
 func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableSize, error) {
 	server := s.cfg.ServerConfigOf(s.cfg.Node)
 	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
@@ -45,7 +45,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	} else if err != nil {
 		return nil, err
 	}
-	if flavorName == flavor.MySQL { // row counts are cached for a day otherwise, except on MySQL 5.7
+	if flavorName == flavor.MySQL { // Disable the cache that keeps row counts for a day; MySQL 5.7 has none.
 		if _, err := pool.ExecContext(ctx, "SET SESSION information_schema_stats_expiry = 0"); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErUnknownVariable {
 			return nil, err
 		}
@@ -83,7 +83,8 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 			continue
 		}
 		rows := sqlbase.ParseNumber(row["n"])
-		// MySQL updates its estimate only a few seconds after a table was filled.
+		// Count the rows of a recently changed table, because MySQL's estimate lags by a few
+		// seconds.
 		if flavorName == flavor.MySQL && row["recent"] == "1" && rows < maxCountedRows && counted < maxCountedTables {
 			counted++
 			rows = max(rows, countRows(ctx, pool, t))

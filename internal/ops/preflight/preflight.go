@@ -1,8 +1,9 @@
 // Package preflight collects the information about this host and the database servers that Baton
 // depends on. Package config validates that information.
 //
-// It never changes anything: its kernel checks leave no state behind. Invariant: a server that
-// could not be queried is reported neither as misconfigured nor as correct.
+// Package preflight never changes anything, and its kernel checks leave no state behind. Invariant:
+// if a server could not be queried, it is not reported as misconfigured, and it is not reported as
+// correct.
 package preflight
 
 import (
@@ -25,8 +26,9 @@ const (
 	startupCheckTimeout = 2 * time.Second
 )
 
-// Check reports all problems with the configuration, this host, all servers of the cluster or the
-// local service, an external store, and the timing for the round trips between sites.
+// Check reports all problems with the configuration, this host, the cluster's database servers (or
+// the local service) and an external store. It also checks that the timing settings suit the
+// round-trip time between the sites.
 func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	if file := findUnreadableFile(cfg); file != "" {
 		return config.Findings{{File: cfg.File, Problem: "you do not have permission to read " + file +

@@ -20,8 +20,9 @@ const (
 	roundTripTimeout = time.Second
 )
 
-// checkRoundTrips measures the round trip to the nodes in other sites, and compares the longest with
-// the timing. It skips nodes that do not respond, and does nothing on a host that is not this node.
+// checkRoundTrips measures the round-trip time to the nodes in other sites, and compares the
+// longest time with the timing settings. It skips nodes that do not respond. It does nothing if
+// this host does not have the address of the configured node.
 func checkRoundTrips(ctx context.Context, cfg *config.Config) config.Findings {
 	self := cfg.Self()
 	remote := slices.DeleteFunc(slices.Clone(cfg.Nodes), func(n config.Node) bool { return n.Site == self.Site })
@@ -34,8 +35,8 @@ func checkRoundTrips(ctx context.Context, cfg *config.Config) config.Findings {
 		wg.Go(func() { measured[i] = measureRoundTrip(ctx, cfg.PeerLinkAddress(n)) })
 	}
 	wg.Wait()
-	// A node that does not respond may be the most distant one, so its absence can only hide that the
-	// timing is too fast, and must not lead to the advice to make it faster.
+	// A node that does not respond may be the most distant one. So if a measurement is missing,
+	// report only timing settings that are too fast, and never advise faster settings.
 	longest := slices.Max(measured)
 	if slices.Contains(measured, 0) && longest <= cfg.NetworkTiming().MaxRoundTrip {
 		return nil
@@ -43,8 +44,9 @@ func checkRoundTrips(ctx context.Context, cfg *config.Config) config.Findings {
 	return cfg.CheckRoundTrip(longest)
 }
 
-// measureRoundTrip returns the shortest of several TCP handshakes, or 0 if the host does not
-// respond. A refusal takes one round trip too, so no agent needs to run there.
+// measureRoundTrip returns the duration of the fastest of several TCP handshakes, or 0 if the host
+// does not respond. A refused connection also takes one round trip, so the host needs no running
+// agent.
 func measureRoundTrip(ctx context.Context, to netip.AddrPort) (shortest time.Duration) {
 	for range roundTripSamples {
 		attempt, cancel := context.WithTimeout(ctx, roundTripTimeout)
@@ -63,7 +65,7 @@ func measureRoundTrip(ctx context.Context, to netip.AddrPort) (shortest time.Dur
 }
 
 func isLocalAddress(ip netip.Addr) bool {
-	own, _ := net.InterfaceAddrs() // Check reports a host that cannot be inspected
+	own, _ := net.InterfaceAddrs() // on failure, Check reports that the host cannot be inspected
 	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
 		return err == nil && prefix.Addr() == ip

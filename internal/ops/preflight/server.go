@@ -31,7 +31,7 @@ type ServerInspector struct {
 }
 
 func newServerInspector(cfg *config.Config, patience time.Duration) ServerInspector {
-	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the files
+	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the password files
 	return ServerInspector{cfg: cfg, passwords: passwords, timeout: patience}
 }
 
@@ -58,7 +58,7 @@ func (s ServerInspector) Inspect(ctx context.Context, n config.Node) (config.Ser
 		return s.inspectAsRoot(ctx, server, err)
 	}
 	if err != nil || seen.Unsupported != nil || seen.Flavor != server.Flavor {
-		return seen, err // nothing more can be checked on another flavor
+		return seen, err // an unreachable, unsupported or wrong-flavor server allows no more checks
 	}
 	return s.inspectLocal(ctx, seen, server, agent)
 }
@@ -285,8 +285,9 @@ func queryRows(ctx context.Context, pool *sql.DB, q string) ([]map[string]string
 	return sqlbase.ScanRows(rows)
 }
 
-// markUnreachable wraps every error except an access denial in config.ErrServerUnreachable. A
-// denial shows how the server is configured, while other errors show only that it did not respond.
+// markUnreachable wraps err in config.ErrServerUnreachable, unless err is an "access denied" error.
+// Such a denial shows how the server is configured. Other errors show only that the server did not
+// respond.
 func markUnreachable(err error) error {
 	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.VerdictOf(err) == db.VerdictDenied {
 		return err

@@ -30,8 +30,9 @@ func CheckService(ctx context.Context, cfg *config.Config) config.Findings {
 	return config.CheckService(cfg, seen)
 }
 
-// CheckServiceChange reports the ports that would have no listener if next replaced the
-// configuration of a running service. The node would count as stopped and release the VIPs.
+// CheckServiceChange reports the ports that would have no listener if the configuration next
+// replaced the current one while the service runs. Without a listener, the service would count as
+// stopped, and the node would release the VIPs.
 func CheckServiceChange(ctx context.Context, current, next *config.Config) config.Findings {
 	if !current.IsService() || !next.IsService() || current.IsWitness() || next.IsWitness() {
 		return nil
@@ -49,7 +50,8 @@ func CheckServiceChange(ctx context.Context, current, next *config.Config) confi
 	return listenerErrors(next)
 }
 
-// inspectListeners returns how the service listens at each of its client addresses.
+// inspectListeners reports, for each address and port that clients use, whether the service listens
+// there and whether it uses a wildcard address.
 func inspectListeners(ctx context.Context, cfg *config.Config) ([]config.ListenerInfo, error) {
 	ports := clientPorts(cfg)
 	var all []config.ListenerInfo
@@ -79,7 +81,7 @@ func inspectListeners(ctx context.Context, cfg *config.Config) ([]config.Listene
 
 // runServiceChecks runs all health checks once, in parallel.
 func runServiceChecks(ctx context.Context, cfg *config.Config) []config.ServiceCheckInfo {
-	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the files
+	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the password files
 	ctx = runcmd.WithSecrets(ctx, passwords.ValuesToRedact)
 	checks := cfg.LocalServiceChecks()
 	all := make([]config.ServiceCheckInfo, len(checks))

@@ -31,7 +31,7 @@ func checkStore(ctx context.Context, cfg *config.Config) config.Findings {
 }
 
 func checkStoreGrowth(ctx context.Context, cfg *config.Config) (string, error) {
-	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the files
+	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the password files
 	o := store.DialOptions{Endpoints: cfg.Store.Endpoints, User: cfg.Store.User, Password: passwords.Store.Reveal()}
 	if t := cfg.Store.TLS; t != (config.TLS{}) {
 		var err error

@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// tlsPolicy returns the TLS policy for connections to a node's server. Without
-// server.replication.tls it uses TLS if the server offers it, because the accounts of an adopted
-// cluster may require TLS.
+// tlsPolicy returns the TLS policy for connections to a node's server. If server.replication.tls is
+// not set, the policy uses TLS whenever the server offers it, because the accounts of a cluster
+// that existed before Baton may require TLS.
 func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
 	r := s.cfg.ServerConfigOf(s.cfg.Node).Replication
 	if !r.TLS {
@@ -21,8 +21,8 @@ func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
 	return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: r.CA, Addresses: []netip.Addr{n.Address}, VerifyBeforeLogin: true}
 }
 
-// certificateProblem explains why replicas could not use the configured TLS with the local server.
-// It returns "" if they could, or if that is unknown.
+// certificateProblem explains why replicas could not connect to the local server with the
+// configured TLS settings. It returns "" if there is no problem, or if the check is inconclusive.
 func (s ServerInspector) certificateProblem(ctx context.Context, driver db.Server) string {
 	r := s.cfg.ServerConfigOf(s.cfg.Node).Replication
 	if !r.TLS {
@@ -64,9 +64,9 @@ func (s ServerInspector) checkReplicationLogin(ctx context.Context, n config.Nod
 	return s.checkReplicationAccount(ctx, address, tls)
 }
 
-// clientCertificate returns the certificate with which the local server logs in to a source: that
-// of its replication channel, or else the server's own. It returns the zero value if that is
-// unknown.
+// clientCertificate returns the certificate with which the local server logs in to a replication
+// source. This is the replication channel's certificate if there is one, and otherwise the server's
+// own. It returns the zero value if the certificate is unknown.
 func (s ServerInspector) clientCertificate(ctx context.Context) (files cluster.ChannelTLS) {
 	own := s.cfg.ServerConfigOf(s.cfg.Node)
 	driver, err := s.openDriver(own, db.Account{User: own.User, Password: s.passwords.Agent.Reveal()})
