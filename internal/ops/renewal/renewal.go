@@ -1,8 +1,9 @@
 // Package renewal renews the certificates of a cluster's CA and nodes, either through the running
 // agents or in a directory of files.
 //
-// It runs where the CA key is, and reads and sends only certificates. Every step leaves a working
-// cluster, so an interrupted renewal is completed by running it again.
+// A renewal runs on the host that has the CA key. It reads only certificates from the nodes and
+// sends only certificates to them. The cluster works after every step, so the operator can complete
+// an interrupted renewal by running it again.
 package renewal
 
 import (
@@ -24,7 +25,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/pki"
 )
 
-// The limits of a node certificate's lifetime. The minimum exceeds the period of the expiry warning.
+// The limits of a node certificate's lifetime. The minimum is longer than the period before expiry
+// in which Baton warns, so a new certificate causes no warning.
 const (
 	minLifetime = 90 * 24 * time.Hour
 	maxLifetime = pki.CertLifetime
@@ -36,7 +38,7 @@ type Options struct {
 	FindAuthority func(cluster string) (string, error)
 	// Names are DNS names and IP addresses to add to every node's certificate.
 	Names    []string
-	Lifetime time.Duration // of the node certificates; zero selects the maximum
+	Lifetime time.Duration // lifetime of the node certificates; zero selects the maximum
 	DryRun   bool
 	Now      time.Time
 }
@@ -70,7 +72,8 @@ func foreignCAError(ca *x509.Certificate) error {
 		"the agent loads them within a minute (docs/security.md)", ErrForeignCA, ca.Subject)
 }
 
-// hostNamePattern requires a dot. Node names have none, so no node gets the name of another node.
+// hostNamePattern matches only DNS names that contain a dot. Node names contain no dot, so an added
+// name cannot put one node's name into another node's certificate.
 var hostNamePattern = regexp.MustCompile(`^([a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?\.)+[a-zA-Z]([a-zA-Z0-9-]*[a-zA-Z0-9])?$`)
 
 func (o Options) validate() error {
@@ -86,14 +89,15 @@ func (o Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// renewal is one run with a renewed CA certificate.
+// renewal holds the state of one renewal run: the options, the renewed CA and the report.
 type renewal struct {
 	Options
 	authority *pki.Authority
 	report    Report
 }
 
-// start renews the CA certificate, and updates the copy next to the CA key.
+// start begins a renewal. It renews the CA certificate, and updates the file ca.crt in the
+// directory of the CA key.
 func start(ca *x509.Certificate, o Options) (*renewal, error) {
 	cluster := pki.ClusterOfCA(ca)
 	if cluster == "" {
@@ -125,7 +129,8 @@ func (r *renewal) updateCAFile(file string) error {
 	return pki.UpdateCAFile(file, r.authority.Certificate())
 }
 
-// renew signs a node's certificate again and passes it to install, except in a dry run.
+// renew signs a new certificate for a node and adds the result to the report. Unless this is a dry
+// run, it also passes the certificate to install.
 func (r *renewal) renew(result Result, old *x509.Certificate, vips []string, install func(*x509.Certificate) error) {
 	cert, err := r.authority.Renew(old, result.Node, slices.Concat(vips, r.Names), r.Now, r.Lifetime)
 	if err == nil && !r.DryRun {
@@ -141,7 +146,8 @@ func (r *renewal) renew(result Result, old *x509.Certificate, vips []string, ins
 	r.report.Certificates = append(r.report.Certificates, result)
 }
 
-// RenewCluster renews the certificates of all nodes whose agents respond, and adds the VIPs to them.
+// RenewCluster renews the certificates of all nodes whose agents respond, and adds any missing VIPs
+// to these certificates.
 func RenewCluster(ctx context.Context, c *api.Client, o Options) (Report, error) {
 	if err := o.validate(); err != nil {
 		return Report{}, err
@@ -237,7 +243,8 @@ func findCertificates(dir string) (files []certificateFile, err error) {
 	return files, err
 }
 
-// chooseCA returns the only CA of Baton that has issued certificates in the files.
+// chooseCA returns the CA that Baton created and that has signed certificates in files. It fails
+// unless there is exactly one such CA.
 func chooseCA(dir string, files []certificateFile) (*x509.Certificate, error) {
 	var own, foreign *x509.Certificate
 	for _, f := range files {
