@@ -17,7 +17,8 @@ import (
 )
 
 // probeHTTP requests the check's URL on a new connection. It uses no proxy and follows no redirect,
-// because either could lead to the VIP, so that a standby node would test the active node.
+// because either could lead to the VIP. A standby node would then test the active node instead of
+// itself.
 func probeHTTP(ctx context.Context, check config.ServiceCheck) error {
 	tlsConfig, err := pki.Files{CA: check.TLS.CA, Cert: check.TLS.Cert, Key: check.TLS.Key}.ClientTLS()
 	if err != nil {
@@ -42,7 +43,8 @@ func probeHTTP(ctx context.Context, check config.ServiceCheck) error {
 	return checkJSONField(body, check.JSON, check.Equals)
 }
 
-// checkStatus compares a status with the required one. If want is 0, any 2xx status passes.
+// checkStatus returns an error if the HTTP status differs from want. If want is 0, any 2xx status
+// passes.
 func checkStatus(status, want int) error {
 	switch {
 	case status == want, want == 0 && status/100 == 2:

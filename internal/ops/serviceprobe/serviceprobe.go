@@ -37,12 +37,14 @@ type Result struct {
 	Detail string
 }
 
-// maxRedactedBytes limits the text that is searched for secrets. A detail shows far less text,
-// so it cannot contain the beginning of a secret that this limit has cut.
+// maxRedactedBytes limits how much of an error text is searched for secrets. The limit may cut a
+// secret in two, and the first part is then not redacted. That is safe, because Result.Detail shows
+// far less text than the limit.
 const maxRedactedBytes = 16 << 10
 
-// Run runs a check on this host, within the check's timeout. node replaces $node in a Prometheus
-// query. The secrets of runcmd.WithSecrets are removed from the detail.
+// Run runs a health check on this host, within the check's timeout. node replaces $node in a
+// Prometheus query. The secrets that runcmd.WithSecrets has added to ctx are removed from
+// Result.Detail.
 func Run(ctx context.Context, check config.ServiceCheck, node cluster.NodeName, prometheusPassword config.Secret) Result {
 	ctx, cancel := context.WithTimeout(ctx, check.Timeout)
 	defer cancel()
@@ -92,8 +94,9 @@ func probeCommand(ctx context.Context, check config.ServiceCheck) error {
 	return err
 }
 
-// probePrometheus runs a Prometheus query and compares its worst value with the threshold. With an
-// error, it returns Failed if the threshold is violated, and Unknown if the query failed.
+// probePrometheus runs a Prometheus query and compares its worst value with the threshold. It
+// returns Failed and an error if the value violates the threshold. It returns Unknown and an error
+// if the query failed.
 func probePrometheus(ctx context.Context, q config.PrometheusQuery, node cluster.NodeName, password config.Secret) (cluster.CheckState, error) {
 	t := q.Threshold()
 	value, err := hoststat.QueryWorstValue(ctx, q.URLWithLogin(password), q.Query, string(node), t.IsLowerBound)
