@@ -13,7 +13,7 @@ import (
 )
 
 // SyncAccounts creates or updates the accounts of all currently configured nodes on the local
-// server, and drops the accounts that Baton created for the removed addresses.
+// server. It also drops the accounts that Baton created for the addresses in removedNodeIPs.
 func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 	p := newPlan(o)
 	cfg, found := config.Load(o.Config)
@@ -77,7 +77,7 @@ func (p *plan) killSessions(ctx context.Context, from []netip.Addr, users []stri
 	for _, r := range rows {
 		at, err := netip.ParseAddrPort(r[1])
 		if err != nil {
-			at = netip.AddrPortFrom(netip.Addr{}, 0) // the client address is a host name or the unix socket
+			at = netip.AddrPortFrom(netip.Addr{}, 0) // the client has no IP address here, but a host name or the unix socket
 		}
 		if slices.Contains(from, at.Addr().Unmap()) {
 			if _, err := p.admin.runSQL(ctx, "KILL "+r[0]); err != nil && !strings.Contains(err.Error(), "1094") { // error 1094: the session has already ended

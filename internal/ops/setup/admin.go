@@ -23,8 +23,9 @@ type adminClient struct {
 	secrets      []string // values to redact from errors
 }
 
-// newAdminClient prefers the client that was installed with the server, because a tarball's programs
-// are not on the PATH, and a client of another version may be unable to log in.
+// newAdminClient returns an adminClient for the local server. It prefers the client program that
+// was installed with the server, because a tarball's programs are not on the PATH, and a client of
+// another version may be unable to log in.
 func (p *plan) newAdminClient(own config.Server) (adminClient, error) {
 	programs := []string{"mariadb", "mysql"}
 	if own.Flavor == flavor.MySQL {
@@ -75,16 +76,17 @@ func (a adminClient) runSQL(ctx context.Context, statements ...string) (rows [][
 	return rows, nil
 }
 
-// A server that was just installed, upgraded or restored updates its system tables in the
-// background. On MariaDB, that ALTER TABLE can deadlock with Baton's CREATE USER, and
-// lock_wait_timeout does not apply to one of the two locks.
+// A server that was just installed, upgraded or restored runs ALTER TABLE on its system tables in
+// the background. On MariaDB, this can deadlock with Baton's CREATE USER, and lock_wait_timeout
+// does not apply to one of the two locks. So Baton kills its own waiting statement and retries it.
 const (
 	maxLockWait      = 2 * time.Second // how long one of Baton's statements may wait for a lock
 	lockRetryTimeout = 5 * time.Minute // how long a statement that waits for a lock is retried
 )
 
-// killLockWaiters waits until the statements have finished. It kills any of them that waits too
-// long for a lock, so that the other session can proceed. It reports whether it killed any.
+// killLockWaiters waits until done reports that the statements have finished. It kills a statement
+// that waits too long for a lock, so that the session on the other side of a deadlock can proceed.
+// It reports whether it killed a statement.
 func (a adminClient) killLockWaiters(ctx context.Context, done <-chan error, statements []string) (interrupted bool, err error) {
 	ticker := time.NewTicker(maxLockWait)
 	defer ticker.Stop()

@@ -21,8 +21,8 @@ func systemctl(ctx context.Context, words ...string) (string, error) {
 }
 
 // planAgentStart adds the setup steps that check the host and then enable and start the agent's
-// systemd unit. It reports a port that is in use, unless known already has a finding for that
-// port's configuration key.
+// systemd unit. It reports a port that is in use, unless knownFindings already has a finding for
+// that port's configuration key.
 func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 	p.addStep("check the agent's prerequisites", p.runStartupCheck)
 	if p.joiningHost != nil {
@@ -72,9 +72,9 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 	return nil
 }
 
-// checkLeftoverResources refuses a host on which a former agent has left network resources behind.
-// They block clients from this host's server. On a host with other clusters, only the resources of
-// this cluster count.
+// checkLeftoverResources returns an error finding if a former agent has left network resources,
+// such as firewall rules, on this host. These resources keep clients from reaching the local
+// server. If the host has other clusters, only the resources of this cluster count.
 func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
 	if own, _ := p.clusters.Find(p.cfg.Cluster); own.PID != 0 {
 		return nil // this cluster's agent is running, so its resources are not leftovers

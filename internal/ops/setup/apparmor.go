@@ -24,7 +24,7 @@ var hostAppArmor = appArmor{procDir: "/proc", profileDir: "/etc/apparmor.d", par
 
 // enforcedProfile returns the name of the profile that confines a process, or "".
 func (a appArmor) enforcedProfile(pid int) string {
-	for _, file := range []string{"attr/apparmor/current", "attr/current"} { // the first exists since Linux 5.8
+	for _, file := range []string{"attr/apparmor/current", "attr/current"} { // the first file exists since Linux 5.8
 		label, _ := os.ReadFile(fmt.Sprintf("%s/%d/%s", a.procDir, pid, file))
 		if name, isEnforced := strings.CutSuffix(strings.TrimSpace(string(label)), " (enforce)"); isEnforced {
 			return name
@@ -36,20 +36,22 @@ func (a appArmor) enforcedProfile(pid int) string {
 // missingAppArmorRules describes the rules that a profile lacks.
 type missingAppArmorRules struct {
 	profile string // the name of the profile
-	// profileFile defines the profile and includes localFile. Both are empty if no file does so.
+	// profileFile defines the profile and includes localFile, the file for local additions. Both
+	// fields are empty if no such profile file was found.
 	profileFile, localFile string
 	rules                  []string
 }
 
-// findMissingRules returns what the server's profile lacks for a reclone, in which MySQL itself
-// writes the copy beside its data directory.
+// findMissingRules returns the AppArmor rules that the server's profile lacks for a reclone
+// (replacing the data with a copy from another server). In a reclone, MySQL itself writes the copy
+// next to its data directory.
 func (a appArmor) findMissingRules(pid int, dataDir string) (m missingAppArmorRules) {
 	if m.profile = a.enforcedProfile(pid); m.profile == "" || dataDir == "" {
 		return m
 	}
 	staging := filepath.Dir(datadir.Resolve(dataDir).StagedCopyPath())
 	if strings.HasPrefix(staging, string(datadir.Resolve(dataDir))+"/") {
-		return m // the copy goes into a data directory that is a mount point, which the profile allows
+		return m // the data directory is a mount point, so the copy goes inside; the profile allows that
 	}
 	var text string
 	for _, name := range []string{strings.ReplaceAll(strings.TrimPrefix(m.profile, "/"), "/", "."), "usr.sbin.mysqld"} {
@@ -76,11 +78,12 @@ func (m missingAppArmorRules) finding() config.Finding {
 	return warningFinding("AppArmor", "the profile "+m.profile+" does not let the server write the copy for a reclone", remedy)
 }
 
-// planAppArmorRules adds the step that extends the server's AppArmor profile in its file for local
-// additions, which package upgrades keep.
+// planAppArmorRules plans the step that adds the missing rules to the server's AppArmor profile.
+// The rules go into the profile's file for local additions, because package upgrades keep that
+// file.
 func (p *plan) planAppArmorRules(own config.Server) config.Findings {
 	if own.Flavor != flavor.MySQL {
-		return nil // on MariaDB, the agent writes the copy
+		return nil // on MariaDB, the agent writes the copy for a reclone, not the server
 	}
 	m := p.appArmor.findMissingRules(p.serverState.process.PID, p.serverState.variables["datadir"])
 	switch {
@@ -96,7 +99,7 @@ func (p *plan) planAppArmorRules(own config.Server) config.Findings {
 			return err
 		}
 		if _, err = (runcmd.Command{Args: []string{p.appArmor.parser, "--replace", m.profileFile}, Timeout: time.Minute}).Run(ctx); err != nil {
-			return errors.Join(err, undo()) // otherwise the next run would take the rules for loaded
+			return errors.Join(err, undo()) // without undo, the next run would assume that the rules are loaded
 		}
 		return nil
 	})

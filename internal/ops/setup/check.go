@@ -19,13 +19,14 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	waitForNetworkChecks := startNetworkChecks(ctx, cfg)
 	general := preflight.Check(ctx, cfg)
 	p := newPlan(Options{Config: cfg.File})
-	adapted := *cfg // discoverLayout changes this node's entry
+	adapted := *cfg // copy the configuration, because discoverLayout changes this node's entry
 	adapted.Nodes = slices.Clone(cfg.Nodes)
 	p.cfg = &adapted
 	return slices.Concat(general, p.checkInstallation(ctx, general), waitForNetworkChecks())
 }
 
-// checkInstallation returns the findings about this host. known are the findings about the servers.
+// checkInstallation returns the findings about this host's firewall and server installation. known
+// holds the findings that preflight.Check has already reported.
 func (p *plan) checkInstallation(ctx context.Context, known config.Findings) config.Findings {
 	if !hostHasAddress(p.cfg.Self().Address) {
 		return nil

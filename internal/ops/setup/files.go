@@ -113,8 +113,8 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 	return found
 }
 
-// isAdaptedCopy reports whether an installed file is the configuration from source, with the keys
-// that an earlier run has recorded.
+// isAdaptedCopy reports whether the installed file is baton.yaml and equals source plus the
+// discovered server keys (see layoutKey). An earlier run of setup writes such a file.
 func (p *plan) isAdaptedCopy(name string, installed, source []byte) bool {
 	if name != "baton.yaml" {
 		return false
@@ -123,8 +123,8 @@ func (p *plan) isAdaptedCopy(name string, installed, source []byte) bool {
 	return err == nil && adapted == string(installed)
 }
 
-// appendToFile appends lines to a file of the operator, which keeps its owner, mode and SELinux
-// label. undo removes the lines again.
+// appendToFile appends lines to a file that the operator maintains. The file keeps its owner, mode
+// and SELinux label. undo removes the lines again.
 func appendToFile(file, lines string) (undo func() error, err error) {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {

@@ -40,8 +40,8 @@ func remoteNodes(c *config.Config) []config.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n config.Node) bool { return n.Address.IsLoopback() || hostHasAddress(n.Address) })
 }
 
-// planFirewall reports the ports that firewalld or ufw closes to other nodes. If the operator has
-// asked for it, it adds the step that opens them instead.
+// planFirewall reports the ports that firewalld or ufw closes to other nodes. With --open-firewall,
+// it adds a step that opens these ports instead of reporting them.
 func (p *plan) planFirewall(ctx context.Context) (found config.Findings) {
 	if len(remoteNodes(p.cfg)) == 0 || !isInHostNetworkNamespace() {
 		return nil
@@ -91,15 +91,16 @@ func (p *plan) planFirewallRules(firewall hostfirewall.Firewall) config.Findings
 		command = "join"
 	}
 	f := errorFinding(firewall.Name(), "it does not open "+what, "run `baton "+command+"` with --open-firewall, or run: "+formatCommands(commands))
-	// Rules that the manager does not show may admit the nodes, as they do if the cluster already runs.
+	// Only warn if the ports may be open after all. Rules that firewalld or ufw does not show may
+	// admit the nodes, and they do so if the cluster already runs.
 	if !isCertain || p.isAgentRunning {
 		f.Severity = config.Warning
 	}
 	return config.Findings{f}
 }
 
-// checkClientAccess reminds the operator of a client port that is open to the nodes at most. Setup
-// never opens it to clients, because it does not know their addresses.
+// checkClientAccess warns about a client port that --open-firewall opens only for the nodes. Setup
+// never opens the port for clients, because it does not know their addresses.
 func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings {
 	if p.cfg.IsWitness() || !p.OpenFirewall {
 		return nil
@@ -117,7 +118,8 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 		"if no rule admits your clients yet, run: "+example)}
 }
 
-// sourceOf returns an address with the interface through which this host reaches it.
+// sourceOf returns the firewall source for a remote address: the address, and the local interface
+// through which this host reaches it.
 func sourceOf(address netip.Addr) hostfirewall.Source {
 	from := hostfirewall.Source{Address: address}
 	if routes, err := netlink.RouteGet(address.AsSlice()); err == nil && len(routes) > 0 {
@@ -128,8 +130,9 @@ func sourceOf(address netip.Addr) hostfirewall.Source {
 	return from
 }
 
-// isInHostNetworkNamespace reports whether the host's firewall manager applies to this process. It
-// does not in a lab, where firewall-cmd would still answer for the machine.
+// isInHostNetworkNamespace reports whether this process runs in the host's network namespace, where
+// the rules of firewalld or ufw apply. In another namespace, such as a test lab, they do not apply,
+// but firewall-cmd would still report the host's rules.
 func isInHostNetworkNamespace() bool {
 	own, err := os.Readlink("/proc/self/ns/net")
 	host, other := os.Readlink("/proc/1/ns/net")

@@ -93,8 +93,8 @@ func (p *plan) executeJoin(ctx context.Context) (Result, config.Findings, error)
 	return executePlan(ctx, p)
 }
 
-// computeHostID returns an ID that distinguishes this host from others, unless they are clones of
-// it.
+// computeHostID returns an ID for this host, derived from its machine ID and host name. Only a
+// clone of this host has the same ID.
 func computeHostID() string {
 	id, _ := os.ReadFile("/etc/machine-id") // without a machine ID, the host name is enough
 	name, _ := os.Hostname()
@@ -127,8 +127,8 @@ func (j *joiningHost) loadNodeFiles(ctx context.Context) error {
 	}
 }
 
-// requestFromAnyAgent sends a request to the cluster's agents in turn until one responds. A refusal from
-// that agent is final.
+// requestFromAnyAgent sends a request to one agent of the cluster after another, until one
+// responds. If that agent rejects the request, no further agent is tried.
 func (j *joiningHost) requestFromAnyAgent(ctx context.Context, path string, response any) error {
 	conf := pki.JoinClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
@@ -262,8 +262,9 @@ func (p *plan) checkExistingData() config.Findings {
 		"if the data is a copy of the cluster's, such as a backup, add --keep-data; to replace it with a copy, add --replace-data (the old data is kept until you delete it)")}
 }
 
-// cloneVersion returns the part of a version that must match for a clone. That is the release series,
-// such as 11.8 for 11.8.3-MariaDB, but the exact release on MySQL 8.0 before 8.0.37.
+// cloneVersion returns the part of a server version that must be equal on both servers for a clone.
+// Normally this is the release series, such as 11.8 for 11.8.3-MariaDB. On MySQL 8.0 before 8.0.37,
+// it is the exact release.
 func cloneVersion(version string) string {
 	if strings.HasPrefix(version, "8.0.") && !flavor.IsVersionAtLeast(version, "8.0.37") {
 		release, _, _ := strings.Cut(version, "-")

@@ -17,10 +17,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// layoutKey is a key of the server block whose configured value does not suit this host.
+// layoutKey is a key of the configuration's server block, with the value that setup has discovered
+// on this host. Setup creates one if the configured value does not match the local server's socket,
+// systemd unit or programs.
 type layoutKey struct {
-	name  string // such as socket
-	value string // in YAML syntax
+	name  string // the key's name, such as socket
+	value string // the discovered value, in YAML syntax
 }
 
 func (k layoutKey) String() string { return k.name + ": " + k.value }
@@ -71,8 +73,9 @@ func (p *plan) discoverLayout(ctx context.Context) config.Findings {
 	return nil
 }
 
-// chooseServer returns this node's server. Without findings and without a server, the login to the
-// configured socket decides: the server is down, or its process is not visible.
+// chooseServer returns the running database server that belongs to this node. If it returns neither
+// a server nor findings, the server is down or its process is not visible. A later login at the
+// configured socket shows which is the case.
 func (p *plan) chooseServer(ctx context.Context, own config.Server) (discover.Server, config.Findings) {
 	refuse := func(key, problem, remedy string) (discover.Server, config.Findings) {
 		return discover.Server{}, config.Findings{errorFinding(key, problem, remedy)}
@@ -96,7 +99,8 @@ func (p *plan) chooseServer(ctx context.Context, own config.Server) (discover.Se
 	case len(candidates) == 1 && (!p.hasStarted() || slices.Contains(candidates[0].Ports, own.Port)):
 		return candidates[0], nil
 	}
-	// The default port is not a choice of the operator, so it does not select one of several servers.
+	// Select the server by its port only if the operator has configured one. The default port says
+	// nothing about which server is meant.
 	onPort := slices.DeleteFunc(slices.Clone(candidates), func(s discover.Server) bool { return !slices.Contains(s.Ports, own.Port) })
 	if own.Port != config.DefaultServerPort && len(onPort) == 1 {
 		return onPort[0], nil
@@ -145,8 +149,9 @@ var (
 	execPathPattern     = regexp.MustCompile(`path=(\S+)`)
 )
 
-// unitOfServer returns the systemd unit whose purpose is to run the server, or "". A server that was
-// started from a login shell, from rc.local or by an agent is in a unit that Baton must never stop.
+// unitOfServer returns the systemd unit that is dedicated to the database server, or "". A server
+// that was started from a login shell, from rc.local or by an agent has no such unit. It runs in
+// some other unit, which Baton must never stop.
 func (p *plan) unitOfServer(ctx context.Context) string {
 	unit := p.server.ControlGroupUnit
 	if unit == "" || strings.HasPrefix(unit, "baton") {
@@ -159,16 +164,17 @@ func (p *plan) unitOfServer(ctx context.Context) string {
 	return unit
 }
 
-// assumesOtherUnit reports whether a command names one of the units that `baton init` assumes, and
-// that unit is neither the given one nor an alias of it.
+// assumesOtherUnit reports whether a start or stop command names a default server unit of `baton
+// init` that is not the server's real unit. An alias of actualUnit counts as the real unit.
 func (p *plan) assumesOtherUnit(ctx context.Context, command []string, actual string) bool {
 	unit := config.SystemdUnitOfCommand(command)
 	template, _, _ := strings.Cut(unit, "@")
 	return generate.IsDefaultServerUnit(template) && unit != actual && p.unitProperties(ctx, unit)["Id"] != actual
 }
 
-// withLayoutKeys returns the text of a configuration file with the discovered keys. They go into
-// this node's own entry, so that a host that joins later does not inherit them.
+// withLayoutKeys returns the text of a configuration file with the discovered server keys (see
+// layoutKey) added. The keys go into this node's own entry, so that a host that joins later does
+// not inherit them.
 func (p *plan) withLayoutKeys(content []byte) (text string, err error) {
 	text = string(config.DecodeToUTF8(content))
 	for _, k := range p.layoutKeys {
@@ -179,7 +185,8 @@ func (p *plan) withLayoutKeys(content []byte) (text string, err error) {
 	return text, nil
 }
 
-// layoutEntry returns the discovered keys as the operator would write them in a node's entry.
+// layoutEntry returns the discovered server keys (see layoutKey) in YAML, as the operator would
+// write them in a node's entry.
 func (p *plan) layoutEntry() string {
 	var keys []string
 	for _, k := range p.layoutKeys {
@@ -188,7 +195,8 @@ func (p *plan) layoutEntry() string {
 	return "server: {" + strings.Join(keys, ", ") + "}"
 }
 
-// planLayoutUpdate adds the step that writes the discovered keys to the installed configuration.
+// planLayoutUpdate adds the step that writes the discovered server keys (see layoutKey) to the
+// installed configuration.
 func (p *plan) planLayoutUpdate() config.Findings {
 	if len(p.layoutKeys) == 0 {
 		return nil

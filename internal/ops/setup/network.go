@@ -24,8 +24,8 @@ const portCheckTimeout = 2 * time.Second
 // vipCheckTimeout is how long a host on the local network may take to answer for a VIP.
 const vipCheckTimeout = 200 * time.Millisecond
 
-// startNetworkChecks runs the checks that wait for other hosts in the background. The caller must call
-// wait, which returns their findings.
+// startNetworkChecks starts the port and VIP checks in the background, because they wait for other
+// hosts. The caller must call wait, which returns their findings.
 func startNetworkChecks(ctx context.Context, c *config.Config) (wait func() config.Findings) {
 	var ports, vips config.Findings
 	var wg sync.WaitGroup
@@ -57,7 +57,7 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 		var blocked []int
 		var cause error
 		for j, port := range portsOf(c, n) {
-			// The gate of a service's standby node closes the service's ports on purpose.
+			// On a standby node, Baton's firewall gate closes the service's ports on purpose.
 			if err := results[i][j]; err != nil && !(c.IsService() && slices.Contains(c.Service.Ports, port)) {
 				blocked, cause = append(blocked, port), err
 			}
@@ -97,7 +97,7 @@ func checkVIPsAreFree(ctx context.Context, c *config.Config) (found config.Findi
 	}
 	prober, err := vip.NewLinkProber(vip.Config{}, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return nil // this needs root privileges; the agent checks again before it binds a VIP
+		return nil // probing needs root privileges; the agent checks again before it binds a VIP
 	}
 	defer prober.Close()
 	var request vip.LookupRequest
@@ -111,7 +111,8 @@ func checkVIPsAreFree(ctx context.Context, c *config.Config) (found config.Findi
 	defer cancel()
 	results := prober.LookupAddresses(ctx, request)
 	for i, a := range vips {
-		// Without a node's reply on the VIP's interface, the nodes' MAC addresses there are unknown.
+		// Collect the MAC addresses of the nodes that replied on the VIP's interface. If no node
+		// replied there, a node cannot be told apart from another host.
 		var known []string
 		for _, node := range results[len(vips):] {
 			for _, reply := range node.Answers {

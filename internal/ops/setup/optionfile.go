@@ -25,20 +25,23 @@ var optionDirs = map[string][]string{
 	flavor.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
 }
 
-// optionFilePlan is one possible place for Baton's option file, and its effect.
+// optionFilePlan describes one possible location of Baton's option file, the file's content, and
+// the options with which the server would then start.
 type optionFilePlan struct {
 	file    string
 	before  []byte // the current content
 	text    []byte
 	options []generate.Option
-	// includeIn is the main option file, if it needs a line that includes file.
+	// includeIn is the path of the server's main option file if an !include line for Baton's file
+	// must be added there. Otherwise it is empty.
 	includeIn string
 	start     sqlbase.StartOptions // the options of the server's next start
 }
 
-// placeOptionFile returns where Baton's option file takes effect: in a directory that the server
-// includes, or else included from the end of its main option file. file is empty if the server needs
-// no such file, or cannot read one. now are the server's options without a change.
+// placeOptionFile chooses a location at which the server reads Baton's option file. It prefers a
+// directory that the server already includes. Otherwise it plans an !include line at the end of the
+// main option file. The result's file field is empty if the server needs no such file, or cannot
+// read one. current holds the options with which the server would start if nothing changed.
 func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, next sqlbase.StartOptionsPredictor, now sqlbase.StartOptions) optionFilePlan {
 	dirs := slices.Clone(now.IncludedDirs)
 	slices.Reverse(dirs) // the last directory overrides the others
@@ -75,8 +78,8 @@ func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, next
 	return optionFilePlan{start: now}
 }
 
-// sharesMainOptionFile reports whether another running server reads the same main option file, and
-// would also start read-only if that file included Baton's.
+// sharesMainOptionFile reports whether another running server reads the same main option file. If
+// the main file included Baton's option file, that server would also start read-only.
 func (p *plan) sharesMainOptionFile(file string) bool {
 	return slices.ContainsFunc(p.servers, func(s discover.Server) bool {
 		other, err := sqlbase.StartOptionsPredictor{PID: s.PID}.Options()
@@ -104,8 +107,9 @@ func (p *plan) planOptionFileWrite(o optionFilePlan) (found config.Findings) {
 	return found
 }
 
-// confirmOptionFileIsRead asks the server's own binary whether it reads Baton's option file, so that
-// a wrong prediction causes no useless restart.
+// confirmOptionFileIsRead runs the server's binary with --print-defaults to confirm that it reads
+// Baton's option file. This avoids a useless restart if setup has chosen the wrong location for the
+// file.
 func (p *plan) confirmOptionFileIsRead(ctx context.Context) error {
 	command, err := sqlbase.ReadCommandLine(p.serverState.process.PID)
 	var printed []string
@@ -133,9 +137,9 @@ func (p *plan) checkHasOptionFile(about string) config.Findings {
 
 const noOptionFileRemedy = "create /etc/my.cnf with a [mysqld] section, and restart the server without --no-defaults"
 
-// planOptionFile adds the steps that give the server Baton's option file. It refuses if the server
-// would start without a required option, either because it can read no such file, or because a later
-// file, its command line or SET PERSIST overrides the option.
+// planOptionFile adds the steps that write Baton's option file for the server. It returns a finding
+// if the server would still start without a required option. That happens if the server cannot read
+// Baton's file, or if a later option file, the command line or SET PERSIST overrides the option.
 func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
 	next := sqlbase.StartOptionsPredictor{PID: p.serverState.process.PID, Variables: p.serverState.variables, Persisted: p.serverState.persisted}
 	now, unknown := next.Options()
@@ -149,8 +153,8 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	severity := config.Warning
 	for _, o := range p.serverState.optionsMissingAfterRestart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
-		// A missing option that SET GLOBAL can provide until the next restart causes only a
-		// warning, so setup does not refuse a running cluster for it.
+		// If SET GLOBAL can set the missing option until the next restart, only warn. Setup must
+		// not refuse a running cluster because of such an option.
 		if o.TakesEffect != generate.Immediately || o.Plugin != "" || o.Name == "server_id" {
 			severity = config.Error
 		}
@@ -180,11 +184,12 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	return append(found, f)
 }
 
-// chooseOptionFile returns Baton's option file in dir and the suffix of its option group, or "" if
-// any file would also change the server of another cluster.
+// chooseOptionFile returns the path of Baton's option file in dir, and the suffix of the file's
+// option group. The path is "" if every possible file would also affect the server of another
+// cluster.
 //
 // All servers of a host read the group [mysqld] in zz-baton.cnf. An instance with a group suffix
-// gets its own file, whose name sorts after that one, so that its values win.
+// gets its own file. That file's name sorts after zz-baton.cnf, so its values take precedence.
 func (p *plan) chooseOptionFile(own config.Server, dir, groupSuffix string) (file, suffix string) {
 	switch {
 	case groupSuffix != "":

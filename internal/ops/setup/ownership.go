@@ -68,16 +68,16 @@ func (a adminClient) readAccounts(ctx context.Context, flavorName string, users 
 // defaultUsers are the names that `baton init` gives the accounts.
 var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 
-// markManagedAccounts determines which existing accounts Baton created. wanted lists the accounts
-// that Baton would create.
+// markManagedAccounts sets the managed field of the existing accounts that Baton created. wanted
+// lists the accounts that Baton would create.
 //
-// The evidence is sqlbase.ManagedAccountPrivilege. Earlier versions set no mark. A server that they set up is
-// recognised by the two local accounts of the probe user, which always got the write probe's
-// privileges. On such a server, an account is Baton's if its host is one that Baton uses and one of
-// these holds:
-//   - it has a default name
-//   - no account is marked yet, and it has exactly the privileges that Baton grants and the
-//     configured password
+// Baton marks its accounts by granting them sqlbase.ManagedAccountPrivilege. Earlier Baton versions
+// set no mark. They always gave the write probe's privileges to the probe user's two local
+// accounts, so these accounts identify a server that such a version set up. On that server, an
+// account is Baton's if its host is one that Baton uses and one of these conditions is true:
+//   - The account has a default name.
+//   - No account is marked yet, and the account has the configured password and exactly the
+//     privileges that Baton grants.
 //
 // The privileges alone are not evidence, because an operator's replication account has the same
 // ones.
@@ -113,10 +113,10 @@ func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	})
 }
 
-// loginAccounts returns the existing accounts that the server may match when g's user logs in from
-// g's host. An account with exactly that host wins, and otherwise those with the most specific host
-// pattern. Accounts with host names are returned only if nothing else matches, because only the
-// server resolves these names.
+// loginAccounts returns the existing accounts that the server may choose when g.User logs in from
+// g.Host. An account with exactly that host takes precedence. Next come the accounts with the most
+// specific host pattern. Accounts with host names are returned only if nothing else matches,
+// because only the server resolves these names.
 func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
 	var best []account
 	bestRank := 0
@@ -139,7 +139,7 @@ var hostNamePattern = regexp.MustCompile(`^[^:]*[a-zA-Z][^:]*$`)
 // if it does not match.
 func hostMatchRank(pattern, client string, resolvesNames bool) int {
 	const byName, byWildcard, byNetwork, exact = 1, 2, 1000, 2000
-	address, _ := netip.ParseAddr(client) // the address is invalid for localhost, which means the unix socket
+	address, _ := netip.ParseAddr(client) // parsing fails for "localhost", which stands for the unix socket
 	if strings.EqualFold(pattern, client) {
 		return exact
 	}

@@ -14,20 +14,20 @@ import (
 type passwordMatch int
 
 const (
-	passwordMatchUnknown passwordMatch = iota // the authentication plugin is not supported here
+	passwordMatchUnknown passwordMatch = iota // the password cannot be checked for this authentication plugin
 	passwordMatches
 	passwordDiffers
 )
 
-// comparePassword checks a password against the account's hash. A test login is not an option: most
-// accounts accept only other hosts, and a failed login can lock the account.
+// comparePassword checks a password against the account's hash. It does not try to log in, because
+// most accounts accept logins only from other hosts, and a failed login can lock the account.
 func (a account) comparePassword(password string) passwordMatch {
 	var same bool
 	switch {
 	case a.usesSocketAuth && password == "":
 		same = true
 	case a.plugin == "unix_socket" || a.plugin == "auth_socket":
-		return passwordMatchUnknown // the login depends on the system user or on another plugin
+		return passwordMatchUnknown // the server checks the OS user or uses a second plugin, not this hash
 	case !slices.Contains([]string{"", "mysql_native_password", "caching_sha2_password", "sha256_password"}, a.plugin):
 		return passwordMatchUnknown
 	case a.hash == "":

@@ -36,8 +36,9 @@ func (p *plan) chooseConfigLocation(name string) config.Findings {
 	return nil
 }
 
-// canBecomeDefaultCluster reports whether a new cluster can become the default cluster. A joining host
-// also replaces a node that was removed from its cluster.
+// canBecomeDefaultCluster reports whether a new cluster can become this host's default cluster. It
+// can if there is no default configuration yet. On a joining host, it also can if the default
+// configuration belongs to a node that was removed from its cluster.
 func (p *plan) canBecomeDefaultCluster() bool {
 	if _, err := os.Stat(p.defaultConfig); err != nil {
 		return true
@@ -46,8 +47,8 @@ func (p *plan) canBecomeDefaultCluster() bool {
 	return p.joiningHost != nil && old != nil && installed.IsNodeRemoved(old)
 }
 
-// moveConfigAside moves a cluster's configuration directory. The directories of other clusters in
-// it stay in place.
+// moveConfigAside moves a cluster's configuration directory. Subdirectories that belong to other
+// clusters stay in place.
 func moveConfigAside(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {

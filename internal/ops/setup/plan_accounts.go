@@ -103,8 +103,8 @@ func userNames(own config.Server) (names []string) {
 }
 
 // planAccountForLogin plans to create, update or verify the database account for one user and host.
-// It creates an account only if no account of the operator matches, because the server would then
-// match those logins to the new account.
+// If an account that the operator created already matches this login, no account is created. A new
+// account would take over the logins that now use the operator's account.
 func (a *accountPlan) planAccountForLogin(g sqlbase.Grantee, resolvesNames bool) {
 	candidates := slices.DeleteFunc(loginAccounts(a.existingAccounts, g, resolvesNames),
 		func(c account) bool { return c.managed && !c.matchesGrantee(g) })

@@ -38,7 +38,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	a.secrets = passwords.ValuesToRedact()
 	s, err := a.readVersionAndVariables(ctx)
 	if err != nil {
-		p.serverState.process, _ = proc.Identify(p.server.PID) // the unit can be checked without a login
+		p.serverState.process, _ = proc.Identify(p.server.PID) // find the process, so that its unit can be checked without a login
 		return append(config.Findings{adminLoginFinding(about, a, err)}, p.checkHasOptionFile(about)...)
 	}
 	if f := checkServerCompatible(about, own, s); len(f) > 0 {
@@ -66,8 +66,8 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	s.isEmpty = s.isEmpty && (!s.hasBatonTables || p.joiningHost != nil)
 	p.admin, p.serverState = a, s
 
-	// The accounts come first, so that a password rule that cannot be checked in advance stops
-	// setup before any server setting has changed.
+	// Plan the account step first. Some password rules cannot be checked in advance. If such a rule
+	// rejects a password, setup then stops before it has changed any server setting.
 	accounts, err := p.planAccounts(ctx, passwords, own, nil)
 	if err == nil {
 		err = accounts.checkPasswordPolicy(ctx, a, s)
@@ -164,8 +164,9 @@ func (p *plan) applySettings(ctx context.Context, statements []string) error {
 	return nil
 }
 
-// planInitialRole adds the step that sets the server's state until the cluster starts. An empty
-// server or a replica becomes read-only, and a server that accepts client writes stays writable.
+// planInitialRole adds the step that makes the server read-only or writable for the time until the
+// cluster starts. An empty server or a replica becomes read-only. A server that accepts client
+// writes stays writable.
 func (p *plan) planInitialRole(own config.Server) {
 	readOnly := readOnlyVariable(own.Flavor)
 	wasReadOnly := sqlbase.IsReadOnly(p.serverState.variables[readOnly])
@@ -225,8 +226,8 @@ func resetBinlogSQL(flavorName, version string) []string {
 }
 
 // runWithoutBinlog runs statements with binary logging disabled, so that replicas do not repeat
-// them, and with super_read_only temporarily off. After a lock wait or a read-only error, it starts
-// again with the first statement, so all but the last must be idempotent.
+// them. It turns super_read_only off temporarily. After a long lock wait or a read-only error, it
+// retries from the first statement. All statements except the last must therefore be idempotent.
 func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error {
 	for began := time.Now(); ; {
 		done := make(chan error, 1)
@@ -238,13 +239,14 @@ func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error
 	}
 }
 
-// maxReadOnlyAttempts is how often the statements are tried if the agent makes the server read-only
-// just before one of them.
+// maxReadOnlyAttempts limits the attempts to run SQL statements that fail because the agent has
+// just made the server read-only again.
 const maxReadOnlyAttempts = 10
 
-// runDespiteAgent runs the statements on a server whose agent may be running. The agent of a MySQL
-// replica restores super_read_only as soon as it sees the change, which may be before the last
-// statement. All statements share one session, because some read the variables that others set.
+// runDespiteAgent runs the statements, and retries them if super_read_only rejects one. On a MySQL
+// replica, a running agent turns super_read_only on again as soon as it sees that it is off. That
+// may happen before the last statement. All statements share one session, because some read the
+// variables that others set.
 func (p *plan) runDespiteAgent(ctx context.Context, statements []string) (err error) {
 	for range maxReadOnlyAttempts {
 		err = p.runOnceWithoutBinlog(ctx, statements...)

@@ -184,7 +184,8 @@ func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient
 	return nil
 }
 
-// passwordRule returns a setting of MySQL's validate_password, as a component or a plugin.
+// passwordRule returns a setting of MySQL's validate_password, whether that is installed as a
+// component or as a plugin.
 func (s serverState) passwordRule(name string) string {
 	return s.variables["validate_password."+name] + s.variables["validate_password_"+name]
 }

@@ -46,8 +46,8 @@ func (a adminClient) readVersionAndVariables(ctx context.Context) (s serverState
 	return s, nil
 }
 
-// readServerState reads the remaining state that the setup steps depend on, from a supported
-// server.
+// readServerState adds to s the state that readVersionAndVariables does not read and that the setup
+// steps depend on. The server's version must be supported.
 func (a adminClient) readServerState(ctx context.Context, s serverState, flavorName string, own []string) (serverState, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
@@ -85,7 +85,7 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 		inSystemSchemas = `SELECT 1 FROM information_schema.innodb_tables WHERE space_type = 'Single'
 			AND (name LIKE 'mysql/%' OR name LIKE 'sys/%') AND name <> 'sys/sys_config'`
 	}
-	if flavor.IsMySQL57(s.version) { // each of its system tables has a tablespace
+	if flavor.IsMySQL57(s.version) { // in MySQL 5.7, system tables have their own tablespaces, like user tables
 		inSystemSchemas = `SELECT 1 FROM information_schema.tables WHERE table_schema IN ('mysql', 'sys') AND engine = 'InnoDB' AND table_name NOT REGEXP
 			'^(engine_cost|gtid_executed|help_.*|innodb_(index|table)_stats|plugin|server_cost|servers|slave_.*_info|sys_config|time_zone.*)$'`
 	}
@@ -116,8 +116,9 @@ func (s serverState) optionsToWrite(options []generate.Option, previousFile stri
 }
 
 // instanceOptionsToWrite returns the options for the option file of an additional server instance
-// on this host. It also writes the values that the operator has chosen, because the instance reads
-// the default server's file too, and that file may be written or deleted later.
+// on this host. Unlike optionsToWrite, it includes the values that the operator has chosen. The
+// instance also reads the default server's option file, so a later change or deletion of that file
+// could otherwise change these values.
 func (s serverState) instanceOptionsToWrite(options []generate.Option) (lines []generate.Option) {
 	for _, o := range options {
 		switch {

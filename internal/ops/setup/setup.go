@@ -1,9 +1,9 @@
 // Package setup prepares a host for running a node's agent. It installs the files under /etc/baton,
 // the option file of the database server, Baton's accounts and the agent's systemd unit.
 //
-// It is meant for an operator who sets up a host, not for the agent. Invariants: all obstacles are
-// found before anything is changed, and a server that has data is restarted only with the
-// operator's permission.
+// The package serves the operator who sets up a host, not the agent. It has two invariants. All
+// problems that would stop the setup are found before anything is changed. A server that has data
+// is restarted only with the operator's permission.
 package setup
 
 import (
@@ -65,7 +65,7 @@ type step struct {
 // runs.
 type plan struct {
 	Options
-	cfg               *config.Config // the configuration from From, or the installed one
+	cfg               *config.Config // the configuration in Options.From, or else the installed one
 	admin             adminClient
 	serverState       serverState
 	steps             []step
@@ -73,7 +73,7 @@ type plan struct {
 
 	server     discover.Server // this node's server; its PID is 0 if it was not found
 	optionFile optionFilePlan
-	layoutKeys []layoutKey // the keys that adapt the configuration to that server
+	layoutKeys []layoutKey // the configuration keys whose values were discovered from the server
 
 	agentUnit      string // the agent's systemd unit; empty if unknown
 	isAgentRunning bool
@@ -123,7 +123,8 @@ func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) 
 	return r, deduplicate(append(found, p.remainingFindings...)), nil
 }
 
-// buildPlan finds all obstacles and plans the steps.
+// buildPlan plans the setup steps, and returns the findings, including all problems that prevent
+// the setup.
 func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	found := p.loadSourceConfig()
 	if p.cfg == nil || len(found.Errors()) > 0 {

@@ -142,8 +142,9 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	return found
 }
 
-// checkStopOrder reports a unit in which Baton's drop-in cannot perform a switchover before the
-// server stops. systemd runs the unit's own ExecStop first, and the drop-in needs a main process.
+// checkStopOrder warns if Baton's systemd drop-in cannot perform a switchover before the server's
+// unit stops the server. This is the case if the unit has its own ExecStop, which systemd runs
+// first, or if the unit has no main process.
 func (p *plan) checkStopOrder(ctx context.Context, own config.Server) config.Findings {
 	unit := config.SystemdUnitOfCommand(own.Stop)
 	if unit == "" {
@@ -188,14 +189,15 @@ func SystemdUnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int)
 
 var plainPathPattern = regexp.MustCompile(`^[\w@+./-]+$`)
 
-// generatedDropInParts matches what setup adds to the package's drop-in. A drop-in that differs only
-// in these parts may be left from a cluster that was removed, and is replaced.
+// generatedDropInParts matches the text that setup adds to the packaged systemd drop-in. If an
+// installed drop-in differs from the packaged one only in this text, setup replaces it, because it
+// may be left over from a removed cluster.
 var generatedDropInParts = regexp.MustCompile(`--config \S+ |\[Unit\]\nAfter=baton\S*\.service\n$`)
 
 // planSwitchoverDropIn adds the step that installs a systemd drop-in, which performs a switchover
-// before the server's unit stops. The package includes one for the distributions' units and the
-// default configuration. Any other unit or configuration gets its own. A drop-in that the operator
-// has edited is kept.
+// before the server's unit stops. Baton's package already has a drop-in for the distributions'
+// units with the default configuration file. Any other unit or configuration file gets its own
+// drop-in. A drop-in that the operator has edited is kept.
 func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
 	unit := config.SystemdUnitOfCommand(own.Stop)
 	template, err := os.ReadFile(filepath.Join(p.packageUnitDir, dropInTemplate))
