@@ -61,11 +61,13 @@ type Principal struct {
 	Role   Role       `json:"role,omitempty"`
 	Method AuthMethod `json:"means,omitempty"`
 	From   string     `json:"from,omitempty"` // client address; empty for the Unix socket
-	// Subject is the user's permanent ID at the identity provider (the claim sub), after single sign-on.
+	// Subject is set after single sign-on. It is the user's permanent ID at the identity provider
+	// (the "sub" claim).
 	Subject string `json:"subject,omitempty"`
 	// Token is the name of the API token that the client sent or logged in with, if any.
 	Token string `json:"-"`
-	// IsRestricted is Token.IsRestricted of the client's token or session.
+	// IsRestricted is true if the client's role was lowered to Viewer because the store did not
+	// respond. See Token.IsRestricted.
 	IsRestricted bool `json:"-"`
 }
 

@@ -37,7 +37,8 @@ func BearerToken(r *http.Request) (secret string, ok bool) {
 	return strings.TrimSpace(secret), ok && strings.EqualFold(scheme, "Bearer")
 }
 
-// TokenService checks tokens and keeps browser sessions. TokenStore describes the methods.
+// TokenService checks tokens and manages browser sessions. The methods are documented on
+// TokenStore.
 type TokenService interface {
 	Lookup(ctx context.Context, secret string) (Token, error)
 	CreateSession(ctx context.Context, who Principal) (string, error)
@@ -53,8 +54,9 @@ type Authenticator struct {
 	// CertificateRoles maps a name in a client certificate to a role. A verified certificate that
 	// is not listed gets the Viewer role.
 	CertificateRoles map[string]Role
-	// ListedCertificatesOnly treats a certificate that is not in CertificateRoles as anonymous. It
-	// is meant for the cluster's own CA, which has also signed the certificates of removed nodes.
+	// If ListedCertificatesOnly is true, a client whose certificate is not in CertificateRoles is
+	// anonymous. Use it with the cluster's own CA, because that CA has also signed the certificates
+	// of nodes that were removed since.
 	ListedCertificatesOnly bool
 	// TrustedProxies are the networks of the proxies whose X-Forwarded headers are trusted.
 	TrustedProxies []netip.Prefix
@@ -76,8 +78,8 @@ func (d *Authenticator) Authenticate(r *http.Request) (Principal, error) {
 			Hint: "send the header Authorization: Bearer TOKEN"}
 	}
 
-	// A browser sends cookies and client certificates automatically, so they do not prove which
-	// page sent the request.
+	// Reject cross-origin requests. A browser sends cookies and client certificates automatically,
+	// even for a request from a page of another site.
 	if err := d.crossOrigin.Check(r); err != nil {
 		return Principal{}, &AccessError{Status: http.StatusForbidden, Message: "the request was sent by a page of another site",
 			Hint: "use this cluster's own web UI"}
@@ -112,8 +114,9 @@ func (d *Authenticator) authenticateToken(r *http.Request, secret, from string, 
 	return Principal{Name: t.Name, Role: t.Role, Method: MethodToken, From: from, Token: t.Name, IsRestricted: t.IsRestricted}, nil
 }
 
-// CheckToken validates a token that a client presents, and counts failures for the rate limit. A
-// valid token is never limited, because many clients may share one address.
+// CheckToken validates a token that a client presents, and counts failures per client address for
+// the rate limit. A valid token is accepted even if its address has reached the limit, because many
+// clients may share one address.
 func (d *Authenticator) CheckToken(r *http.Request, secret string) (Token, error) {
 	from, secure := d.clientOrigin(r)
 	if !secure {
@@ -206,8 +209,8 @@ func (d *Authenticator) certificateIdentity(r *http.Request) (string, Role, bool
 	return shown.Subject.CommonName, Viewer, !d.ListedCertificatesOnly
 }
 
-// IsLoopback reports whether a host name or address is this host's loopback interface, where
-// plain text does not cross a network.
+// IsLoopback reports whether a host name or address refers to this host's loopback interface.
+// Unencrypted traffic to such a host does not cross a network.
 func IsLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return strings.EqualFold(host, "localhost") || err == nil && a.Unmap().IsLoopback()

@@ -11,25 +11,27 @@ import (
 	"time"
 )
 
-// The lifetimes of a login link. They are short, because the link stays in the terminal's history.
+// The default and the maximum lifetime of a login link. They are short, because the link stays in
+// the terminal's history.
 const (
 	DefaultLoginLinkLifetime = 10 * time.Minute
 	maxLoginLinkLifetime     = time.Hour
 )
 
 const (
-	// loginLinksKind separates the links from the tokens, so that no agent, including an older one,
-	// accepts a link as an API token.
+	// loginLinksKind is the document kind of login links. It differs from the kind of tokens, so
+	// that no agent, not even an older version, accepts a link as an API token.
 	loginLinksKind = "login-links"
-	// maxLoginLinks limits the unused links in the store. Their names sort by expiry time, so a new
-	// link displaces the one that expires first.
+	// maxLoginLinks limits the number of unused links in the store. The links' names sort by expiry
+	// time, so at the limit a new link replaces the link that expires first.
 	maxLoginLinks = 100
 )
 
 // ErrInvalidLoginLink means that the cluster has no such link, or that the link has expired.
 var ErrInvalidLoginLink = errors.New("this login link was already used or has expired")
 
-// CheckLoginLinkLifetime returns an error unless a login link may be valid for the duration.
+// CheckLoginLinkLifetime returns an error unless d is an allowed lifetime for a login link: from
+// one second to one hour.
 func CheckLoginLinkLifetime(d time.Duration) error {
 	if d < time.Second || d > maxLoginLinkLifetime {
 		return fmt.Errorf("a login link cannot be valid for %s: use a duration from 1s to 1h", d)
@@ -55,7 +57,8 @@ func (b *TokenStore) CreateLoginLink(ctx context.Context, who Principal, lifetim
 	return secret, link, nil
 }
 
-// claimLoginLink deletes a link and returns it. Of all callers on all nodes, at most one succeeds.
+// claimLoginLink deletes the login link with the given secret and returns it. If several callers on
+// any nodes present the same secret, at most one succeeds.
 func (b *TokenStore) claimLoginLink(ctx context.Context, secret string) (Token, error) {
 	all, err := b.documents.ListDocuments(ctx, loginLinksKind)
 	if err != nil {
@@ -84,7 +87,7 @@ func (d *Authenticator) RedeemLoginLink(r *http.Request, links *TokenStore, secr
 	if !secure {
 		return Principal{}, errUnencrypted
 	}
-	if wait := d.linkFailures.retryAfter(from, d.Now()); wait > 0 { // unlike a token check, every attempt reads from the store
+	if wait := d.linkFailures.retryAfter(from, d.Now()); wait > 0 { // Check the limit first: unlike a token check, each attempt reads the store.
 		return Principal{}, &AccessError{Status: http.StatusTooManyRequests, Message: "too many invalid login links from this address",
 			RetryAfter: wait, Hint: fmt.Sprintf("wait for %s", wait.Round(time.Second))}
 	}

@@ -46,7 +46,7 @@ func (t *failureLimiter) recordFailure(from string, now time.Time) {
 		maps.DeleteFunc(t.byAddress, func(_ string, w *failureCount) bool { return now.After(w.until) })
 	}
 	if len(t.byAddress) >= maxTrackedAddresses {
-		clear(t.byAddress) // reset the counters to bound memory; tokens are too long to guess anyway
+		clear(t.byAddress) // Reset the counters to limit memory use. Tokens are too long to guess anyway.
 	}
 	w := t.byAddress[from]
 	if w == nil || now.After(w.until) {

@@ -31,7 +31,8 @@ type Token struct {
 	// token that the user logged in with. The session ends when that token expires or is revoked.
 	Session string `json:"session,omitempty"`
 	Of      string `json:"of,omitempty"`
-	// Subject is Principal.Subject of the user of a browser session.
+	// Subject is the user's ID at the identity provider, if this token is a browser session. See
+	// Principal.Subject.
 	Subject string `json:"subject,omitempty"`
 	// IsRestricted is true if a lookup has lowered Role to Viewer, because the store did not respond.
 	IsRestricted bool `json:"-"`
@@ -65,13 +66,14 @@ var (
 	secretHashPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 )
 
-// IsGeneratedSecret reports whether a text has the form of the secrets that NewToken generates. A
-// password that a person chose is too easy to guess for an unsalted hash.
+// IsGeneratedSecret reports whether a text has the form of the secrets that NewToken generates.
+// Only such secrets are safe to store as an unsalted hash. A password that a person chose would be
+// too easy to guess.
 func IsGeneratedSecret(text string) bool { return secretPattern.MatchString(text) }
 
 // HashSecret returns the hash under which a secret is stored.
 func HashSecret(secret string) string {
-	sum := sha256.Sum256([]byte(secret)) // 130 random bits make a brute-force search infeasible
+	sum := sha256.Sum256([]byte(secret)) // A fast hash is enough: a secret's 130 random bits defeat brute force.
 	return hex.EncodeToString(sum[:])
 }
 

@@ -19,10 +19,11 @@ import (
 type DocumentStore interface {
 	// ListDocuments returns all stored documents of a kind, keyed by name.
 	ListDocuments(ctx context.Context, kind string) (map[string][]byte, error)
-	// PutDocument writes a document and deletes the documents whose names sort first, so that at most
-	// keep remain. If keep is 0, no document is deleted.
+	// PutDocument writes a document. If more than keep documents of that kind exist afterwards, it
+	// deletes those whose names sort first. If keep is 0, no document is deleted.
 	PutDocument(ctx context.Context, kind, name string, value []byte, keep int) error
-	// DeleteDocumentIfPresent deletes a stored document. Of several concurrent callers, only the first succeeds.
+	// DeleteDocumentIfPresent deletes a stored document, and fails if the document does not exist.
+	// Of several concurrent callers, only the first succeeds.
 	DeleteDocumentIfPresent(ctx context.Context, kind, name string) error
 	// DeleteDocument deletes a stored document. It succeeds if the document does not exist.
 	DeleteDocument(ctx context.Context, kind, name string) error
@@ -38,7 +39,8 @@ const (
 	// tokenCacheTTL is how long tokens are cached. A revoked token remains valid on other nodes for
 	// up to this long.
 	tokenCacheTTL = 5 * time.Second
-	// minRefreshInterval is the minimum time between store reads that unknown tokens trigger.
+	// minRefreshInterval is the minimum time between two reads from the store when clients present
+	// tokens that are not in the cache.
 	minRefreshInterval = 200 * time.Millisecond
 	// storeReadTimeout limits a read from the store. If the store does not respond, the cached
 	// tokens are used.
@@ -69,10 +71,10 @@ type TokenStore struct {
 	refreshedAt   time.Time        // time of the last attempt to read the tokens from the store
 	refreshFailed bool             // the last attempt to read the tokens from the store failed
 	confirmedAt   time.Time        // time of the last successful read
-	localSessions map[string]Token // sessions that began while the store did not respond, keyed like tokens
+	localSessions map[string]Token // Sessions created while the store did not respond, keyed by secret hash.
 }
 
-// NewTokenStore returns a TokenStore that reads the tokens from n on demand.
+// NewTokenStore returns a TokenStore that reads the tokens from store on demand.
 func NewTokenStore(n DocumentStore, now func() time.Time) *TokenStore {
 	return &TokenStore{documents: n, now: now}
 }
@@ -97,8 +99,9 @@ func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
 	return b.restrictIfUnconfirmed(t, now), err
 }
 
-// validate rejects an expired token. It also rejects a session whose parent token is no longer
-// valid, and limits the session's role to that of the parent token.
+// validate rejects an expired token. For a browser session, it also checks the API token that the
+// user logged in with. It rejects the session if that token is no longer valid, and limits the
+// session's role to that token's role.
 func (b *TokenStore) validate(t Token, now time.Time) (Token, error) {
 	if t.IsExpired(now) {
 		return Token{}, ErrTokenExpired
@@ -258,13 +261,14 @@ func (b *TokenStore) CreateSession(ctx context.Context, who Principal) (string, 
 	return secret, err
 }
 
-// putSession stores a session. It retries for about as long as an election of the store's leader
-// takes, because a failure limits the user to a read-only session on this node.
+// putSession writes a browser session to the store. It retries for about as long as the store needs
+// to elect a leader. Retrying is worthwhile because after a failure the user gets only a read-only
+// session that works only on this node.
 func (b *TokenStore) putSession(ctx context.Context, t Token) error {
 	const attempts, pause = 4, 300 * time.Millisecond
 	for attempt := 1; ; attempt++ {
 		err := b.putToken(ctx, t)
-		if errors.Is(err, ErrTokenExists) { // an earlier attempt has succeeded after all
+		if errors.Is(err, ErrTokenExists) { // An earlier attempt reported an error but has written the session.
 			b.invalidateCache()
 			return nil
 		}

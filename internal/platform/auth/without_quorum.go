@@ -10,20 +10,21 @@ const (
 	// TokenPreloadInterval is how often an agent calls Preload.
 	TokenPreloadInterval = 15 * time.Second
 	// maxUnconfirmedAge is how long cached tokens keep their role while the store does not respond.
-	// It outlasts an election of the store's leader.
+	// It is longer than the store needs to elect a leader.
 	maxUnconfirmedAge = 2 * TokenPreloadInterval
-	// localSessionLifetime is how long a session is valid that began while the store did not respond.
+	// localSessionLifetime is the lifetime of a browser session that was created while the store
+	// did not respond.
 	localSessionLifetime = time.Hour
 )
 
 // Preload reads the tokens into the cache, so that users can log in on this node after it has lost
-// the quorum. Unlike the read of a lookup, it does not delay the next read.
+// the quorum. It does not postpone the next refresh of the cache by Lookup.
 func (b *TokenStore) Preload(ctx context.Context) {
 	began := b.now()
 	all, err := b.listTokens(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if err == nil && b.confirmedAt.Before(began) { // otherwise a lookup has read a newer list meanwhile
+	if err == nil && b.confirmedAt.Before(began) { // Do not overwrite a newer list that Lookup has read meanwhile.
 		b.replaceCache(all)
 	}
 }
@@ -36,8 +37,9 @@ func (b *TokenStore) cachedToken(hash string) (Token, bool) {
 	return t, ok
 }
 
-// restrictIfUnconfirmed limits a token to reading if the store has not confirmed it recently. The
-// other nodes may have revoked it, and a recovery needs no quorum.
+// restrictIfUnconfirmed lowers a token's role to Viewer if the tokens could not be read from the
+// store recently. The other nodes may have revoked the token meanwhile. A revoked token would be
+// dangerous, because "baton recover" works without a quorum.
 func (b *TokenStore) restrictIfUnconfirmed(t Token, now time.Time) Token {
 	if b.refreshFailed && now.Sub(b.confirmedAt).Abs() > maxUnconfirmedAge && t.Role.Allows(Operator) {
 		t.Role, t.IsRestricted = Viewer, true
@@ -45,7 +47,8 @@ func (b *TokenStore) restrictIfUnconfirmed(t Token, now time.Time) Token {
 	return t
 }
 
-// addLocalSession keeps a session that cannot be stored in this node's memory, with the role Viewer.
+// addLocalSession keeps a browser session in this node's memory, with the role Viewer. It is used
+// when the session cannot be written to the store.
 func (b *TokenStore) addLocalSession(t Token) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -62,7 +65,8 @@ func (b *TokenStore) addLocalSession(t Token) error {
 	return nil
 }
 
-// endLocalSession reports whether the secret belonged to a local session.
+// endLocalSession deletes the session with the given secret from this node's memory. It reports
+// whether the session existed there.
 func (b *TokenStore) endLocalSession(secret string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
