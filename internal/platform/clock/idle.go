@@ -15,8 +15,8 @@ const (
 	minProgressBytes = 256 << 10
 )
 
-// WithIdleTimeout returns a context that is cancelled when the byte counter count shows no progress
-// for the duration limit.
+// WithIdleTimeout returns a context that is cancelled when the result of byteCount shows no
+// progress for the duration limit.
 func WithIdleTimeout(ctx context.Context, limit time.Duration, count func() uint64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var running sync.WaitGroup

@@ -8,8 +8,8 @@ import (
 
 const (
 	// normalSlew is the largest deviation of the clock's rate that Baton does not compensate for.
-	// It is twice the frequency adjustment that adjtimex(2) allows. Only an NTP daemon that
-	// corrects a large offset exceeds it.
+	// It is twice the frequency adjustment that adjtimex(2) allows. The rate deviates more only
+	// while an NTP daemon corrects a large offset.
 	normalSlew = 0.001
 	// sampleInterval is the shortest interval over which the clock's NTP slew rate is measured.
 	sampleInterval = 10 * time.Millisecond
@@ -22,7 +22,8 @@ const (
 // the two readings.
 type clockSample struct{ slewed, raw, uncertainty time.Duration }
 
-// slewFilter removes fast slewing from readings of CLOCK_BOOTTIME.
+// slewFilter corrects readings of CLOCK_BOOTTIME for fast slewing, in which an NTP daemon speeds up
+// or slows down the clock by more than normalSlew.
 type slewFilter struct {
 	nextSampleAt  atomic.Int64 // clock reading at which the next sample is due
 	timeGained    atomic.Int64 // time gained by fast slewing; negative if time was lost

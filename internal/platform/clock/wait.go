@@ -36,13 +36,14 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// processStartTime is the origin of the polling ticks. It differs between agents, so that they do
-// not all poll a shared store at the same moment.
+// processStartTime is the time from which TimeUntilNextTick counts its ticks. It differs between
+// agents, so that they do not all poll a shared store at the same moment.
 var processStartTime = time.Now()
 
-// TimeUntilNextTick returns the time until the next multiple of period since the process started. The
-// result is more than zero and at most period. Pollers that use it wake the process at the same
-// moment, which saves most of an idle agent's CPU time. Do not use it for timeouts or backoff.
+// TimeUntilNextTick returns the time until the next multiple of period since the process started.
+// The result is more than zero and at most period. All polling loops that use it wake up together.
+// The process therefore wakes less often, which saves most of an idle agent's CPU time. Do not use
+// it for timeouts or backoff.
 func TimeUntilNextTick(period time.Duration) time.Duration {
 	return timeUntilNextTick(time.Since(processStartTime), period)
 }

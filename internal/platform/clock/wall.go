@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// NewWallClock returns a function that reads this host's wall clock. To test a wrong clock, shift can name
-// a file that contains an offset such as 1h or -1h. If shift is empty or the file is missing, no
-// offset is added.
+// NewWallClock returns a function that reads this host's wall clock. For tests with a wrong clock,
+// offsetFile can name a file that contains an offset such as 1h or -1h. If offsetFile is empty or
+// the file is missing, no offset is added.
 //
-// Do not use the wall clock for a decision that another node cannot correct; use Now instead.
+// Use the wall clock only for decisions that another node can correct. For all other decisions, use
+// Now.
 func NewWallClock(shift string) func() time.Time {
 	if shift == "" {
 		return time.Now
