@@ -45,7 +45,7 @@ type Mode int
 
 // The TLS modes.
 const (
-	OnDemand  Mode = iota // plain text until the server refuses a login, then Preferred
+	OnDemand  Mode = iota // Plain text at first; like Preferred once the server has refused a login.
 	Preferred             // TLS without verification if the server offers it, else plain text
 	Required              // TLS, verified if there is a CA
 )
@@ -62,8 +62,9 @@ type Client struct {
 	Addresses []netip.Addr
 	// Cert and Key are the files of the client certificate. If they are empty, none is presented.
 	Cert, Key string
-	// VerifyBeforeLogin verifies the server's certificate over an anonymous connection before every
-	// login. It is for short-lived clients, which cannot remember a failed handshake.
+	// If VerifyBeforeLogin is true, the server's certificate is verified over an anonymous
+	// connection before every login. Use it for short-lived clients, which cannot remember that an
+	// earlier handshake has failed.
 	VerifyBeforeLogin bool
 
 	serverRequiresTLS atomic.Bool // the server has refused a login in plain text
@@ -91,7 +92,7 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 		conn, err := k.Connector.Connect(ctx)
 		refusal, is := errors.AsType[*mysql.MySQLError](err)
 		if is && (refusal.Number == erAccessDenied || refusal.Number == erSecureTransportRequired) {
-			c.serverRequiresTLS.Store(true) // use TLS at the next login; a retry now would count twice toward max_password_errors
+			c.serverRequiresTLS.Store(true) // Use TLS next time. A retry now would count twice toward max_password_errors.
 		}
 		return conn, err
 	}
@@ -120,8 +121,8 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, err
 }
 
-// connect logs in over TLS. It sends no credentials unless verify, if set, accepts the
-// server's certificates.
+// connect logs in over TLS. If verify is not nil, connect sends the credentials only after verify
+// has accepted the server's certificates.
 func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*x509.Certificate) error,
 	allowPlain bool) (driver.Conn, error) {
 	cfg = cfg.Clone()
@@ -154,15 +155,16 @@ func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*
 
 // FetchCertificates returns the certificate chain that a server presents, or nil if the server
 // offers no TLS. It completes the handshake, but the login need not succeed. The password in cfg is
-// sent to an unverified server, so pass one only for a Unix socket.
+// sent to an unverified server, so set a password only for a Unix socket.
 func FetchCertificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Certificate, err error) {
 	conn, err := new(Client).connect(ctx, cfg, func(c []*x509.Certificate) error { chain = c; return nil }, true)
 	if err == nil {
 		_ = conn.Close() // a close error does not affect the certificate chain
 		return chain, nil
 	}
-	// SQLSTATE class 28 means that the server rejected the login after its greeting, so the result
-	// is valid. An error before the greeting, such as a blocked host, has no SQLSTATE.
+	// SQLSTATE class 28 means that the server rejected the login after its greeting. An empty chain
+	// then really means that the server offers no TLS. An error before the greeting, such as a
+	// blocked host, has no SQLSTATE.
 	if refusal, is := errors.AsType[*mysql.MySQLError](err); chain != nil || is && string(refusal.SQLState[:2]) == "28" {
 		return chain, nil
 	}

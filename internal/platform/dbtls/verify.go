@@ -57,7 +57,8 @@ func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {
 	})
 }
 
-// reverseNames returns the reverse DNS names of the addresses for which the certificate is valid.
+// reverseNames looks up the reverse DNS names of the addresses, and returns the names for which the
+// certificate is valid.
 func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip.Addr) (valid []string) {
 	for _, a := range addresses {
 		names, _ := net.DefaultResolver.LookupAddr(ctx, a.String()) // ignore lookup errors: an address without a reverse DNS name is skipped
@@ -70,9 +71,9 @@ func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip
 	return valid
 }
 
-// HostName returns a name in the certificate that resolves to one of the addresses. It is
-// empty if there is none, or if the certificate contains the address itself. Like the
-// servers, it accepts the common name of a certificate without DNS names.
+// HostName returns a host name from the certificate that resolves to one of the addresses. It
+// returns "" if there is no such name, or if the certificate contains the address itself. If the
+// certificate has no DNS names, its common name is used, as the database servers do.
 func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Addr) string {
 	if hasAddress(cert, addresses) {
 		return ""
