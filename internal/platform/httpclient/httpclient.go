@@ -35,7 +35,8 @@ type Client struct {
 	TLS *tls.Config
 	// NoProxy ignores the proxy that is configured in the environment.
 	NoProxy bool
-	// NoRedirects returns a redirect to the caller instead of following it.
+	// If NoRedirects is true, a redirect response is returned to the caller instead of being
+	// followed.
 	NoRedirects bool
 	// Transport, if not nil, replaces the network. Simulations with a virtual clock use it.
 	Transport http.RoundTripper
@@ -117,7 +118,7 @@ func stripURLFromError(err error) error {
 }
 
 // checkRedirect allows a redirect only if the host, scheme and method stay the same. A POST must
-// not become a GET, because the success of the GET would prove nothing.
+// not become a GET, because a successful GET would not show that the POST took effect.
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	first := before[0]
 	if len(before) > 3 || next.URL.Host != first.URL.Host ||
