@@ -9,7 +9,7 @@ import (
 // Feature is a kernel feature that old kernels do not have.
 type Feature string
 
-// The features whose absence tests can emulate.
+// Tests can emulate a kernel that lacks these features.
 const (
 	FilterChain     Feature = "filter-chain"      // nftables filter chains, which the firewall gate requires
 	PidfdSendSignal Feature = "pidfd-send-signal" // the pidfd_send_signal system call, added in Linux 5.1
@@ -23,12 +23,12 @@ const (
 // The environment variables with which tests emulate another kernel.
 const (
 	MissingFeaturesEnv = "BATON_KERNEL_LACKS"   // the missing features, separated by commas
-	ReleaseEnv         = "BATON_KERNEL_RELEASE" // the result of Release
+	ReleaseEnv         = "BATON_KERNEL_RELEASE" // If set, Release returns this value.
 )
 
 // ValueIfFeatureSupported returns the value to send to the kernel to request the feature f.
-// Normally that is the argument value. If a test emulates a kernel without f, it is the argument
-// unknown, which the running kernel rejects.
+// Normally it returns the argument value. If a test emulates a kernel without f, it returns the
+// argument unknown, a value that the running kernel rejects.
 func ValueIfFeatureSupported[T any](f Feature, value, unknown T) T {
 	if slices.Contains(strings.Split(os.Getenv(MissingFeaturesEnv), ","), string(f)) {
 		return unknown

@@ -1,8 +1,8 @@
-// Package kernel identifies the running Linux kernel, and lets tests make it refuse the features
-// that old kernels lack.
+// Package kernel identifies the running Linux kernel. It also lets tests emulate an old kernel that
+// lacks some features.
 //
-// The version never selects a code path, because distributions backport features. Each package
-// probes the kernel for the features that it uses.
+// Baton never chooses a code path by the kernel version, because distributions backport features.
+// Instead, each package probes the kernel for the features that it uses.
 package kernel
 
 import (
@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The oldest supported kernel. Before it, an address has no metric (IFA_RT_PRIORITY), by which
-// Baton recognizes its own VIPs.
+// The version of the oldest supported kernel. In older kernels, an address has no metric
+// (IFA_RT_PRIORITY). Baton needs that metric to recognize its own VIPs.
 const (
 	minimumMajor = 4
 	minimumMinor = 18
