@@ -23,10 +23,10 @@ const responseTimeout = 2 * time.Second
 
 // Conn is a netlink socket with at most one request in flight.
 //
-// It replaces the connections of the netlink libraries for two reasons. First, an nftables table
-// with the owner flag belongs to one socket, so the caller must know the socket's port ID and the
-// socket must survive errors. Second, one acknowledgement per batch instead of one per message
-// halves the cost of a lease renewal.
+// Baton uses it instead of the netlink libraries' connections for two reasons. First, an nftables
+// table with the owner flag belongs to one socket. The caller must therefore know the socket's port
+// ID, and the socket must stay open after errors. Second, Conn requests one acknowledgement per
+// batch instead of one per message, which halves the cost of renewing the primary's lease.
 type Conn struct {
 	Port uint32 // netlink port ID of this socket, sent in every message header
 	fd   int
@@ -110,7 +110,7 @@ func (c *Conn) send(wire []byte) error {
 	}
 }
 
-// receive passes each received message to f, until f reports the last one.
+// receive passes each received message to f, until f reports that the message was the last one.
 func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) error {
 	for {
 		n, _, err := unix.Recvfrom(c.fd, c.buf, 0)
@@ -153,8 +153,8 @@ func (c *Conn) discardUnread() {
 	}
 }
 
-// Exchange sends the messages in one datagram and passes each response to f, until f reports the
-// last one.
+// Exchange sends the messages in one datagram and passes each response to f, until f reports that
+// the response was the last one.
 func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	f func(unix.NlMsghdr, []byte) (last bool, err error)) error {
 	if err := ctx.Err(); err != nil {
@@ -174,8 +174,8 @@ func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	return err
 }
 
-// SendBatch sends a batch of changes and waits for the acknowledgement of msgs[acked]. It returns
-// the first error that the kernel reports.
+// SendBatch sends a batch of changes and waits for the acknowledgement of msgs[ackIndex]. It
+// returns the first error that the kernel reports.
 func (c *Conn) SendBatch(ctx context.Context, msgs []netlink.Message, acked int) error {
 	msgs[acked].Header.Flags |= netlink.Acknowledge
 	return c.Exchange(ctx, msgs, func(h unix.NlMsghdr, body []byte) (bool, error) {
