@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// noPidfd replaces a pidfd if the kernel provides none: before Linux 5.3, or in a sandbox.
+	// noPidfd is used in place of a pidfd if the kernel provides none, as before Linux 5.3 or in a
+	// sandbox.
 	noPidfd = -1
 	// unknownSystemCall is a number for which the kernel returns ENOSYS.
 	unknownSystemCall = 4095
@@ -76,7 +77,7 @@ func closePidfd(fd int) {
 	}
 }
 
-// pidfdOpen calls pidfd_open(2). It returns noPidfd with an error.
+// pidfdOpen calls pidfd_open(2). On failure it returns noPidfd and the error.
 func pidfdOpen(pid int) (int, error) {
 	fd, _, errno := unix.Syscall(kernel.ValueIfFeatureSupported[uintptr](kernel.Pidfd, unix.SYS_PIDFD_OPEN, unknownSystemCall), uintptr(pid), 0, 0)
 	if errno != 0 {

@@ -45,8 +45,8 @@ func Watch(ctx context.Context, id ID, interval func() time.Duration) (<-chan Ev
 		return nil, fmt.Errorf("watch process %v: %w", id, err)
 	}
 
-	// The open file keeps referring to the same thread even if the PID is reused. It is opened
-	// after the pidfd, and each poll checks the start time in it.
+	// The stat file stays open, so it keeps referring to the same thread even if the PID is reused.
+	// It is opened after the pidfd, and each poll checks the start time in the file.
 	statFD, err := unix.Open(statPath(id.PID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		closePidfd(fd)
@@ -147,7 +147,7 @@ func (w *watcher) poll() Kind {
 	case errors.Is(err, unix.ESRCH) && w.pidfd == nil:
 		return Gone
 	case errors.Is(err, unix.ESRCH):
-		return Exiting // the main thread was reaped; the pidfd will fire next
+		return Exiting // The main thread was reaped, and the pidfd will report the exit next.
 	case err != nil:
 		return w.lastState // an unknown error does not prove a change
 	}
