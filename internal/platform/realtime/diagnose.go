@@ -20,7 +20,7 @@ func explainSchedulingError(err error) error {
 	if !errors.Is(err, unix.EPERM) {
 		return err
 	}
-	const capability = 23 // CAP_SYS_NICE
+	const capability = 23 // This is the number of CAP_SYS_NICE.
 	have, capErr := hasCapability(capability)
 	var limit unix.Rlimit
 	limitErr := unix.Getrlimit(unix.RLIMIT_RTPRIO, &limit)

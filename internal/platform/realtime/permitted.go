@@ -18,9 +18,10 @@ func tryRealtimeScheduling() error {
 	return <-done
 }
 
-// tryRealtimeOnLockedThread tries to set real-time priority on the current thread. It returns while still locked
-// to the thread, so the runtime terminates the thread. The main thread cannot be terminated, so it
-// stays locked while another thread runs the check.
+// tryRealtimeOnLockedThread tries to give the current thread real-time priority. It leaves the
+// goroutine locked to the thread, so that the Go runtime terminates the thread when the goroutine
+// ends. The main thread cannot be terminated. If the function runs on the main thread, it keeps
+// that thread locked and runs the check on another thread.
 func tryRealtimeOnLockedThread() error {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {

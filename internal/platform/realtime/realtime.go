@@ -4,8 +4,8 @@
 // the process's memory, as corosync does. It reports the reason for anything that is not permitted.
 // It never changes another process or a kernel setting.
 //
-// Child programs must be started with Start, so that they inherit neither setting. A program
-// started in another way runs at real-time priority and can starve the host.
+// Child programs must be started with StartAtNormalPriority, so that they inherit neither setting.
+// A program started in another way runs at real-time priority and can starve the host.
 package realtime
 
 import (
@@ -35,9 +35,9 @@ type Permissions struct {
 // CAP_IPC_LOCK afterwards crashes at its next large allocation.
 func Enable() Permissions { return Permissions{Scheduling: scheduleAllThreads(), Memory: lockMemory()} }
 
-// maxSchedulePasses limits the passes over the thread list. A thread that is created during a pass
-// inherits its creator's priority, so a later pass finds only threads whose creator had not been
-// changed yet.
+// maxSchedulePasses limits how often scheduleAllThreads goes through the list of threads. A new
+// thread inherits the priority of the thread that creates it. Another pass is needed only for
+// threads that were created by a thread that still had the old priority.
 const maxSchedulePasses = 100
 
 // scheduleAllThreads puts every thread under SCHED_RR. Threads created later inherit the policy.
@@ -119,9 +119,10 @@ func lockMemory() error {
 }
 
 // checkMemoryLockAllowed returns an error unless the process has CAP_IPC_LOCK or an unlimited
-// RLIMIT_MEMLOCK. Otherwise any later mapping beyond the limit would fail and crash the Go runtime.
+// RLIMIT_MEMLOCK. If memory were locked without either, a later mapping beyond the limit would fail
+// and crash the Go runtime.
 func checkMemoryLockAllowed() error {
-	const capability = 14 // CAP_IPC_LOCK
+	const capability = 14 // This is the number of CAP_IPC_LOCK.
 	have, err := hasCapability(capability)
 	switch {
 	case err != nil:

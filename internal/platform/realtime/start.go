@@ -28,12 +28,12 @@ func StartAtNormalPriority(cmd *exec.Cmd) error {
 	return <-done
 }
 
-// startFromLockedThread starts cmd from a locked thread. If the flag cannot be cleared afterwards (that
-// requires CAP_SYS_NICE), the goroutine exits while still locked, so the runtime terminates the
-// thread.
+// startFromLockedThread starts cmd from a locked thread that has the flag SCHED_RESET_ON_FORK set.
+// Clearing the flag afterwards requires CAP_SYS_NICE. If that fails, the goroutine exits while
+// still locked, so the Go runtime terminates the thread.
 //
-// The main thread cannot be terminated and would stay unusable with the flag set. It therefore
-// stays locked while another thread starts the program.
+// The main thread cannot be terminated, and would stay unusable with the flag set. If the function
+// runs on the main thread, it keeps that thread locked and starts the program from another thread.
 func startFromLockedThread(cmd *exec.Cmd) error {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
