@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// Placeholder replaces a secret.
+// Placeholder is the text that is shown in place of a secret.
 const Placeholder = "(secret)"
 
 // credentialName matches the names under which credentials are usually passed.

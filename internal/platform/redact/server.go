@@ -45,8 +45,8 @@ func ServerMessage(code int, message string) string {
 	return strings.TrimSpace(errorSummaries[code] + " (message withheld: it may quote row values)")
 }
 
-// IsDataError reports whether an error is about the values or the text of a statement. Of the
-// errors in Baton's own statements, only these can quote a row or a password.
+// IsDataError reports whether an error is about the values or the text of a statement. When one of
+// Baton's own statements fails, only such an error can quote a row or a password.
 func IsDataError(code int, sqlState string) bool {
 	_, summarized := errorSummaries[code]
 	return summarized || strings.HasPrefix(sqlState, "22") || strings.HasPrefix(sqlState, "23") || strings.HasPrefix(sqlState, "45")
