@@ -42,8 +42,8 @@ const defaultPathEnv = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/
 // maxExcerptBytes limits how much of a command's output is reported.
 const maxExcerptBytes = 4 << 10
 
-// maxSecretBytes is how much extra output is buffered, so that a secret that crosses the limit is
-// still recognized.
+// maxSecretBytes is how much output beyond maxExcerptBytes is buffered. A secret that starts before
+// that limit and ends after it can then still be recognized.
 const maxSecretBytes = 4 << 10
 
 // outputWaitDelay is how long Run waits for the output to be closed after the command has exited. A
@@ -118,9 +118,9 @@ func Exists(name string) bool {
 	return err == nil && unix.Access(path, unix.X_OK) == nil
 }
 
-// Resolves reports whether a command with that name runs the given file.
+// Resolves reports whether the command name, looked up in defaultPathEnv, refers to the given file.
 func Resolves(name, file string) bool {
-	path, _ := lookPath(name) // Stat fails for the empty path
+	path, _ := lookPath(name) // On error, path is empty and Stat fails below.
 	a, err := os.Stat(path)
 	b, other := os.Stat(file)
 	return err == nil && other == nil && os.SameFile(a, b)

@@ -9,9 +9,9 @@ import (
 
 type secretsKey struct{}
 
-// WithSecrets returns a context under which the secrets are removed from the output of every
-// command. The function is called for each command, because a configuration reload can change the
-// secrets.
+// WithSecrets returns a context that carries secrets. They are removed from the output of every
+// command that runs with that context. The function secrets is called for each command, because a
+// configuration reload can change the secrets.
 func WithSecrets(ctx context.Context, secrets func() []string) context.Context {
 	return context.WithValue(ctx, secretsKey{}, secrets)
 }
