@@ -81,7 +81,7 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 		return a.serverAddress(last), nil
 	}
 
-	host, err := firstSuccess(ctx, &a.poller, a.Hosts, func(ctx context.Context, host string) (string, error) {
+	host, err := queryUntilFirstSuccess(ctx, &a.poller, a.Hosts, func(ctx context.Context, host string) (string, error) {
 		return host, a.checkRoleEndpoint(ctx, host, "primary")
 	})
 	a.mu.Lock()
@@ -102,7 +102,7 @@ func (a *Agents) isStillPrimary(ctx context.Context, host string) bool {
 // Replicas implements [Source].
 func (a *Agents) Replicas(ctx context.Context) ([]string, error) {
 	usable := make([]bool, len(a.Hosts))
-	inParallel(a.Hosts, func(i int, host string) {
+	forEachServerConcurrently(a.Hosts, func(i int, host string) {
 		usable[i] = a.checkRoleEndpoint(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
 	})
 

@@ -20,9 +20,9 @@ type driverConn interface {
 	driver.Validator
 }
 
-// A pool opens connections, either to the primary or to replicas.
-type pool interface {
-	openConnection(ctx context.Context) (openConn, error)
+// A connectionOpener opens connections, either to the primary or to replicas.
+type connectionOpener interface {
+	openConnection(ctx context.Context) (authenticatedConn, error)
 	canReuse(*trackedSocket) bool // canReuse reports whether the socket's server still has the required role.
 	isForWrites() bool
 	requestPoll()
@@ -31,8 +31,8 @@ type pool interface {
 
 // conn wraps a connection of the driver, and passes every request through [execute].
 type conn struct {
-	openConn
-	pool pool
+	authenticatedConn
+	pool connectionOpener
 
 	session           session
 	request           request // request is the current or most recent request.
@@ -41,7 +41,7 @@ type conn struct {
 }
 
 // connect opens a connection for database/sql.
-func connect(ctx context.Context, p pool) (driver.Conn, error) {
+func connect(ctx context.Context, p connectionOpener) (driver.Conn, error) {
 	c := &conn{pool: p, hasNoStatementYet: true}
 	if err := c.reconnect(ctx); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if c.driverConn.Ping(ctx) != nil { // Error packets lack the transaction status, so fetch it with a ping.
 		return driver.ErrBadConn
 	}
-	c.session.recordSuccess(request{}, serverStatus(c.driverConn))
+	c.session.recordSuccess(request{}, readTxStatus(c.driverConn))
 	return nil
 }
 
@@ -180,7 +180,7 @@ func (t *tx) Rollback() error {
 		err := t.Tx.Rollback()
 		if err == nil {
 			c.session.tx = transaction{}
-			c.session.status = serverStatus(c.driverConn)
+			c.session.status = readTxStatus(c.driverConn)
 			return nil
 		}
 		fatal := c.isFatal(err)

@@ -132,14 +132,14 @@ func (c *Connector) requestPoll() {
 // certificate, is returned at once.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, c) }
 
-// openConn is a driver connection that has logged in, together with its socket.
-type openConn struct {
+// authenticatedConn is a driver connection that has logged in, together with its socket.
+type authenticatedConn struct {
 	driverConn
 	socket          *trackedSocket
 	multiStatements bool
 }
 
-func (c *Connector) openConnection(ctx context.Context) (openConn, error) {
+func (c *Connector) openConnection(ctx context.Context) (authenticatedConn, error) {
 	o, err := c.awaitPrimary(ctx)
 	if errors.Is(err, ErrNoPrimary) && ctx.Value(attemptKey{}) == nil {
 		err = untrackedRequestError{err}
@@ -147,7 +147,7 @@ func (c *Connector) openConnection(ctx context.Context) (openConn, error) {
 	return o, err
 }
 
-func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
+func (c *Connector) awaitPrimary(ctx context.Context) (authenticatedConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.options.Wait, errWaitTimeout)
 	defer cancel()
 	var last error
@@ -155,9 +155,9 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 		now, changed := c.currentState()
 		switch {
 		case now.closed:
-			return openConn{}, ErrClosed
+			return authenticatedConn{}, ErrClosed
 		case now.primary == "" && errors.Is(now.err, errLoginRefused):
-			return openConn{}, fmt.Errorf("client: %w: %w", ErrNoPrimary, now.err)
+			return authenticatedConn{}, fmt.Errorf("client: %w: %w", ErrNoPrimary, now.err)
 		case now.primary == "":
 			last = now.err
 		default:
@@ -166,7 +166,7 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 				return o, nil
 			}
 			if isPermanentLoginError(err) {
-				return openConn{}, err
+				return authenticatedConn{}, err
 			}
 			last = errors.Join(err, now.err)
 			c.requestPoll()
@@ -189,15 +189,15 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 			last = errors.New(last.Error())
 		}
 		if errors.Is(context.Cause(ctx), errWaitTimeout) {
-			return openConn{}, fmt.Errorf("client: %w that accepts writes was found within %s: %w", ErrNoPrimary, c.options.Wait, last)
+			return authenticatedConn{}, fmt.Errorf("client: %w that accepts writes was found within %s: %w", ErrNoPrimary, c.options.Wait, last)
 		}
-		return openConn{}, fmt.Errorf("client: %w that accepts writes was found before the context ended: %w: %w", ErrNoPrimary, ctx.Err(), last)
+		return authenticatedConn{}, fmt.Errorf("client: %w that accepts writes was found before the context ended: %w: %w", ErrNoPrimary, ctx.Err(), last)
 	}
 }
 
 // dialUntilPrimaryChanges connects to server and aborts when the primary changes, because a
 // connection attempt to a lost host hangs instead of failing.
-func (c *Connector) dialUntilPrimaryChanges(ctx context.Context, changed <-chan struct{}, server string) (openConn, error) {
+func (c *Connector) dialUntilPrimaryChanges(ctx context.Context, changed <-chan struct{}, server string) (authenticatedConn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -214,11 +214,11 @@ var errWaitTimeout = errors.New("timed out waiting for a primary")
 
 // dial logs in to a server. For writes it also checks that the server is writable: the source
 // can be out of date, and an address can point to a server that has just become read-only.
-func (c *Connector) dial(ctx context.Context, server string, writes bool) (o openConn, err error) {
+func (c *Connector) dial(ctx context.Context, server string, forWrites bool) (o authenticatedConn, err error) {
 	cfg := c.loginConfig.Clone()
 	cfg.Addr = server
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		w, err := c.sockets.dial(ctx, server, writes)
+		w, err := c.sockets.dial(ctx, server, forWrites)
 		o.socket = w
 		return w, err
 	}
@@ -234,10 +234,10 @@ func (c *Connector) dial(ctx context.Context, server string, writes bool) (o ope
 		return o, err
 	}
 	o.driverConn, o.multiStatements = made.(driverConn), cfg.MultiStatements
-	if writes {
+	if forWrites {
 		err = checkWritable(ctx, o.driverConn)
 	}
-	if now, _ := c.currentState(); err == nil && writes && now.primary != server {
+	if now, _ := c.currentState(); err == nil && forWrites && now.primary != server {
 		err = fmt.Errorf("server %s is no longer the primary", server)
 	}
 	if err != nil {

@@ -92,8 +92,8 @@ func mayHaveChangedData(err error) bool {
 
 // markMaybeAppliedIf returns err unchanged if mayHaveActed is false. Otherwise it returns an
 // equivalent error for which [MayHaveActed] reports that data may have changed.
-func markMaybeAppliedIf(acted bool, err error) error {
-	if !acted || MayHaveActed(err) {
+func markMaybeAppliedIf(mayHaveActed bool, err error) error {
+	if !mayHaveActed || MayHaveActed(err) {
 		return err
 	}
 	switch err := err.(type) {

@@ -78,7 +78,7 @@ func hideBadConnIfRetryUnsafe(err error, harmless, clean bool) error {
 }
 
 // recordRequestSuccess records that the response to the current request has been read without an error.
-func (c *conn) recordRequestSuccess() { c.session.recordSuccess(c.request, serverStatus(c.driverConn)) }
+func (c *conn) recordRequestSuccess() { c.session.recordSuccess(c.request, readTxStatus(c.driverConn)) }
 
 // translateStreamError translates an error that arrives after the first result set has begun. The
 // caller has seen a part of the response, so the request is never resent.
@@ -115,7 +115,7 @@ func (c *conn) recordError(err error, delivered bool) error {
 // current request and of its transaction.
 func (c *conn) closeAfterFatalError(err error, delivered bool) *Error {
 	s, r, rejected := &c.session, c.request, isReadOnlyError(err)
-	if delivered && r.mayHaveLastingEffect(rejected) || rejected && s.tx.hasWrites && rollbackIsIncomplete(c.driverConn) {
+	if delivered && r.mayHaveLastingEffect(rejected) || rejected && s.tx.hasWrites && rollBackAndCheckIncomplete(c.driverConn) {
 		s.markCommitted(r)
 	}
 	if delivered && !rejected {
@@ -150,7 +150,7 @@ func (c *conn) reconnect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	initial := serverStatus(o.driverConn)
-	c.openConn, c.session, c.broken = o, session{initialStatus: initial, status: initial}, false
+	initial := readTxStatus(o.driverConn)
+	c.authenticatedConn, c.session, c.broken = o, session{initialStatus: initial, status: initial}, false
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 // about to fence the server.
 const rollbackTimeout = time.Second
 
-// rollbackIsIncomplete rolls back the open transaction. It reports whether the server warns that
+// rollBackAndCheckIncomplete rolls back the open transaction. It reports whether the server warns that
 // changes to a non-transactional table could not be rolled back.
-func rollbackIsIncomplete(c driverConn) bool {
+func rollBackAndCheckIncomplete(c driverConn) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
 	if hasRollbackWarning(ctx, c) { // If COMMIT was rejected, the server has already rolled back.
@@ -42,12 +42,12 @@ func hasRollbackWarning(ctx context.Context, c driverConn) bool {
 
 // writtenTables names the tables that a transaction wrote to before its connection ended.
 type writtenTables struct {
-	pool  pool
+	pool  connectionOpener
 	names []string // The names include tables, schemas and some SQL keywords.
 }
 
 // newWrittenTables returns the tables that a transaction wrote to, or nil if there are none.
-func newWrittenTables(p pool, targets map[string]bool) *writtenTables {
+func newWrittenTables(p connectionOpener, targets map[string]bool) *writtenTables {
 	if len(targets) == 0 {
 		return nil
 	}

@@ -28,10 +28,10 @@ func (p *poller) latencyAllowance(host string) time.Duration {
 	return 2 * p.latency[host]
 }
 
-// measure runs a query and, if the query succeeds, records its duration as the host's latency. Only
+// runAndMeasureLatency runs a query and, if the query succeeds, records its duration as the host's latency. Only
 // one query per host is measured at a time. The measured query may continue after ctx has ended,
 // until it has run for pollTimeout.
-func (p *poller) measure(ctx context.Context, host string, query func(context.Context) (succeeded bool)) {
+func (p *poller) runAndMeasureLatency(ctx context.Context, host string, query func(context.Context) (succeeded bool)) {
 	p.mu.Lock()
 	if p.latency == nil {
 		p.latency, p.isMeasuring = map[string]time.Duration{}, map[string]bool{}
@@ -58,9 +58,9 @@ func (p *poller) measure(ctx context.Context, host string, query func(context.Co
 	}
 }
 
-// firstSuccess queries the hosts concurrently and returns the first successful result. If none
+// queryUntilFirstSuccess queries the hosts concurrently and returns the first successful result. If none
 // succeeds, it returns all errors.
-func firstSuccess[T any](ctx context.Context, p *poller, hosts []string, query func(context.Context, string) (T, error)) (T, error) {
+func queryUntilFirstSuccess[T any](ctx context.Context, p *poller, hosts []string, query func(context.Context, string) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -72,7 +72,7 @@ func firstSuccess[T any](ctx context.Context, p *poller, hosts []string, query f
 	allowances := map[string]time.Duration{} // It holds only the hosts that have not responded yet.
 	for _, host := range hosts {
 		allowances[host] = p.latencyAllowance(host)
-		go p.measure(ctx, host, func(ctx context.Context) bool {
+		go p.runAndMeasureLatency(ctx, host, func(ctx context.Context) bool {
 			value, err := query(ctx, host)
 			answers <- answer{host, value, err}
 			return err == nil

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFirstSuccess_FindsDistantPrimaryAndThenSkipsItWhenDead(t *testing.T) {
+func TestQueryUntilFirstSuccess_WaitsForSlowPrimaryButNotAfterItDies(t *testing.T) {
 	var p poller
 	var isDead atomic.Bool
 	query := func(ctx context.Context, host string) (string, error) {
@@ -29,7 +29,7 @@ func TestFirstSuccess_FindsDistantPrimaryAndThenSkipsItWhenDead(t *testing.T) {
 	pollUntil := func(what string, isReached func(primary string) bool) {
 		t.Helper()
 		for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-			if primary, _ := firstSuccess(t.Context(), &p, []string{"near", "distant"}, query); isReached(primary) {
+			if primary, _ := queryUntilFirstSuccess(t.Context(), &p, []string{"near", "distant"}, query); isReached(primary) {
 				return
 			}
 		}

@@ -64,8 +64,8 @@ func (r *replicaConnector) pollReplicas(ctx context.Context) {
 // Connect implements [driver.Connector].
 func (r *replicaConnector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, r) }
 
-func (r *replicaConnector) openConnection(ctx context.Context) (openConn, error) {
-	for _, server := range r.rotateReplicas() {
+func (r *replicaConnector) openConnection(ctx context.Context) (authenticatedConn, error) {
+	for _, server := range r.replicasInRoundRobinOrder() {
 		if o, err := r.dial(ctx, server, false); err == nil {
 			return o, nil
 		}
@@ -73,8 +73,8 @@ func (r *replicaConnector) openConnection(ctx context.Context) (openConn, error)
 	return r.Connector.openConnection(ctx)
 }
 
-// rotateReplicas returns the replicas, starting with the next one in round-robin order.
-func (r *replicaConnector) rotateReplicas() []string {
+// replicasInRoundRobinOrder returns the replicas, starting with the next one in round-robin order.
+func (r *replicaConnector) replicasInRoundRobinOrder() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.replicas) == 0 {

@@ -18,7 +18,7 @@ func (noPrimarySource) Primary(context.Context) (string, error) {
 func (noPrimarySource) Replicas(context.Context) ([]string, error) { return nil, nil }
 
 // A function that does not pass its context on may have committed statements that Retry has not seen.
-func TestRetry_RetriesErrNoPrimaryOnlyIfFuncUsesGivenContext(t *testing.T) {
+func TestRetry_RetriesErrNoPrimaryOnlyIfCallbackUsesRetryContext(t *testing.T) {
 	c, err := NewConnector(Options{DSN: "app@/app", Source: noPrimarySource{}, Wait: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)

@@ -71,7 +71,7 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 		return "", errNoLogin
 	}
 	var refused atomic.Int32
-	at, err := firstSuccess(ctx, &s.poller, s.Addresses, func(ctx context.Context, at string) (string, error) {
+	at, err := queryUntilFirstSuccess(ctx, &s.poller, s.Addresses, func(ctx context.Context, at string) (string, error) {
 		if err := s.checkWritable(ctx, at); err != nil {
 			if isPermanentLoginError(err) {
 				refused.Add(1)
@@ -95,7 +95,7 @@ func (s *Servers) Replicas(ctx context.Context) ([]string, error) {
 		return nil, errNoLogin
 	}
 	usable, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
-	inParallel(s.Addresses, func(i int, at string) {
+	forEachServerConcurrently(s.Addresses, func(i int, at string) {
 		if !errors.Is(s.checkWritable(ctx, at), errReadOnly) {
 			return // Skip the primary and any server that does not respond.
 		}
@@ -119,8 +119,8 @@ func (s *Servers) Replicas(ctx context.Context) ([]string, error) {
 
 // checkWritable returns nil if the server accepts writes, errReadOnly if it is read-only, and any
 // other error if it cannot be queried.
-func (s *Servers) checkWritable(ctx context.Context, at string) error {
-	db, err := s.pollDB(at)
+func (s *Servers) checkWritable(ctx context.Context, address string) error {
+	db, err := s.pollingPool(address)
 	if err != nil {
 		return err
 	}
@@ -133,8 +133,8 @@ func (s *Servers) checkWritable(ctx context.Context, at string) error {
 
 // replicationLag returns the replication lag that a server reports. known is false if replication
 // is not running.
-func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Duration, known bool, err error) {
-	db, err := s.pollDB(at)
+func (s *Servers) replicationLag(ctx context.Context, address string) (lag time.Duration, known bool, err error) {
+	db, err := s.pollingPool(address)
 	if err != nil {
 		return 0, false, err
 	}
@@ -145,7 +145,7 @@ func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Durat
 		rows, err = db.QueryContext(ctx, "SHOW SLAVE STATUS")
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("read the replication lag of server %s: %w", at, err)
+		return 0, false, fmt.Errorf("read the replication lag of server %s: %w", address, err)
 	}
 	defer rows.Close()
 	columns, err := rows.Columns()
@@ -170,8 +170,8 @@ func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Durat
 	return 0, false, nil
 }
 
-// pollDB returns the cached pool, with one connection, that is used to poll a server.
-func (s *Servers) pollDB(server string) (*sql.DB, error) {
+// pollingPool returns the cached pool, with one connection, that is used to poll a server.
+func (s *Servers) pollingPool(server string) (*sql.DB, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if db := s.pools[server]; db != nil {

@@ -15,13 +15,13 @@ type txStatus struct {
 	known, inTransaction, autocommit bool
 }
 
-// serverStatus returns the transaction status flags of the last response on a connection.
+// readTxStatus returns the transaction status flags of the last response on a connection.
 //
 // Only the server knows whether a procedure, a script or completion_type has left a transaction
 // open. The driver keeps the flags in an unexported field, and MySQL has no variable for them, so
 // they are read by reflection. If the driver lacks that field, the status is unknown and no request
 // is resent.
-func serverStatus(c driver.Conn) txStatus {
+func readTxStatus(c driver.Conn) txStatus {
 	const serverStatusInTrans, serverStatusAutocommit = 1, 2
 	v := reflect.Indirect(reflect.ValueOf(c))
 	if v.Kind() != reflect.Struct {
@@ -33,12 +33,12 @@ func serverStatus(c driver.Conn) txStatus {
 	return txStatus{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
 }
 
-// defersCommit reports whether writes are known to take effect only at a later COMMIT. That is the
+// isCommitDeferred reports whether writes are known to take effect only at a later COMMIT. That is the
 // case if a transaction is open or autocommit is off.
-func (s txStatus) defersCommit() bool { return s.known && (s.inTransaction || !s.autocommit) }
+func (s txStatus) isCommitDeferred() bool { return s.known && (s.inTransaction || !s.autocommit) }
 
 // isAutocommit reports whether autocommit is known to be on, with no open transaction.
-func (s txStatus) isAutocommit() bool { return s.known && !s.defersCommit() }
+func (s txStatus) isAutocommit() bool { return s.known && !s.isCommitDeferred() }
 
 // session tracks the transaction state of one connection, and whether its requests may have
 // committed data. It performs no I/O.
@@ -93,7 +93,7 @@ func (s *session) recordExecution(r request) {
 		s.markCommitted(r)
 	case effectWrite:
 		s.tx.hasWrites = true
-		if !r.statusBefore.defersCommit() {
+		if !r.statusBefore.isCommitDeferred() {
 			s.markCommitted(r)
 		}
 	case effectCommit:
@@ -101,7 +101,7 @@ func (s *session) recordExecution(r request) {
 			s.markCommitted(r)
 		}
 	}
-	if r.statusBefore.defersCommit() {
+	if r.statusBefore.isCommitDeferred() {
 		s.addWrittenTables(r.targets)
 	}
 }
@@ -142,14 +142,14 @@ func (s *session) recordFailure(r request, err error) {
 		s.status = txStatus{}
 	case r.statusBefore.isAutocommit():
 		s.recordSuccess(r, r.statusBefore)
-	case !rollsBackStatementOnly(err):
+	case !isStatementLevelError(err):
 		s.status = txStatus{} // The error may have ended the transaction, as a deadlock does.
 	}
 }
 
-// rollsBackStatementOnly reports whether err is a data, constraint or syntax error. These errors
+// isStatementLevelError reports whether err is a data, constraint or syntax error. These errors
 // roll back only the statement, not the transaction.
-func rollsBackStatementOnly(err error) bool {
+func isStatementLevelError(err error) bool {
 	var server *mysql.MySQLError
 	if !errors.As(err, &server) {
 		return false
@@ -165,7 +165,7 @@ func (r request) mayHaveLastingEffect(rejected bool) bool {
 	case effectUnknown:
 		return true
 	case effectRead, effectWrite:
-		return !rejected && !r.statusBefore.defersCommit()
+		return !rejected && !r.statusBefore.isCommitDeferred()
 	case effectCommit:
 		return !rejected && (r.statusBefore.inTransaction || !r.statusBefore.known)
 	}

@@ -46,7 +46,7 @@ const maxKeepaliveProbes = 127
 
 // dial opens a TCP connection that detects a dead host. While a request is being sent, TCP notices
 // that the data is not acknowledged. At other times, TCP uses keepalive probes.
-func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*trackedSocket, error) {
+func (ws *socketSet) dial(ctx context.Context, server string, forWrites bool) (*trackedSocket, error) {
 	d := net.Dialer{Control: ws.setSocketOptions, KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: time.Second, Interval: time.Second, Count: min(int(ws.deadHostTimeout/time.Second)-1, maxKeepaliveProbes)}}
 	c, err := d.DialContext(ctx, "tcp", server)
@@ -58,7 +58,7 @@ func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*tra
 		return nil, errors.Join(errors.New("the connection is not a TCP connection"), c.Close())
 	}
 
-	w := &trackedSocket{TCPConn: tcp, server: server, forWrites: writes}
+	w := &trackedSocket{TCPConn: tcp, server: server, forWrites: forWrites}
 	w.unregister = sync.OnceFunc(func() {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()

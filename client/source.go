@@ -39,14 +39,14 @@ func validateHostPort(s string) error {
 
 // validateHosts checks that list is not empty and has no duplicates, and calls validateEntry for
 // every entry.
-func validateHosts(field string, list []string, each func(string) error) error {
+func validateHosts(field string, list []string, validateEntry func(string) error) error {
 	if len(list) == 0 {
 		return fmt.Errorf("%s is empty: list all servers of the cluster", field)
 	}
 	var errs []error
 	seen := map[string]bool{}
 	for _, s := range list {
-		if err := each(s); err != nil {
+		if err := validateEntry(s); err != nil {
 			errs = append(errs, err)
 		}
 		if seen[s] {
@@ -57,8 +57,8 @@ func validateHosts(field string, list []string, each func(string) error) error {
 	return errors.Join(errs...)
 }
 
-// inParallel calls do for each server concurrently, and waits for all calls.
-func inParallel(servers []string, do func(i int, server string)) {
+// forEachServerConcurrently calls do for each server concurrently, and waits for all calls.
+func forEachServerConcurrently(servers []string, do func(i int, server string)) {
 	var all sync.WaitGroup
 	for i, server := range servers {
 		all.Add(1)

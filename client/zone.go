@@ -59,7 +59,7 @@ func (z *Zone) Replicas(ctx context.Context) ([]string, error) {
 // of a name server. If errIfEmpty is not nil, an empty response counts as a failure with that
 // error.
 func (z *Zone) resolveServers(ctx context.Context, name string, errIfEmpty error) ([]string, error) {
-	return firstSuccess(ctx, &z.poller, z.NameServers, func(ctx context.Context, at string) ([]string, error) {
+	return queryUntilFirstSuccess(ctx, &z.poller, z.NameServers, func(ctx context.Context, at string) ([]string, error) {
 		found, err := z.queryNameServer(ctx, at, name)
 		if err == nil && len(found) == 0 {
 			err = errIfEmpty
@@ -68,9 +68,9 @@ func (z *Zone) resolveServers(ctx context.Context, name string, errIfEmpty error
 	})
 }
 
-func (z *Zone) queryNameServer(ctx context.Context, at, name string) ([]string, error) {
+func (z *Zone) queryNameServer(ctx context.Context, nameServer, name string) ([]string, error) {
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, at)
+		return new(net.Dialer).DialContext(ctx, network, nameServer)
 	}}
 	_, entries, err := r.LookupSRV(ctx, "mysql", "tcp", name+"."+strings.Trim(z.Name, ".")+".")
 	var missing *net.DNSError
