@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
-// cleanHost removes the network state that a dead agent left on this host.
-func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
+// cleanHostNetworkState removes the network state that a dead agent left on this host.
+func cleanHostNetworkState(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 	all, err := installed.ListWithAllAgents()
 	if err != nil {
 		return cli.CleanResult{}, err

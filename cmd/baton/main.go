@@ -37,8 +37,8 @@ func main() {
 		os.Exit(drill.RunInjector(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Dependencies{
-		Run: runAgent, Check: setup.Check, CheckStart: runStartupChecks, IssueCertificates: issueCertificates, AccountsSQL: accountsSQL,
-		Notify: sendTestNotification, Clean: cleanHost, Setup: setUpHost, Join: joinCluster, IssueNodeCertificate: issueNodeCertificate, Drill: runDrill,
+		Run: runAgent, Check: setup.Check, CheckStart: runStartupChecks, IssueCertificates: issueCertificates, AccountsSQL: buildAccountsScript,
+		Notify: sendTestNotification, Clean: cleanHostNetworkState, Setup: setUpHost, Join: joinCluster, IssueNodeCertificate: issueNodeCertificate, Drill: runDrill,
 		StopsServer: setup.SystemdUnitRunsServer, ServeFleet: serveFleet,
 	}))
 }
@@ -76,8 +76,8 @@ func runAgent(ctx context.Context, c *config.Config) error {
 	return err
 }
 
-func sendTestNotification(ctx context.Context, c *config.Config, only string) ([]cli.NotifyResult, error) {
-	tried, err := notify.SendTest(ctx, c, only)
+func sendTestNotification(ctx context.Context, c *config.Config, targetName string) ([]cli.NotifyResult, error) {
+	tried, err := notify.SendTest(ctx, c, targetName)
 	var all []cli.NotifyResult
 	for _, t := range tried {
 		result := cli.NotifyResult{Name: t.Name, Kind: t.Kind}
@@ -146,8 +146,8 @@ func issueCertificates(clusterName string, nodes []config.Node, vips []netip.Add
 	return certs, nil
 }
 
-// accountsSQL returns a script for the server's command-line client that creates Baton's accounts.
-func accountsSQL(a generate.Accounts) (string, error) {
+// buildAccountsScript returns a script for the server's command-line client that creates Baton's accounts.
+func buildAccountsScript(a generate.Accounts) (string, error) {
 	driver, err := drivers.ForFlavor(a.Flavor)
 	if err != nil {
 		return "", err

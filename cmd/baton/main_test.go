@@ -14,12 +14,12 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"baton": main})
 }
 
-// TestScripts runs the whole program on files that it generates itself. Scripts can use these
+// TestScripts_CommandsGiveExpectedOutput runs the whole program on files that it generates itself. Scripts can use these
 // commands:
 //
 //	host ADDRESS/BITS…  create the network namespace $HOST with these addresses on eth0 (needs root)
 //	code N command…     expect the command to exit with code N
-func TestScripts(t *testing.T) {
+func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

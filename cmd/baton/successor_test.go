@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// TestSuccessorCheck_RejectsIncompatibleBinary covers the check that runs before the agent exits,
+// TestRestartExecutableCheck_RejectsIncompatibleBinary covers the check that runs before the agent exits,
 // so that an incompatible executable changes nothing.
-func TestSuccessorCheck_RejectsIncompatibleBinary(t *testing.T) {
+func TestRestartExecutableCheck_RejectsIncompatibleBinary(t *testing.T) {
 	for name, tt := range map[string]struct{ version, show, want string }{
 		"the same store":    {`{"version": "v2", "store": "` + store.EtcdVersion() + `"}`, "exit 0", ""},
 		"the first release": {`{"version": "v1"}`, "exit 0", ""},
