@@ -66,9 +66,9 @@ var exemptKeys = []string{
 	"endpoints.proxysql.password_file", "endpoints.webhook.secret_file", "endpoints.zookeeper.password_file",
 }
 
-// TestConfigKeys_AllAreRead fails for a key that no code outside package config reads, either
+// TestConfigKeys_AreAllReadByCode fails for a key that no code outside package config reads, either
 // directly or through a function of config.
-func TestConfigKeys_AllAreRead(t *testing.T) {
+func TestConfigKeys_AreAllReadByCode(t *testing.T) {
 	uses := newUseGraph(t)
 	for _, p := range listPackages(t) {
 		uses.exports[p.ImportPath] = p.Export
@@ -97,7 +97,7 @@ func TestConfigKeys_AllAreRead(t *testing.T) {
 	}
 }
 
-func TestUseGraph_FindsUnreadKeys(t *testing.T) {
+func TestUseGraph_FindsConfigKeysThatNoCodeReads(t *testing.T) {
 	uses := newUseGraph(t)
 	uses.add(configPackage, map[string]any{"config.go": strings.ReplaceAll(`package config
 		type Config struct {

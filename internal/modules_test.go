@@ -47,9 +47,9 @@ func readGoMod(t *testing.T, dir string) (m goMod) {
 	return m
 }
 
-// TestRootModule_IsInstallable keeps go install …@version working. The workspace would hide an
+// TestRootModule_CanBeInstalledWithGoInstall keeps go install …@version working. The workspace would hide an
 // import of client, which the root module cannot require without a replace directive.
-func TestRootModule_IsInstallable(t *testing.T) {
+func TestRootModule_CanBeInstalledWithGoInstall(t *testing.T) {
 	for _, r := range readGoMod(t, "..").Require {
 		if strings.HasPrefix(r.Path, module) {
 			t.Errorf("go.mod requires %s: move the code that needs it to test/client", r.Path)
@@ -58,9 +58,9 @@ func TestRootModule_IsInstallable(t *testing.T) {
 	runGoWithoutWorkspace(t, "..", "list", "-deps", "-test", "./...")
 }
 
-// TestClientModule_RequiresOnlyDriver keeps client/go.mod minimal, because its requirements affect
+// TestClientModule_DependsOnlyOnMySQLDriver keeps client/go.mod minimal, because its requirements affect
 // the version selection of every application that uses it.
-func TestClientModule_RequiresOnlyDriver(t *testing.T) {
+func TestClientModule_DependsOnlyOnMySQLDriver(t *testing.T) {
 	m := readGoMod(t, "../client")
 	if m.Module.Path != module+"client" {
 		t.Errorf("the module is %s", m.Module.Path)
