@@ -23,7 +23,7 @@ import (
 type restartExecutable struct{ program, config string }
 
 // findRestartExecutable returns the executable for an in-place restart, or nil if its path is unknown.
-func findRestartExecutable(config string) agent.SuccessorBinary {
+func findRestartExecutable(config string) agent.ReplacementBinary {
 	program, err := exec.LookPath(os.Args[0])
 	if err == nil {
 		program, err = filepath.Abs(program)

@@ -11,7 +11,7 @@ import (
 // setAccountError records that a server rejects one of Baton's database accounts, or a statement
 // run by that account. An empty reason clears the error. The operator must fix such an error. It is
 // not evidence of a server failure, because the server has responded.
-func (l *loop) setAccountError(operation, why string) {
+func (l *mainLoop) setAccountError(operation, why string) {
 	if l.accountErrors == nil {
 		l.accountErrors = map[string]string{}
 	}

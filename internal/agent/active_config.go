@@ -18,8 +18,8 @@ type activeConfig struct {
 
 func (a *Agent) activeConfig() *activeConfig { return a.runningConfig.Load() }
 
-// currentConfig returns the active configuration without its passwords.
-func (a *Agent) currentConfig() *config.Config { return a.activeConfig().config }
+// activeConfigWithoutPasswords returns the active configuration without its passwords.
+func (a *Agent) activeConfigWithoutPasswords() *config.Config { return a.activeConfig().config }
 
 // activateConfig makes c the active configuration. It notifies no component, because components
 // read the active configuration whenever they need a value.
@@ -35,7 +35,7 @@ func (a *Agent) activateConfig(c *config.Config) error {
 // replaceConfig activates a reloaded configuration. It returns the function that passes the
 // configuration to the components that hold their own copy of a value.
 func (a *Agent) replaceConfig(next *config.Config) (propagate func(), err error) {
-	watchers, err := newWatchers(a, next)
+	watchers, err := newNodeWatchers(a, next)
 	if err == nil {
 		err = a.activateConfig(next)
 	}
@@ -58,7 +58,7 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	}
 	a.watcherUpdates <- watchers
 	compatible := next.CompatibleElectionRulesHashes(next.Previous)
-	a.postEvent(func(l *loop) {
+	a.postEvent(func(l *mainLoop) {
 		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.ElectionRulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.CanStartServer = len(next.ServerConfigOf(next.Node).Start) > 0
@@ -74,7 +74,7 @@ func (a *Agent) watchNodes(ctx context.Context) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			runWatchers(watching, all)
+			runNodeWatchers(watching, all)
 		}()
 		select {
 		case <-ctx.Done():

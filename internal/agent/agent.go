@@ -49,7 +49,7 @@ type Options struct {
 	CheckPrerequisites func(context.Context) []string
 	// Successor is the executable that replaces this process when the agent restarts itself. If it
 	// is nil, the agent cannot restart itself.
-	Successor SuccessorBinary
+	Successor ReplacementBinary
 	// UpdateAccounts updates the database accounts when nodes are added or removed. If it is nil,
 	// the operator must update them.
 	UpdateAccounts membership.AccountUpdater
@@ -73,12 +73,12 @@ type Agent struct {
 	Options
 	incarnation   string // random ID that changes at every agent start
 	settings      cluster.Settings
-	events        chan event
+	events        chan loopEvent
 	liveState     *server.LiveState
 	apiServer     *server.Server
 	recorder      *timeline.Recorder
 	storeLiveness *storeLiveness
-	loop          *loop
+	loop          *mainLoop
 	goroutines    sync.WaitGroup
 
 	state            persistentState
@@ -115,8 +115,8 @@ func Run(ctx context.Context, o Options) error {
 	return a.run(ctx)
 }
 
-// newIncarnationID returns a random ID for one run of an agent.
-func newIncarnationID() string {
+// newAgentRunID returns a random ID for one run of an agent.
+func newAgentRunID() string {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // rand.Read never returns an error
 	return hex.EncodeToString(b[:])
@@ -127,7 +127,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newIncarnationID(), settings: c.Settings(), events: make(chan event, 1024), liveState: &server.LiveState{},
+	a = &Agent{Options: o, incarnation: newAgentRunID(), settings: c.Settings(), events: make(chan loopEvent, 1024), liveState: &server.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.Log = withClusterTerminology(o.Log, a.settings).With("node", string(c.Node), "cluster", c.Cluster)
@@ -142,7 +142,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 		return nil, err
 	}
 	a.membership = a.newMembershipManager()
-	a.certificates = &certificates.Manager{ActiveConfig: a.currentConfig, Wall: a.Wall, OnInstalled: a.reportCertificateExpiry, Log: a.Log}
+	a.certificates = &certificates.Manager{ActiveConfig: a.activeConfigWithoutPasswords, Wall: a.Wall, OnInstalled: a.reportCertificateExpiry, Log: a.Log}
 	a.apiServer = a.newAPIServer()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, Service: c.IsService()})
 	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
@@ -152,12 +152,12 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	}, onHeartbeat: func(from cluster.NodeName, b node.Heartbeat) {
 		now := clock.Now()
 		a.recovery.RecordHeartbeat(from, now)
-		a.tryPostEvent(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
+		a.tryPostEvent(func(l *mainLoop) { l.ReceiveHeartbeat(from, b, now) })
 	}}
 	if err := a.activateConfig(c); err != nil {
 		return nil, err
 	}
-	if a.watchers, err = newWatchers(a, c); err != nil {
+	if a.watchers, err = newNodeWatchers(a, c); err != nil {
 		return nil, err
 	}
 	if a.notifier, err = notify.New(c, a.activeConfig().passwords.Notify, a.Wall, a.Log); err != nil {
@@ -166,35 +166,35 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.host, err = initHostComponents(ctx, a); err != nil {
 		return nil, err
 	}
-	if a.listener, err = a.listenAPI(); err != nil {
+	if a.listener, err = a.listenOnAPISocket(); err != nil {
 		return nil, errors.Join(err, a.host.close(ctx))
 	}
-	if a.peerLink, err = a.listenPeers(ctx); err != nil {
+	if a.peerLink, err = a.listenForPeers(ctx); err != nil {
 		return nil, errors.Join(err, a.listener.Close(), a.host.close(ctx))
 	}
 	return a, nil
 }
 
 // newLoop creates the main loop and connects the agent's components to it.
-func (a *Agent) newLoop(m persistentState) *loop {
+func (a *Agent) newLoop(state persistentState) *mainLoop {
 	c := a.Config
-	l := &loop{
+	l := &mainLoop{
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, AgentURL: c.AgentURL(), Settings: a.settings,
 			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.ElectionRulesHash(), CompatibleRules: c.CompatibleElectionRulesHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
-		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
+		observeNow: func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
 	}
 
-	l.Cache.NewestEpoch, l.Divergence.Errant = max(m.Epoch, c.Shared.Recovery.Generation.StartEpoch()), m.Errant
-	l.OutsideSource = m.OutsideSource
+	l.Cache.NewestEpoch, l.Divergence.Errant = max(state.Epoch, c.Shared.Recovery.Generation.StartEpoch()), state.Errant
+	l.OutsideSource = state.OutsideSource
 	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
 	l.Host.AddressCount, l.Host.AddressCountBySite = len(c.AddressesOf(c.Node)), countWriterVIPsBySite(c)
 	l.renewer = &leaseRenewer{
 		holder: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.incarnation, ExternalStore: l.ExternalStore}, renew: a.renewLease,
-		extendInKernel: a.host.extendKernelLease, log: a.Log,
+		extendInKernel: a.host.extendKernelTimeouts, log: a.Log,
 		requestVote: func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse)) {
 			a.peerConns.requestVote(n, q, onResponse)
 		},
@@ -206,10 +206,10 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.statusCache = &a.statusCache
 	a.statusCache.renewer.Store(l.renewer)
 	l.swapper = &clusterRecordWriter{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.compareAndSwapRecord,
-		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onRecordCASResult}
+		refuseRequest: a.store.saveRefusedRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onRecordSwapResult}
 	l.factPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordClockSyncPoint(rev, true)
-		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
+		a.postEvent(func(l *mainLoop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
 	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeResults, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
@@ -218,54 +218,54 @@ func (a *Agent) newLoop(m persistentState) *loop {
 		results: make(chan stepResult, 16), timeline: a.recorder, log: a.Log, cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 	a.host.attachToLoop(a, l)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
-		OnVerdict:         func(request, why string) { a.postEvent(func(l *loop) { l.SetHookResult(request, why) }) },
-		OnFailuresChanged: func(which string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
+		OnVerdict:         func(request, why string) { a.postEvent(func(l *mainLoop) { l.SetHookResult(request, why) }) },
+		OnFailuresChanged: func(which string) { a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
 	l.Hooks.Configured = l.hooks.HasBlockingHooks()
 	a.attachComponents(l)
 	points := failpoints{file: a.FailpointFile, log: a.Log}
-	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapRecordCAS(l.swapper.swap)
+	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapRecordSwap(l.swapper.swap)
 	return l
 }
 
 // postEvent sends an event to the main loop.
-func (a *Agent) postEvent(e event) { a.events <- e }
+func (a *Agent) postEvent(e loopEvent) { a.events <- e }
 
 // tryPostEvent is like postEvent, but drops the event if the queue is full. Use it only for events
 // that will soon be sent again.
-func (a *Agent) tryPostEvent(e event) {
+func (a *Agent) tryPostEvent(e loopEvent) {
 	select {
 	case a.events <- e:
 	default:
 	}
 }
 
-// onRecordCASResult handles the result of a compare-and-swap of the cluster record.
-func (a *Agent) onRecordCASResult(s recordCASRequest, rev cluster.Revision, err error) {
+// onRecordSwapResult handles the result of a compare-and-swap of the cluster record.
+func (a *Agent) onRecordSwapResult(request recordSwapRequest, rev cluster.Revision, err error) {
 	if err != nil {
-		a.Log.Debug("failed to update the cluster record", "to", s.nextRecord.Phase, "epoch", s.nextRecord.Epoch, "why", s.outcome.Why, "err", err)
-		a.postEvent(func(*loop) {})
+		a.Log.Debug("failed to update the cluster record", "to", request.nextRecord.Phase, "epoch", request.nextRecord.Epoch, "why", request.outcome.Why, "err", err)
+		a.postEvent(func(*mainLoop) {})
 		return
 	}
-	a.Log.Info("cluster record updated", "epoch", s.nextRecord.Epoch, "phase", s.nextRecord.Phase, "primary", s.nextRecord.Primary, "why",
-		s.outcome.Why, "detail", s.outcome.Detail)
-	a.recorder.RecordClusterRecordWrite(s.nextRecord, rev, s.outcome.Why, s.outcome.Detail)
-	if c := s.outcome.Choice; c != nil {
-		a.recorder.RecordCandidateChoice(s.nextRecord.Epoch, *c)
+	a.Log.Info("cluster record updated", "epoch", request.nextRecord.Epoch, "phase", request.nextRecord.Phase, "primary", request.nextRecord.Primary, "why",
+		request.outcome.Why, "detail", request.outcome.Detail)
+	a.recorder.RecordClusterRecordWrite(request.nextRecord, rev, request.outcome.Why, request.outcome.Detail)
+	if c := request.outcome.Choice; c != nil {
+		a.recorder.RecordCandidateChoice(request.nextRecord.Epoch, *c)
 	}
-	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
-		a.recorder.RecordDataLossCheck(s.outcome.LossRisks)
+	if request.outcome.Why == cluster.ElectionDecided || len(request.outcome.LossRisks) > 0 {
+		a.recorder.RecordDataLossCheck(request.outcome.LossRisks)
 	}
-	a.postEvent(func(l *loop) { l.onRecordWrittenByThisNode(s, rev) })
+	a.postEvent(func(l *mainLoop) { l.onRecordWrittenByThisNode(request, rev) })
 }
 
 // onRecordWrittenByThisNode updates the cache after this node has written the cluster record,
 // without waiting for the store's watch event. It also removes the completed requests, which the
 // same store transaction deleted. Otherwise the node would execute those requests again.
-func (l *loop) onRecordWrittenByThisNode(s recordCASRequest, rev cluster.Revision) {
-	for _, id := range s.completedRequests {
+func (l *mainLoop) onRecordWrittenByThisNode(request recordSwapRequest, rev cluster.Revision) {
+	for _, id := range request.completedRequests {
 		delete(l.Cache.Requests, id)
 	}
-	l.onClusterRecord(s.nextRecord, rev)
+	l.onClusterRecord(request.nextRecord, rev)
 }
 
 // run runs all components until ctx is cancelled. It then shuts down in order: it hands over the
@@ -303,9 +303,9 @@ func (a *Agent) run(ctx context.Context) error {
 	link := a.peerLinkForLease(work)
 	a.peerConns = a.newPeerConns(work, link, func() { notifyNonBlocking(a.loop.renewer.requestVotesNow) })
 	if link != nil {
-		a.startGoroutine(func() { a.loop.renewer.renewByQuorum(work) })
+		a.startGoroutine(func() { a.loop.renewer.runRenewalsByVoters(work) })
 		a.startGoroutine(func() { a.sendHeartbeats(work) })
-		a.startGoroutine(func() { a.restoreSeries(work) })
+		a.startGoroutine(func() { a.restoreMetricSeries(work) })
 	}
 	if !a.host.isWitness {
 		a.startGoroutine(func() { a.countConnections(work) })
@@ -317,7 +317,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.loop.viewPublisher.run(work) })
 	a.startGoroutine(func() { a.history.run(work) })
 	a.startGoroutine(func() { a.pollStoreStatus(work) })
-	a.startGoroutine(func() { a.maintainStore(work) })
+	a.startGoroutine(func() { a.runStoreMaintenance(work) })
 	a.startGoroutine(func() { membership.SyncAccounts(work, a.Config, a.UpdateAccounts, a.Log) })
 	a.startGoroutine(func() { a.membership.WatchOwnRemoval(work) })
 	a.host.stopAgent = fail
@@ -362,18 +362,18 @@ func (a *Agent) joinStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := a.recovery.EnterNewStore(ctx, recoveryStore{s}); err != nil {
+	if err := a.recovery.EnterNewStore(ctx, recoveryStoreAdapter{s}); err != nil {
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiStoreTimeout)
 		defer cancel()
 		return errors.Join(err, s.close(end))
 	}
 	a.storeMu.Lock()
 	a.store = s
-	a.history = &historyWriter{recorder: a.recorder, read: s.ReadTimelines, write: s.putHistory, log: a.Log}
+	a.history = &historyWriter{recorder: a.recorder, read: s.ReadTimelines, write: s.saveTimeline, log: a.Log}
 	a.storeMu.Unlock()
 	a.loop = a.newLoop(a.state)
 	if g := a.recovery.SupersededBy(); g != 0 {
-		a.loop.supersede(g)
+		a.loop.fenceAfterRecoveryElsewhere(g)
 	}
 	return nil
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// listenAPI opens the unix socket of the administration API.
-func (a *Agent) listenAPI() (net.Listener, error) { return server.Listen(a.Config.Socket()) }
+// listenOnAPISocket opens the unix socket of the administration API.
+func (a *Agent) listenOnAPISocket() (net.Listener, error) { return server.Listen(a.Config.Socket()) }
 
 // serveAPI serves the API on the socket until ctx is cancelled.
 func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
@@ -36,7 +36,7 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
 		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager,
-		Recoverer: recoverer{a.membership, a.recovery}, Notes: sharedKVStore{a}, HTTPListener: a.describeHTTPListener, Certificates: a.certificateManager(),
+		Recoverer: recoveryAPIHandler{a.membership, a.recovery}, Notes: sharedKVStore{a}, HTTPListener: a.describeHTTPListener, Certificates: a.certificateManager(),
 		Now: a.Wall, Log: a.Log})
 }
 
@@ -91,7 +91,7 @@ func (n sharedKVStore) DeleteDocument(ctx context.Context, kind, name string) er
 const apiStoreTimeout = 3 * time.Second
 
 // Submit writes a request, such as one for a switchover, to the store. It implements server.Agent.
-func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
+func (a *Agent) Submit(ctx context.Context, request cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in observe mode and does not submit requests: use another node")
 	}
@@ -101,20 +101,20 @@ func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	_, err = s.PutRequest(ctx, q)
+	_, err = s.PutRequest(ctx, request)
 	return err
 }
 
 // RefuseRequest marks a pending request in the store as refused. It implements server.Agent.
-func (a *Agent) RefuseRequest(ctx context.Context, q cluster.Request) error {
+func (a *Agent) RefuseRequest(ctx context.Context, request cluster.Request) error {
 	s, err := a.joinedStore()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	if _, err = s.UpdateRequest(ctx, q); errors.Is(err, store.ErrConflict) {
-		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Hint: "see `baton status`"}
+	if _, err = s.UpdateRequest(ctx, request); errors.Is(err, store.ErrConflict) {
+		return &api.Error{Status: http.StatusConflict, Message: "request " + request.ID + " is no longer pending", Hint: "see `baton status`"}
 	}
 	return err
 }
@@ -194,9 +194,9 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 			history, last = a.readHistory(ctx)
 			read = now
 		}
-		a.postEvent(func(l *loop) {
+		a.postEvent(func(l *mainLoop) {
 			l.storeStatus, l.Node.Store = status, members
-			l.Conditions.Set(cluster.StoreDegraded, storeDegradedDetail(status))
+			l.Conditions.Set(cluster.StoreDegraded, describeDegradedStore(status))
 			l.Conditions.Set(cluster.StoreSlow, a.store.slowDiskReason())
 			if last != nil {
 				l.history, l.lastPrimaryChange, l.lastPrimaryChangeReadAt = history, last, now
@@ -213,9 +213,9 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 // have saved their timeline events. The nodes save them twice per second.
 const timelineCompleteAfter = time.Second
 
-// lastOutage returns how long writes were unavailable in the failover or switchover that started
+// lastOutageDuration returns how long writes were unavailable in the failover or switchover that started
 // the current epoch. It returns nil until all nodes have saved their timeline events.
-func (l *loop) lastOutage() *time.Duration {
+func (l *mainLoop) lastOutageDuration() *time.Duration {
 	if s := l.lastPrimaryChange; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
 		l.lastPrimaryChangeReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
 		took := s.Took.Duration()
@@ -224,10 +224,10 @@ func (l *loop) lastOutage() *time.Duration {
 	return nil
 }
 
-// storeDegradedDetail describes how many store members are healthy. It returns "" if all members
+// describeDegradedStore describes how many store members are healthy. It returns "" if all members
 // are healthy or the status is unknown. If the status is unknown, a store problem shows in this
 // node's lease renewals instead.
-func storeDegradedDetail(status api.StoreStatus) string {
+func describeDegradedStore(status api.StoreStatus) string {
 	if status.Members == 0 || status.Healthy >= status.Members {
 		return ""
 	}
@@ -242,10 +242,10 @@ const lateRenewalDisplayTime = time.Minute
 // condition if no renewal is late for lateRenewalDisplayTime.
 func (a *Agent) reportLateLeaseRenewal(detail string) {
 	seq := a.lateRenewalCount.Add(1)
-	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, detail) })
+	a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.LeaseRenewalLate, detail) })
 	time.AfterFunc(lateRenewalDisplayTime, func() {
 		if a.lateRenewalCount.Load() == seq {
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, "") })
+			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.LeaseRenewalLate, "") })
 		}
 	})
 }

@@ -43,15 +43,15 @@ type applierMonitor struct {
 	longTransaction   cluster.LongTransaction
 }
 
-// addApplierState saves the observed server state s, and adds to s what is known about the
+// recordAndAddApplierState saves the observed server state s, and adds to s what is known about the
 // replication applier's current transaction. Normally only a completely received transaction is
 // tracked. If a promotion or a commit is waiting for this server, a partly received one is tracked
 // too.
-func (w *applierMonitor) addApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
+func (w *applierMonitor) recordAndAddApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isAwaited := isPromotionWaitingForApplier(w.self, r, *s)
-	hasWork := s.Replica.Applier && (isAwaited || isAckMemberNotYetRepointed(w.self, r, s.Replica) ||
+	hasWork := s.Replica.Applier && (isAwaited || isSemiSyncReplicaNotYetRepointed(w.self, r, s.Replica) ||
 		s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
 	switch {
 	case !hasWork:
@@ -87,9 +87,9 @@ func (w *applierMonitor) setLongTransaction(since cluster.Instant, t cluster.Lon
 	}
 }
 
-// isAckMemberNotYetRepointed reports whether this server is one of the primary's semi-sync replicas
+// isSemiSyncReplicaNotYetRepointed reports whether this server is one of the primary's semi-sync replicas
 // (the ack set) but does not replicate from the primary yet.
-func isAckMemberNotYetRepointed(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
+func isSemiSyncReplicaNotYetRepointed(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
 	return r.HasPrimary() && slices.Contains(r.CurrentAckQuorum().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
 
@@ -107,21 +107,21 @@ func (h *databaseHost) reportApplierProgress(ctx context.Context, a *Agent) {
 		case <-ctx.Done():
 			return
 		case <-h.applier.wake:
-			h.sampleTransaction(ctx, a)
+			h.sampleLongTransaction(ctx, a)
 		}
 	}
 }
 
-// sampleTransaction samples the replication applier until its position changes. During a promotion
+// sampleLongTransaction samples the replication applier until its position changes. During a promotion
 // it also reports the applier's progress, so that the candidate for primary is not considered
 // stalled.
-func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
+func (h *databaseHost) sampleLongTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latestServerState()
 	if since == 0 {
 		return // the long transaction that triggered this call has already ended
 	}
-	tracker := transactionTracker{since: since}
-	var reader transactionReader
+	tracker := longTransactionTracker{since: since}
+	var reader relayLogTransactionReader
 	var sample applierSample
 	started := false
 	for next := range clock.Wakeups(ctx, nil) {
@@ -170,8 +170,8 @@ func (h *databaseHost) currentRelayLogPath(ctx context.Context) (string, error) 
 	return filepath.Join(work.RelayLogDir, filepath.Base(server.Replica.Backlog.RelayPosition.File)), err
 }
 
-// transactionReader reads the applier's current transaction from the relay log incrementally.
-type transactionReader struct {
+// relayLogTransactionReader reads the applier's current transaction from the relay log incrementally.
+type relayLogTransactionReader struct {
 	scanner     *relaylog.Scanner
 	transaction relaylog.Transaction
 	finished    bool
@@ -179,7 +179,7 @@ type transactionReader struct {
 
 // read continues to scan the current transaction in the relay log. The scan begins once the
 // transaction has been received completely.
-func (r *transactionReader) read(ctx context.Context, dir string, s cluster.ServerFact) (err error) {
+func (r *relayLogTransactionReader) read(ctx context.Context, dir string, s cluster.ServerFact) (err error) {
 	at := s.Replica.Backlog.RelayPosition
 	if r.finished || dir == "" || at.File == "" || s.Executed.Contains(s.Replica.Received) {
 		return nil

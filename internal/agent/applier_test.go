@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
-func TestTransactionTracker_DerivesApplierState(t *testing.T) {
+func TestLongTransactionTracker_DerivesApplierState(t *testing.T) {
 	type reading struct {
 		rows       uint64
 		cpu        time.Duration
@@ -39,7 +39,7 @@ func TestTransactionTracker_DerivesApplierState(t *testing.T) {
 		"only other threads work":    {after: reading{writes: 8 << 20}, want: cluster.ApplierBlocked},
 		"waits for a lock":           {before: reading{rows: 1000}, after: reading{rows: 1000, cpu: 10 * time.Millisecond}, want: cluster.ApplierBlocked},
 	} {
-		var tracker transactionTracker
+		var tracker longTransactionTracker
 		if got, progressed := tracker.addSample(sample(0, tt.before), tt.logged); got.State != "" || progressed {
 			t.Errorf("%s: the first sample reports %+v", name, got)
 		}
@@ -50,7 +50,7 @@ func TestTransactionTracker_DerivesApplierState(t *testing.T) {
 	}
 }
 
-func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
+func TestApplierMonitor_SamplesOnlyLongTransactions(t *testing.T) {
 	w, now := applierMonitor{wake: make(chan struct{}, 1)}, cluster.Instant(1)
 	for _, step := range []struct {
 		name, executed, received string
@@ -63,7 +63,7 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 		{"in one transaction", "0-1-2", "0-1-9", true},
 	} {
 		now = now.Add(time.Second)
-		w.addApplierState(&cluster.ServerFact{Executed: gtid.MustParse(step.executed),
+		w.recordAndAddApplierState(&cluster.ServerFact{Executed: gtid.MustParse(step.executed),
 			Replica: cluster.ReplicaFact{Applier: true, Received: gtid.MustParse(step.received)}}, cluster.Record{}, now)
 		if got := len(w.wake) > 0; got != step.want {
 			t.Errorf("%s: sampled is %t", step.name, got)
@@ -71,7 +71,7 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 	}
 }
 
-func TestIsClusterWaitingForNode_TrueIfCandidateReplicatesFromIt(t *testing.T) {
+func TestIsClusterWaitingForNode_IsTrueIfCandidateReplicatesFromNode(t *testing.T) {
 	r := cluster.Record{Phase: cluster.PhasePromoting, Primary: "db2", Source: "db3", Required: gtid.MustParse("0-1-9")}
 	for executed, want := range map[string]bool{"0-1-8": true, "0-1-9": false} {
 		if got := isClusterWaitingForNode("db3", r, cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse(executed)}}); got != want {

@@ -36,8 +36,8 @@ type applierSample struct {
 	at    cluster.Instant
 }
 
-// transactionTracker derives the state of one long transaction from successive samples.
-type transactionTracker struct {
+// longTransactionTracker derives the state of one long transaction from successive samples.
+type longTransactionTracker struct {
 	since          cluster.Instant // when the transaction was first seen
 	samples        []applierSample // recent samples, oldest first
 	lastProgressAt cluster.Instant
@@ -47,7 +47,7 @@ type transactionTracker struct {
 // addSample records a sample of the applier; logged is the transaction as read from the relay log.
 // It returns a description of the transaction, and whether the applier has made new progress. The
 // description is the zero value until the applier's state is known.
-func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
+func (t *longTransactionTracker) addSample(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
 	if len(t.samples) == 0 {
 		t.samples, t.lastProgressAt = append(t.samples, s), s.at
 		return current, false
@@ -90,7 +90,7 @@ func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transact
 
 // hasApplierUsedResources reports whether the applier has used enough CPU time or disk I/O to count
 // as working. This detects work that changes no row count, such as DDL, a table scan or a commit.
-func (t *transactionTracker) hasApplierUsedResources(s applierSample, logged relaylog.Transaction) bool {
+func (t *longTransactionTracker) hasApplierUsedResources(s applierSample, logged relaylog.Transaction) bool {
 	base := t.samples[len(t.samples)-1]
 	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.lastProgressAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
 		base = t.samples[i]
@@ -104,10 +104,10 @@ func (t *transactionTracker) hasApplierUsedResources(s applierSample, logged rel
 
 // tablesForDisplay returns the tables named in the relay log or, if there are none, some of the
 // tables in use. Names with control characters are quoted.
-func tablesForDisplay(logged, inUse []string) []string {
-	tables := slices.Clone(logged)
+func tablesForDisplay(relayLogTables, tablesInUse []string) []string {
+	tables := slices.Clone(relayLogTables)
 	if len(tables) == 0 {
-		tables = slices.Sorted(slices.Values(inUse))
+		tables = slices.Sorted(slices.Values(tablesInUse))
 	}
 	tables = tables[:min(len(tables), maxReportedTables)]
 	for i, name := range tables {

@@ -33,7 +33,7 @@ func (h *databaseHost) watchBinlogPositionSearch(ctx context.Context, a *Agent) 
 		r, facts := h.executor.ClusterState()
 		before := logs
 		logs = hoststat.BinaryLogs{}
-		if r.Primary == self && hasWaitingReceiver(self, facts) {
+		if r.Primary == self && hasReplicaWaitingForEvents(self, facts) {
 			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
 		}
 		if logs.HasLaggingReaderAdvancedSince(before) {
@@ -59,8 +59,8 @@ func (h *databaseHost) watchBinlogPositionSearch(ctx context.Context, a *Agent) 
 	})
 }
 
-// hasWaitingReceiver reports whether a replica is connected to source but receives no events.
-func hasWaitingReceiver(source cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) bool {
+// hasReplicaWaitingForEvents reports whether a replica is connected to source but receives no events.
+func hasReplicaWaitingForEvents(source cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) bool {
 	for _, f := range facts {
 		if rep := f.Server.Replica; f.Server.State == cluster.ServerUp && rep.Source == source && rep.Receiver && !rep.Receiving {
 			return true

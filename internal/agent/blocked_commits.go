@@ -8,15 +8,15 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// commitProgress detects commits that are stuck waiting for a semi-sync acknowledgement while the
+// blockedCommitDetector detects commits that are stuck waiting for a semi-sync acknowledgement while the
 // server is hung. The zero value is ready to use.
-type commitProgress struct {
+type blockedCommitDetector struct {
 	blockedSince cluster.Instant
 }
 
 // observe records the result of a write probe. hung means that the server neither responds to the
 // agent's status query nor makes progress.
-func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
+func (p *blockedCommitDetector) observe(w detect.WriteAttempt, hung bool) {
 	switch {
 	case w.Outcome != detect.WriteAwaitsAck || !hung:
 		p.blockedSince = 0
@@ -28,7 +28,7 @@ func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
 // describeBlockedCommits describes the problem if commits in a hung server have made no progress
 // for at least limit. Otherwise it returns "". The agent cannot unblock those commits, because it
 // cannot read the server's GTID position.
-func (p *commitProgress) describeBlockedCommits(now cluster.Instant, limit time.Duration) string {
+func (p *blockedCommitDetector) describeBlockedCommits(now cluster.Instant, limit time.Duration) string {
 	if p.blockedSince == 0 || now.Sub(p.blockedSince) < limit {
 		return ""
 	}

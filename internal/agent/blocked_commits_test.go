@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
-func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
+func TestBlockedCommitDetector_DetectsBlockedCommits(t *testing.T) {
 	const limit = 3 * time.Second
 	nothing := func(*os.File) error { return nil }
 	write := func(f *os.File) error { _, err := f.WriteString("event"); return err }
@@ -38,7 +38,7 @@ func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer log.Close()
-			var commits commitProgress
+			var commits blockedCommitDetector
 			var writes detect.WriteProbeTracker
 			var progress detect.ProgressTracker
 			var logs hoststat.BinaryLogs

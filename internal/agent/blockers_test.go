@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func TestBlockerKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
+func TestBlockingSessionKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	backup, reader := db.Client{Thread: 7, User: "backup", Host: "localhost"},
 		db.Client{Thread: 8, User: "app", Host: "10.0.0.9:1"}
 	sessions := []db.Client{backup, reader}
@@ -61,7 +61,7 @@ func TestBlockerKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	}
 }
 
-func TestIsClusterWaitingForNode_DependsOnPhase(t *testing.T) {
+func TestIsClusterWaitingForNode_DependsOnFailoverPhase(t *testing.T) {
 	for name, tt := range map[string]struct {
 		r    cluster.Record
 		own  cluster.Fact

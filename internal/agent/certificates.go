@@ -23,7 +23,7 @@ func (a *Agent) watchCertificates(ctx context.Context) {
 
 func (a *Agent) reportCertificateExpiry() {
 	warning := a.Config.CertificateExpiryWarning(a.Wall())
-	a.tryPostEvent(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, warning) })
+	a.tryPostEvent(func(l *mainLoop) { l.Conditions.Set(cluster.CertificateExpiring, warning) })
 }
 
 // certificateManager returns the component that implements `baton certificate`, or nil if the nodes

@@ -23,8 +23,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// channelState is what the agent stores about its server's replication channel.
-type channelState struct {
+// replicationChannelState is what the agent stores about its server's replication channel.
+type replicationChannelState struct {
 	channel.TLSState
 	// Password is a digest of the password that Baton last set on the replication channel. It is
 	// stored because the server does not show the password. It is empty if unknown.
@@ -33,7 +33,7 @@ type channelState struct {
 	Names map[string]cluster.NodeName `json:"names,omitempty"`
 }
 
-func (s channelState) equal(o channelState) bool {
+func (s replicationChannelState) equal(o replicationChannelState) bool {
 	return s.TLSState == o.TLSState && s.Password == o.Password && maps.Equal(s.Names, o.Names)
 }
 
@@ -47,20 +47,20 @@ func passwordDigest(password string) string {
 // server's TLS support changes.
 const tlsRetryInterval = 10 * time.Minute
 
-// channelManager provides the connection settings that this server's replication channel should
+// replicationChannelManager provides the connection settings that this server's replication channel should
 // have, and reports when its actual settings differ. Package channel decides on the TLS options.
-type channelManager struct {
+type replicationChannelManager struct {
 	agent     *Agent
 	server    db.ConnectivityChecker
 	nodeFacts func() map[cluster.NodeName]cluster.Fact
 
 	saveMu     sync.Mutex // guards savedState and the state file
-	savedState channelState
+	savedState replicationChannelState
 
 	mu             sync.Mutex // guards the fields below
-	state          channelState
+	state          replicationChannelState
 	observedServer cluster.ServerFact
-	ownCert        certificateCheck
+	ownCert        certificateCheckResult
 	tlsFailures    map[cluster.ChannelTLS]tlsFailure
 	acceptedLogin  db.Source // the settings with which the source last accepted a login
 	// configuredAt is when the channel's settings were last changed.
@@ -72,8 +72,8 @@ type tlsFailure struct {
 	why string
 }
 
-func newChannelManager(a *Agent) (*channelManager, error) {
-	m := &channelManager{agent: a, nodeFacts: a.nodeFacts, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}}
+func newReplicationChannelManager(a *Agent) (*replicationChannelManager, error) {
+	m := &replicationChannelManager{agent: a, nodeFacts: a.nodeFacts, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}}
 	if err := atomicfile.ReadJSON(m.stateFile(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the state of the replication channel: %w; delete %s so that the agent rebuilds it", err, m.stateFile())
 	}
@@ -95,13 +95,13 @@ func (a *Agent) nodeFacts() map[cluster.NodeName]cluster.Fact {
 	return facts
 }
 
-func (m *channelManager) stateFile() string {
+func (m *replicationChannelManager) stateFile() string {
 	return filepath.Join(m.agent.Config.StateDir(), "channel.json")
 }
 
 // saveState writes the replication channel's state to disk if it has changed. Errors are only
 // logged, because they must not delay a failover.
-func (m *channelManager) saveState() {
+func (m *replicationChannelManager) saveState() {
 	m.saveMu.Lock()
 	defer m.saveMu.Unlock()
 	m.mu.Lock()
@@ -117,19 +117,19 @@ func (m *channelManager) saveState() {
 	m.savedState = state
 }
 
-func (m *channelManager) tlsPolicy() channel.TLSPolicy {
+func (m *replicationChannelManager) tlsPolicy() channel.TLSPolicy {
 	r := m.agent.Config.ServerConfigOf(m.agent.Config.Node).Replication
 	return channel.TLSPolicy{TLS: r.TLS, CA: r.CA}
 }
 
-// wasEncrypted reports whether this server's replication channel has worked with TLS.
-func (m *channelManager) wasEncrypted() bool {
+// hasWorkedWithTLS reports whether this server's replication channel has worked with TLS.
+func (m *replicationChannelManager) hasWorkedWithTLS() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Encrypted
 }
 
-func (m *channelManager) recordCertHostnames(facts map[cluster.NodeName]cluster.Fact) {
+func (m *replicationChannelManager) recordCertHostnames(facts map[cluster.NodeName]cluster.Fact) {
 	for n, f := range facts {
 		if name := f.Server.Connection.CertHostname; name != "" && m.state.Names[name] != n {
 			names := map[string]cluster.NodeName{} // copy the map, because saveState may be reading it
@@ -141,7 +141,7 @@ func (m *channelManager) recordCertHostnames(facts map[cluster.NodeName]cluster.
 }
 
 // nodeByHostName returns the node whose server certificate has this host name.
-func (m *channelManager) nodeByHostName(host string) (cluster.NodeName, bool) {
+func (m *replicationChannelManager) nodeByHostName(host string) (cluster.NodeName, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n, known := m.state.Names[host]
@@ -150,7 +150,7 @@ func (m *channelManager) nodeByHostName(host string) (cluster.NodeName, bool) {
 
 // prepareSource returns the settings for replicating from a node's server, and records that they are about
 // to be applied to the channel.
-func (m *channelManager) prepareSource(n cluster.NodeName) db.Source {
+func (m *replicationChannelManager) prepareSource(n cluster.NodeName) db.Source {
 	facts := m.nodeFacts()
 	m.mu.Lock()
 	m.recordCertHostnames(facts)
@@ -169,7 +169,7 @@ func (m *channelManager) prepareSource(n cluster.NodeName) db.Source {
 
 // desiredSource returns the settings that the replication channel should have with node n as its
 // source.
-func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
+func (m *replicationChannelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
 	c := m.agent.Config
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
 	if !m.observedServer.Replica.Denied { // if the source denies the login, ignore the TLS support of the other servers
@@ -199,17 +199,17 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 // minimumTLS returns the weakest TLS options that the replication channel may use. These are the
 // options that the channel had when Baton first saw it. If this server has no channel and never had
 // an encrypted one, the strictest options of the other nodes are used.
-func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
+func (m *replicationChannelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
 	found := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted}
 	if found.BaselineTLS.Enabled || m.observedServer.Replica.Source != "" {
 		return found
 	}
-	found = channel.StrictestPeerTLS(m.peerConnections(facts))
+	found = channel.StrictestPeerTLS(m.peerTLSStates(facts))
 	found.BaselineTLS = withLocalTLSFiles(found.BaselineTLS, m.ownCert.files)
 	return found
 }
 
-func (m *channelManager) peerConnections(facts map[cluster.NodeName]cluster.Fact) (all []cluster.ConnectionFact) {
+func (m *replicationChannelManager) peerTLSStates(facts map[cluster.NodeName]cluster.Fact) (all []cluster.ConnectionFact) {
 	for _, n := range m.agent.settings.DataNodesExcept(m.agent.Config.Node) {
 		all = append(all, facts[n].Server.Connection)
 	}
@@ -219,7 +219,7 @@ func (m *channelManager) peerConnections(facts map[cluster.NodeName]cluster.Fact
 // withLocalTLSFiles adapts another node's TLS options to this host. It replaces files that do not
 // exist on this host with the local server's files. If the CA file is missing and the local server
 // has none, the path is kept, so that replication fails instead of skipping verification.
-func withLocalTLSFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
+func withLocalTLSFiles(peerTLS, localTLS cluster.ChannelTLS) cluster.ChannelTLS {
 	isMissing := func(path string) bool {
 		if !filepath.IsAbs(path) {
 			return false
@@ -227,18 +227,18 @@ func withLocalTLSFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 		_, err := os.Stat(path)
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	if isMissing(t.CA) {
-		t.CA = cmp.Or(own.CA, t.CA)
+	if isMissing(peerTLS.CA) {
+		peerTLS.CA = cmp.Or(localTLS.CA, peerTLS.CA)
 	}
-	if isMissing(t.Cert) || isMissing(t.Key) {
-		t.Cert, t.Key = own.Cert, own.Key
+	if isMissing(peerTLS.Cert) || isMissing(peerTLS.Key) {
+		peerTLS.Cert, peerTLS.Key = localTLS.Cert, localTLS.Key
 	}
-	return t
+	return peerTLS
 }
 
 // observe records the server's observed state, and returns the TLS and login state of its
 // replication channel.
-func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
+func (m *replicationChannelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	facts := m.nodeFacts()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -255,7 +255,7 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,
 		Support: m.ownCert.support, CertHostname: m.ownCert.name}
 	if want, drifted := m.detectSettingsDrift(facts); drifted {
-		f.Drifted = sameLogin(want, m.acceptedLogin)
+		f.Drifted = isSameLogin(want, m.acceptedLogin)
 	}
 	f.Problem, f.UnfitReason = m.tlsProblems(facts)
 	return f
@@ -267,7 +267,7 @@ const deniedRetryInterval = 5 * time.Second
 
 // detectSettingsDrift returns the desired settings of the replication channel, and whether the running
 // channel differs from them.
-func (m *channelManager) detectSettingsDrift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
+func (m *replicationChannelManager) detectSettingsDrift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
 	r := m.observedServer.Replica
 	if r.Source == "" || !r.Started {
 		return want, false
@@ -278,23 +278,23 @@ func (m *channelManager) detectSettingsDrift(facts map[cluster.NodeName]cluster.
 		r.Denied && clock.Now().Sub(m.configuredAt) >= deniedRetryInterval
 }
 
-func sameLogin(a, b db.Source) bool {
+func isSameLogin(a, b db.Source) bool {
 	return a.Node == b.Node && a.Account == b.Account && a.TLS == b.TLS
 }
 
 // tlsProblems returns the detail text of the ReplicationTLS condition, and the reason why TLS makes
 // this server unfit to become the primary. Each is empty if there is no such problem.
-func (m *channelManager) tlsProblems(facts map[cluster.NodeName]cluster.Fact) (problem, unfit string) {
+func (m *replicationChannelManager) tlsProblems(facts map[cluster.NodeName]cluster.Fact) (problem, unfitReason string) {
 	var all []string
 	policy, r := m.tlsPolicy(), m.observedServer.Replica
 	if m.ownCert.err != nil {
 		wouldFail := func(f cluster.ConnectionFact) bool {
 			return f.Encrypted && (m.ownCert.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.ownCert.ca)
 		}
-		if slices.ContainsFunc(append(m.peerConnections(facts), m.minimumTLS(facts)), wouldFail) && !m.agent.Config.Self().Never {
-			unfit = "encrypted channels could not replicate from it: " + m.ownCert.err.Error()
+		if slices.ContainsFunc(append(m.peerTLSStates(facts), m.minimumTLS(facts)), wouldFail) && !m.agent.Config.Self().Never {
+			unfitReason = "encrypted channels could not replicate from it: " + m.ownCert.err.Error()
 		}
-		if policy.TLS || unfit != "" {
+		if policy.TLS || unfitReason != "" {
 			all = append(all, m.ownCert.err.Error())
 		}
 	}
@@ -316,5 +316,5 @@ func (m *channelManager) tlsProblems(facts map[cluster.NodeName]cluster.Fact) (p
 		}
 		all = append(all, text)
 	}
-	return strings.Join(all, "; "), unfit
+	return strings.Join(all, "; "), unfitReason
 }

@@ -22,8 +22,8 @@ const (
 	channelCallTimeout       = 3 * time.Second
 )
 
-// certificateCheck is the result of checking this server's own certificate.
-type certificateCheck struct {
+// certificateCheckResult is the result of checking this server's own certificate.
+type certificateCheckResult struct {
 	support cluster.TLSSupport
 	err     error  // why TLS is not usable
 	ca      string // the CA file used for verification
@@ -33,14 +33,14 @@ type certificateCheck struct {
 
 // watchCertificate checks this server's certificate periodically, and immediately after a server
 // restart or a change of the CA. It runs until ctx is cancelled.
-func (m *channelManager) watchCertificate(ctx context.Context) {
+func (m *replicationChannelManager) watchCertificate(ctx context.Context) {
 	var checked string
 	var due cluster.Instant
 	clock.RunEvery(ctx, channelPollInterval, func() {
 		facts := m.nodeFacts()
 		m.mu.Lock()
 		start, ca := m.observedServer.Incarnation, m.tlsPolicy().CA
-		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeerTLS(m.peerConnections(facts))} {
+		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeerTLS(m.peerTLSStates(facts))} {
 			if f.BaselineTLS.Verify {
 				ca = cmp.Or(ca, withLocalTLSFiles(f.BaselineTLS, m.ownCert.files).CA)
 			}
@@ -62,14 +62,14 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 	})
 }
 
-func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certificateCheck, error) {
+func (m *replicationChannelManager) checkCertificate(ctx context.Context, ca string) (certificateCheckResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, channelCallTimeout)
 	defer cancel()
 	chain, err := m.server.Certificates(ctx)
 	if err != nil {
-		return certificateCheck{}, err
+		return certificateCheckResult{}, err
 	}
-	c := certificateCheck{support: cluster.TLSUsable, ca: ca}
+	c := certificateCheckResult{support: cluster.TLSUsable, ca: ca}
 	if c.files, err = m.server.TLSFiles(ctx); err != nil {
 		return c, err
 	}
@@ -89,7 +89,7 @@ func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certi
 // differ from the desired ones, it tries to log in to the source with the desired settings. The
 // channel is changed only after that login has succeeded. The reason is that, during a password
 // rotation, the source may still have the old password.
-func (m *channelManager) watchSettingsDrift(ctx context.Context) {
+func (m *replicationChannelManager) watchSettingsDrift(ctx context.Context) {
 	var tried db.Source
 	var fingerprint, refusal string
 	var due cluster.Instant
@@ -97,7 +97,7 @@ func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 	report := func(why string) {
 		if why != refusal {
 			refusal = why
-			m.agent.postEvent(func(l *loop) { l.setAccountError("logging in with the replication account", why) })
+			m.agent.postEvent(func(l *mainLoop) { l.setAccountError("logging in with the replication account", why) })
 		}
 	}
 	clock.RunEvery(ctx, channelPollInterval, func() {
@@ -111,7 +111,7 @@ func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 			clear(m.tlsFailures)
 		}
 		want, drifted := m.detectSettingsDrift(facts)
-		isAccepted, r := sameLogin(want, m.acceptedLogin), m.observedServer.Replica
+		isAccepted, r := isSameLogin(want, m.acceptedLogin), m.observedServer.Replica
 		if !drifted {
 			m.acceptedLogin, tried = db.Source{}, db.Source{}
 		}
@@ -120,7 +120,7 @@ func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 		case !drifted:
 			report("")
 			return
-		case !sameLogin(want, tried):
+		case !isSameLogin(want, tried):
 			pause = 0
 		case isAccepted, now < due:
 			return
@@ -138,10 +138,10 @@ func (m *channelManager) watchSettingsDrift(ctx context.Context) {
 
 // loginRetryKey returns a summary of the state that affects the login to the source. When the
 // string changes, a failed login and failed TLS options are tried again.
-func (m *channelManager) loginRetryKey(facts map[cluster.NodeName]cluster.Fact) string {
+func (m *replicationChannelManager) loginRetryKey(facts map[cluster.NodeName]cluster.Fact) string {
 	r := m.observedServer.Replica
 	text := fmt.Sprintf("%p %s %t", m.agent.activeConfig(), facts[r.Source].Agent, r.Denied)
-	for _, f := range m.peerConnections(facts) {
+	for _, f := range m.peerTLSStates(facts) {
 		text += " " + string(f.Support) + f.CertHostname
 	}
 	return text
@@ -149,7 +149,7 @@ func (m *channelManager) loginRetryKey(facts map[cluster.NodeName]cluster.Fact) 
 
 // tryLogin tries to log in to the source and records the result. It returns the reason if the
 // source rejects the account.
-func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal string) {
+func (m *replicationChannelManager) tryLogin(ctx context.Context, want db.Source) (refusal string) {
 	ctx, cancel := context.WithTimeout(ctx, channelCallTimeout)
 	defer cancel()
 	err := m.server.CheckSourceLogin(ctx, want)

@@ -14,17 +14,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// newClientConnectionLedger creates the tracker of client connections, or returns nil if no
+// newClientConnectionTracker creates the tracker of client connections, or returns nil if no
 // connections are tracked.
-func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.ConnectionTracker {
-	services := serviceAddresses(c)
+func newClientConnectionTracker(a *Agent, c *config.Config) *clientconn.ConnectionTracker {
+	services := writerVIPAddrPorts(c)
 	if len(services) == 0 || c.Conns.Limit == 0 {
 		return nil
 	}
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Terms: a.settings.Terminology(), Log: a.Log,
 		HasNoVIPs:    func(n cluster.NodeName) bool { return len(c.AddressesOf(n)) == 0 },
 		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
-		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
+		SetCondition: func(why cluster.Reason, detail string) {
+			a.postEvent(func(l *mainLoop) { l.Conditions.Set(why, detail) })
+		}}
 	if c.HasPeerTLS() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
 			return a.peerLink.Stream(ctx, from, clientconn.Path, nil)
@@ -33,10 +35,10 @@ func newClientConnectionLedger(a *Agent, c *config.Config) *clientconn.Connectio
 	return clientconn.NewConnectionTracker(o)
 }
 
-// serviceAddresses returns the VIPs, with their client ports, that this node binds when it is the
+// writerVIPAddrPorts returns the VIPs, with their client ports, that this node binds when it is the
 // primary. The node's own address is left out: it is lost with the host, so connections to it
 // cannot be reset after a failover.
-func serviceAddresses(c *config.Config) []netip.AddrPort {
+func writerVIPAddrPorts(c *config.Config) []netip.AddrPort {
 	var all []netip.AddrPort
 	for _, a := range c.AddressesOf(c.Node) {
 		for _, port := range fencedTrafficScope(c).Ports {

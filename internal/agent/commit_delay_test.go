@@ -18,7 +18,7 @@ func (s *groupCommitServer) SetGroupCommit(_ context.Context, g db.GroupCommit) 
 	return nil
 }
 
-func TestCommitDelay_OriginalIsRestoredAfterAgentRestart(t *testing.T) {
+func TestCommitDelay_OriginalSettingIsRestoredAfterAgentRestart(t *testing.T) {
 	own := db.GroupCommit{Wait: time.Millisecond, Count: 5}
 	for name, tt := range map[string]struct {
 		meanwhile func(*db.GroupCommit)

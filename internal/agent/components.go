@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// component is a part of the agent that acts on the result of every iteration of the main loop.
+// loopComponent is a part of the agent that acts on the result of every iteration of the main loop.
 // Which components exist depends on the configuration and on the node's role.
-type component interface {
+type loopComponent interface {
 	// OnTick runs in the main loop and must not block. n is valid only during the call.
 	OnTick(ctx context.Context, n *node.Node, tick node.TickResult)
 }
@@ -27,7 +27,7 @@ const (
 
 // attachComponents adds this node's components to the main loop, in the order in which they run.
 // The host components must already be attached.
-func (a *Agent) attachComponents(l *loop) {
+func (a *Agent) attachComponents(l *mainLoop) {
 	h := a.host
 	if database, ok := h.workload.(*databaseHost); ok {
 		addComponent(l, beforeSteps, database.commitDelay)
@@ -50,15 +50,15 @@ func (a *Agent) attachComponents(l *loop) {
 // pointer, which means that the node does not have the component.
 func addComponent[C interface {
 	comparable
-	component
-}](l *loop, s loopStage, c C) {
+	loopComponent
+}](l *mainLoop, s loopStage, c C) {
 	var none C
 	if c != none {
 		l.components[s] = append(l.components[s], c)
 	}
 }
 
-func (l *loop) runComponents(ctx context.Context, s loopStage, tick node.TickResult) {
+func (l *mainLoop) runComponents(ctx context.Context, s loopStage, tick node.TickResult) {
 	for _, c := range l.components[s] {
 		c.OnTick(ctx, &l.Node, tick)
 	}
@@ -68,9 +68,9 @@ func (l *loop) runComponents(ctx context.Context, s loopStage, tick node.TickRes
 // the duration of the last outage, which only the main loop knows.
 type notifierComponent struct {
 	notifier *notify.Notifier
-	loop     *loop
+	loop     *mainLoop
 }
 
 func (c *notifierComponent) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
-	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wallClock(), c.loop.lastOutage())
+	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wallClock(), c.loop.lastOutageDuration())
 }

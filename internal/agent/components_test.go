@@ -19,7 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
+func TestAttachComponents_KeepsOrderAndSkipsMissingComponents(t *testing.T) {
 	options := Options{Config: newTestConfig(t)}
 	for name, tt := range map[string]struct {
 		agent *Agent
@@ -34,7 +34,7 @@ func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
 			[]string{"0 *agent.commitDelay", "1 *clientconn.StaleConnResetter", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
 				"1 *endpointmgr.Manager", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
 	} {
-		l := &loop{}
+		l := &mainLoop{}
 		tt.agent.attachComponents(l)
 		var got []string
 		for stage, components := range l.components {
@@ -60,7 +60,7 @@ func TestMainLoop_RunsEveryStageOnceInOrder(t *testing.T) {
 	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
 	var ran []loopStage
 	for s := range stageCount {
-		l.components[s] = []component{fakeComponent{func() {
+		l.components[s] = []loopComponent{fakeComponent{func() {
 			ran = append(ran, s)
 			if _, published := l.liveState.Snapshot(); published != (s == afterSnapshot) {
 				t.Errorf("stage %d: snapshot published is %t", s, published)

@@ -58,13 +58,13 @@ func (i failpoints) wrapStep(perform func(context.Context, reconcile.Step) (node
 	}
 }
 
-// wrapRecordCAS adds a failpoint before and after every compare-and-swap of the cluster record.
-func (i failpoints) wrapRecordCAS(swap func(context.Context, recordCASRequest) (cluster.Revision, error)) func(context.Context,
-	recordCASRequest) (cluster.Revision, error) {
+// wrapRecordSwap adds a failpoint before and after every compare-and-swap of the cluster record.
+func (i failpoints) wrapRecordSwap(swap func(context.Context, recordSwapRequest) (cluster.Revision, error)) func(context.Context,
+	recordSwapRequest) (cluster.Revision, error) {
 	if i.file == "" {
 		return swap
 	}
-	return func(ctx context.Context, s recordCASRequest) (cluster.Revision, error) {
+	return func(ctx context.Context, s recordSwapRequest) (cluster.Revision, error) {
 		i.trigger("before swap " + string(s.nextRecord.Phase))
 		rev, err := swap(ctx, s)
 		if err == nil {

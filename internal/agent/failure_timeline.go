@@ -31,10 +31,10 @@ func (a *lastResponseTimes) get(n cluster.NodeName) cluster.Instant {
 	return a.at[n]
 }
 
-// recordMissedRenewals records in the timeline that the primary has stopped renewing its lease. The
+// recordMissedLeaseRenewals records in the timeline that the primary has stopped renewing its lease. The
 // event starts at the time of the last renewal, because the failed host cannot report when its
 // clients began to wait.
-func (l *loop) recordMissedRenewals() {
+func (l *mainLoop) recordMissedLeaseRenewals() {
 	r, lease := l.Cache.Record, l.Cache.Lease
 	seen := l.voter.currentVote().LastContact(lease)
 	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
@@ -51,7 +51,7 @@ func (l *loop) recordMissedRenewals() {
 }
 
 // clearSuspectedPrimaryFailure ends the timeline event that reports the primary's missing lease renewals.
-func (l *loop) clearSuspectedPrimaryFailure() {
+func (l *mainLoop) clearSuspectedPrimaryFailure() {
 	l.missedRenewalsEvent.End(timeline.OutcomeFalseAlarm, "the lease was renewed")
 	l.missedRenewalsEvent = nil
 }
@@ -62,7 +62,7 @@ func (l *loop) clearSuspectedPrimaryFailure() {
 // It also records when the primary's server last responded, because the last lease renewal may not
 // show when the outage began. A server keeps serving without its agent while the firewall admits
 // clients. And an agent may keep renewing its lease after the clients' network has failed.
-func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason) {
+func (l *mainLoop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason) {
 	missed, unreachable := l.missedRenewalsEvent != nil, why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 	if primary == l.Self || !missed && !unreachable {
 		return

@@ -39,7 +39,7 @@ func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 			l.Self, l.timeline, l.lastResponses = "db2", newRecorderInSwitch(5), &lastResponseTimes{}
 			l.Cache.Lease.Holder, l.Cache.Lease.SeenAt = "db1", renewed
 			l.lastResponses.set("db1", tt.answered)
-			l.recordMissedRenewals()
+			l.recordMissedLeaseRenewals()
 			l.recordPrimaryFailure("db1", tt.why)
 			p, _ := l.timeline.EpochTimeline(5)
 			var since []cluster.Instant
@@ -113,19 +113,19 @@ func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
 
 // The nodes save their parts of the timeline twice per second, so a history that was read earlier
 // may be incomplete.
-func TestLastOutage_WaitsForCompleteTimeline(t *testing.T) {
+func TestLastOutageDuration_WaitsForCompleteTimeline(t *testing.T) {
 	l := newPrimaryLoop()
 	steady := clock.Now()
 	l.Cache.PhaseStartedAt = steady
 	l.lastPrimaryChange = &api.SwitchSummary{Epoch: 5, Took: timeline.Millis(time.Second)}
 	for after, known := range map[time.Duration]bool{-time.Minute: false, 500 * time.Millisecond: false,
 		1500 * time.Millisecond: true} {
-		if l.lastPrimaryChangeReadAt = steady.Add(after); (l.lastOutage() != nil) != known {
+		if l.lastPrimaryChangeReadAt = steady.Add(after); (l.lastOutageDuration() != nil) != known {
 			t.Errorf("history read %s after the switch: outage known = %t", after, !known)
 		}
 	}
 	l.Cache.Record.Epoch = 6
-	if l.lastOutage() != nil {
+	if l.lastOutageDuration() != nil {
 		t.Error("the previous epoch's outage is reported for this epoch")
 	}
 }
@@ -142,7 +142,7 @@ func TestReadProbeError_IsReportedByOneNode(t *testing.T) {
 			if n == "db2" {
 				state = cluster.HealthDown // a server that is down has its own condition
 			}
-			l.onProbeVerdict(n, detect.ServerProbe, cluster.HealthResult{State: state})
+			l.onProbeResult(n, detect.ServerProbe, cluster.HealthResult{State: state})
 			l.onReadProbeResult(n, "denied")
 		}
 

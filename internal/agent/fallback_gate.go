@@ -12,19 +12,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// fallbackGate replaces the firewall gate on a host without nftables. It blocks no traffic and only
+// gateWithoutFirewall replaces the firewall gate on a host without nftables. It blocks no traffic and only
 // remembers the requested mode, so that steps run in the same order as with a firewall. Baton
 // instead stops clients by setting read_only and destroying their sockets, which works only while
 // this agent is running. A service without a VIP also uses a fallbackGate, because it has no
 // traffic to block.
-type fallbackGate struct {
+type gateWithoutFirewall struct {
 	mu              sync.Mutex
 	mode            reconcile.GateMode
 	openUntil       cluster.Instant
 	blockedReplicas []cluster.NodeName
 }
 
-func (g *fallbackGate) State(context.Context) (node.GateState, error) {
+func (g *gateWithoutFirewall) State(context.Context) (node.GateState, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	mode := g.mode
@@ -35,20 +35,20 @@ func (g *fallbackGate) State(context.Context) (node.GateState, error) {
 	return node.GateState{Mode: mode, BlockedReplicas: slices.Clone(g.blockedReplicas)}, nil
 }
 
-func (g *fallbackGate) setMode(mode reconcile.GateMode, until cluster.Instant) error {
+func (g *gateWithoutFirewall) setMode(mode reconcile.GateMode, until cluster.Instant) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mode, g.openUntil = mode, until
 	return nil
 }
 
-func (g *fallbackGate) Close(context.Context) error { return g.setMode(reconcile.GateClosed, 0) }
+func (g *gateWithoutFirewall) Close(context.Context) error { return g.setMode(reconcile.GateClosed, 0) }
 
-func (g *fallbackGate) OpenReadOnly(context.Context) error {
+func (g *gateWithoutFirewall) OpenReadOnly(context.Context) error {
 	return g.setMode(reconcile.GateOpenRead, 0)
 }
 
-func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error {
+func (g *gateWithoutFirewall) OpenUntil(_ context.Context, until cluster.Instant) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.openUntil = until; g.mode != reconcile.GateClientsPaused {
@@ -59,17 +59,17 @@ func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error
 
 // PauseClientTraffic only changes the gate's mode. Without a firewall, client traffic is not paused, and clients
 // get read_only errors instead.
-func (g *fallbackGate) PauseClientTraffic(context.Context, bool) error {
-	return g.transition(reconcile.GateOpenLeased, reconcile.GateClientsPaused)
+func (g *gateWithoutFirewall) PauseClientTraffic(context.Context, bool) error {
+	return g.changeModeIfCurrent(reconcile.GateOpenLeased, reconcile.GateClientsPaused)
 }
 
-func (g *fallbackGate) ResumeClientTraffic(context.Context) error {
-	return g.transition(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
+func (g *gateWithoutFirewall) ResumeClientTraffic(context.Context) error {
+	return g.changeModeIfCurrent(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
-// transition changes the gate's mode to the argument to, but only if the current mode equals the
+// changeModeIfCurrent changes the gate's mode to the argument to, but only if the current mode equals the
 // argument from.
-func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
+func (g *gateWithoutFirewall) changeModeIfCurrent(from, to reconcile.GateMode) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mode == from {
@@ -81,16 +81,16 @@ func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 // BlockReplicas always fails, because replication cannot be blocked without a firewall. As a
 // result, a replica whose server is running cannot be removed from the set of semi-sync replicas
 // (the ack set).
-func (g *fallbackGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
+func (g *gateWithoutFirewall) BlockReplicas(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }
 
-func (g *fallbackGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return nil }
+func (g *gateWithoutFirewall) UnblockReplicas(context.Context, ...cluster.NodeName) error { return nil }
 
-func (g *fallbackGate) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
+func (g *gateWithoutFirewall) BlockReplicationSources(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }
 
-func (g *fallbackGate) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
+func (g *gateWithoutFirewall) UnblockReplicationSources(context.Context, ...cluster.NodeName) error {
 	return nil
 }

@@ -48,7 +48,7 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 		}
 		if hosts := formatReplicaHosts(streams); err == nil && hosts != shown {
 			shown = hosts
-			a.postEvent(func(l *loop) { l.UnmanagedReplicaHosts = hosts })
+			a.postEvent(func(l *mainLoop) { l.UnmanagedReplicaHosts = hosts })
 		}
 		// The server does not show which replication connections send semi-sync acknowledgements.
 		// Unmanaged replicas are therefore disconnected only if all of them send acknowledgements.
@@ -73,7 +73,7 @@ func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 // canUnmanagedReplicaAckCommit reports whether a commit can currently complete with only the
 // acknowledgement of a replica outside the cluster.
 func (a *Agent) canUnmanagedReplicaAckCommit(ctx context.Context) bool {
-	unprotected, err := callInMainLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
+	unprotected, err := callInMainLoop(ctx, a, func(l *mainLoop) bool { return l.UnmanagedReplicas.Unprotected })
 	return err == nil && unprotected
 }
 

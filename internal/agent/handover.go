@@ -25,7 +25,7 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 	ctx, cancel := context.WithTimeout(ctx, a.handoverTimeout())
 	defer cancel()
 	for requestID := ""; ; {
-		s, err := callInMainLoop(ctx, a, func(l *loop) handoverState { return handoverStateOf(l, requestID, why) })
+		s, err := callInMainLoop(ctx, a, func(l *mainLoop) handoverState { return evaluateHandover(l, requestID, why) })
 		switch {
 		case err != nil:
 			a.Log.Warn("timed out handing over the primary role", "err", err)
@@ -81,7 +81,7 @@ type handoverState struct {
 	storeLeaders  []cluster.NodeName // nodes that could take over the store's leadership from this node
 }
 
-func handoverStateOf(l *loop, requestID, why string) handoverState {
+func evaluateHandover(l *mainLoop, requestID, why string) handoverState {
 	r := l.Cache.Record
 	unreachable, _ := l.storeLiveness.state(clock.Now())
 	switch {
@@ -96,7 +96,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		// The handover is complete once the client connections are reset and, in a database
 		// cluster, this server replicates from the new primary.
 		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateClientsPaused
-		leaders := storeLeaderPolicy{record: r, settings: l.Settings}.successors(l.Self)
+		leaders := storeLeaderPolicy{record: r, settings: l.Settings}.alternativeLeaders(l.Self)
 		return handoverState{done: clientsMoved && (requestID == "" || l.Settings.Service || l.Server.Replica.Started), storeLeaders: leaders}
 
 	case r.Phase != cluster.PhaseSteady:
@@ -120,7 +120,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 func (a *Agent) resignPrimaryRole(ctx context.Context) {
 	left := make(chan struct{})
 	var once sync.Once
-	a.postEvent(func(l *loop) {
+	a.postEvent(func(l *mainLoop) {
 		l.ShuttingDown = true
 		l.onResigned = func() { once.Do(func() { close(left) }) }
 	})

@@ -70,7 +70,7 @@ func TestPrimaryHandover_SelectsNextActionOfStoppingAgent(t *testing.T) {
 			if tt.requestExists {
 				l.Cache.Requests[requestID] = decide.ObservedValue[cluster.Request]{Value: cluster.Request{ID: requestID, Refused: tt.refused}}
 			}
-			if d := handoverStateOf(l, tt.requestID, reasonAgentStopping); (d.request != nil) != tt.wantRequest || d.done != tt.wantDone {
+			if d := evaluateHandover(l, tt.requestID, reasonAgentStopping); (d.request != nil) != tt.wantRequest || d.done != tt.wantDone {
 				t.Errorf("got %+v, want request: %t, done: %t", d, tt.wantRequest, tt.wantDone)
 			}
 		})

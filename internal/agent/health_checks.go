@@ -20,37 +20,37 @@ func runHealthChecks(ctx context.Context, a *Agent, host healthcheck.Host) {
 			return active.config.Health, active.passwords.Prometheus
 		},
 		Report: func(breaches []cluster.CheckBreach, unknown string) {
-			a.postEvent(func(l *loop) { l.CheckBreaches, l.UnknownChecks = breaches, unknown })
+			a.postEvent(func(l *mainLoop) { l.CheckBreaches, l.UnknownChecks = breaches, unknown })
 		}})
 }
 
-// healthCheckHost gives the health checks access to the measurements of a database server. It
+// databaseMeasurements gives the health checks access to the measurements of a database server. It
 // implements healthcheck.Host.
-type healthCheckHost struct {
+type databaseMeasurements struct {
 	host *databaseHost
 	self cluster.NodeName
 }
 
-func (h healthCheckHost) IsPrimary() bool    { return h.host.isPrimary(h.self) }
-func (h healthCheckHost) Disk() *detect.Disk { return h.host.disk.Load() }
+func (h databaseMeasurements) IsPrimary() bool    { return h.host.isPrimary(h.self) }
+func (h databaseMeasurements) Disk() *detect.Disk { return h.host.disk.Load() }
 
-func (h healthCheckHost) LastWriteDuration() time.Duration {
+func (h databaseMeasurements) LastWriteDuration() time.Duration {
 	return time.Duration(h.host.lastWriteDuration.Load())
 }
 
-func (h healthCheckHost) ServerLoad(ctx context.Context) (db.Load, error) {
+func (h databaseMeasurements) ServerLoad(ctx context.Context) (db.Load, error) {
 	return h.host.database.Load(ctx)
 }
 
-// serviceHealthCheckHost implements healthcheck.Host for a service. A service has no data directory
+// serviceMeasurements implements healthcheck.Host for a service. A service has no data directory
 // and no database server to measure, so only the checks of the host and the Prometheus queries have
 // values.
-type serviceHealthCheckHost struct{}
+type serviceMeasurements struct{}
 
-func (serviceHealthCheckHost) IsPrimary() bool                  { return false }
-func (serviceHealthCheckHost) Disk() *detect.Disk               { return nil }
-func (serviceHealthCheckHost) LastWriteDuration() time.Duration { return 0 }
+func (serviceMeasurements) IsPrimary() bool                  { return false }
+func (serviceMeasurements) Disk() *detect.Disk               { return nil }
+func (serviceMeasurements) LastWriteDuration() time.Duration { return 0 }
 
-func (serviceHealthCheckHost) ServerLoad(context.Context) (db.Load, error) {
+func (serviceMeasurements) ServerLoad(context.Context) (db.Load, error) {
 	return db.Load{}, errors.ErrUnsupported
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // A breach appears in the fact and as a condition until it ends.
-func TestHealthCheck_BreachSetsDegradedCondition(t *testing.T) {
+func TestHealthCheck_ExceededLimitSetsDegradedCondition(t *testing.T) {
 	l := newPrimaryLoop()
 	l.CheckBreaches = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
 	f := l.LocalFact()

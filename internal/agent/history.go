@@ -35,7 +35,7 @@ func (h *historyWriter) run(ctx context.Context) {
 func (h *historyWriter) save(ctx context.Context) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.hasLoadedPrevious && !h.loadPreviousRun(ctx) {
+	if !h.hasLoadedPrevious && !h.loadSavedTimelines(ctx) {
 		return
 	}
 
@@ -51,9 +51,9 @@ func (h *historyWriter) save(ctx context.Context) {
 	}
 }
 
-// loadPreviousRun loads the timeline events that a previous run of this agent saved, and reports
+// loadSavedTimelines loads the timeline events that a previous run of this agent saved, and reports
 // whether it succeeded.
-func (h *historyWriter) loadPreviousRun(ctx context.Context) bool {
+func (h *historyWriter) loadSavedTimelines(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	parts, err := h.read(ctx)

@@ -45,15 +45,15 @@ type hostComponents struct {
 	gate       Gate
 	fenceMu    sync.Mutex
 	fence      *fence.Gate // nftables rules; nil without nftables or until first needed
-	vip        Addresses
+	vip        ExpiringVIPSet
 	writerVIPs *vip.Set // nil if no writer VIPs are configured
 	// stopAgent stops the agent with the given cause.
 	stopAgent      context.CancelCauseFunc
-	renewer        *leaseRenewer                 // the main loop's lease renewer
-	clusterState   atomic.Pointer[clusterState]  // owned by the main loop; nil until the store is joined
-	endpoints      *endpointmgr.Manager          // proxies and DNS names to update; empty in observe mode
-	clientLedger   *clientconn.ConnectionTracker // nil if client connections are not tracked
-	clientTakeover *clientconn.StaleConnResetter // resets the old primary's clients; nil without clientLedger or in observe mode
+	renewer        *leaseRenewer                      // the main loop's lease renewer
+	clusterState   atomic.Pointer[sharedClusterState] // owned by the main loop; nil until the store is joined
+	endpoints      *endpointmgr.Manager               // proxies and DNS names to update; empty in observe mode
+	clientLedger   *clientconn.ConnectionTracker      // nil if client connections are not tracked
+	clientTakeover *clientconn.StaleConnResetter      // resets the old primary's clients; nil without clientLedger or in observe mode
 
 	linkProber  *vip.LinkProber       // nil if no VIPs are configured
 	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
@@ -67,10 +67,10 @@ type hostComponents struct {
 // workload is what a data node runs for its clients: a database server (databaseHost) or a service
 // (serviceHost). Everything else on the host is the same for both.
 type workload interface {
-	// openGate sets up and returns the firewall gate, which blocks or admits the clients of the
+	// initClientGate sets up and returns the firewall gate, which blocks or admits the clients of the
 	// server or service.
-	openGate(ctx context.Context, a *Agent) (Gate, error)
-	attachToLoop(a *Agent, l *loop)
+	initClientGate(ctx context.Context, a *Agent) (Gate, error)
+	attachToLoop(a *Agent, l *mainLoop)
 	startWorkers(ctx context.Context, a *Agent)
 	registerPeerHandlers(link *peer.Link)
 	// addHostInfo adds the details of the server or service to the description of this host.
@@ -88,7 +88,7 @@ func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err e
 	c := a.Config
 	h = &hostComponents{isWitness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
 		gate: noopGate{}, vip: noopVIPs{}}
-	if h.lockFile, err = lockHost(c); err != nil {
+	if h.lockFile, err = acquireAgentLock(c); err != nil {
 		return nil, err
 	}
 	h.kernel, h.gateSupportErr = preflight.InspectKernel(ctx, c)
@@ -100,8 +100,10 @@ func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err e
 	}
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.activeConfig().passwords, Timeline: a.recorder,
-		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS, OnNewerEpoch: a.onEndpointEpoch,
-		Report: func(statuses []cluster.EndpointStatus) { a.postEvent(func(l *loop) { l.EndpointStatuses = statuses }) }})
+		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS, OnNewerEpoch: a.onNewerEpochInEndpoint,
+		Report: func(statuses []cluster.EndpointStatus) {
+			a.postEvent(func(l *mainLoop) { l.EndpointStatuses = statuses })
+		}})
 	if err != nil {
 		return nil, err
 	}
@@ -113,13 +115,13 @@ func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err e
 	if h.workload, err = initWorkload(a, h); err != nil {
 		return nil, err
 	}
-	h.clientLedger = newClientConnectionLedger(a, c)
+	h.clientLedger = newClientConnectionTracker(a, c)
 	if h.observeOnly {
 		h.vip = observedVIPs{configuredVIPs: listWriterVIPs(c)}
 		return h, nil
 	}
 
-	if h.gate, err = h.workload.openGate(ctx, a); err != nil {
+	if h.gate, err = h.workload.initClientGate(ctx, a); err != nil {
 		return nil, err
 	}
 	h.executor.Gate = h.gate // the cleanup at exit needs the firewall gate, even if joining the store fails
@@ -145,19 +147,19 @@ func newExecutor(a *Agent, h *hostComponents) *executor.Host {
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
 		Time: executor.RealRuntime{}, BeginTimelineEvent: a.recorder.StartStepTimer,
 		Sockets:      clientSockets{fencedTrafficScope(c), &h.discoveredPorts},
-		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: serviceAddresses(c), Gate: h.firewall},
+		PendingConns: &clientconn.PendingConns{Scope: fencedTrafficScope(c), At: writerVIPAddrPorts(c), Gate: h.firewall},
 		OnFenced: func(e cluster.Epoch) {
-			a.postEvent(func(l *loop) {
+			a.postEvent(func(l *mainLoop) {
 				l.MarkFenced(e)
 				l.observeNow()
 			})
 		},
-		ReportProgress: func(p string) { a.postEvent(func(l *loop) { l.Progress = p }) },
+		ReportProgress: func(p string) { a.postEvent(func(l *mainLoop) { l.Progress = p }) },
 	}
 }
 
-// lockHost ensures that only one agent per cluster runs on a host.
-func lockHost(c *config.Config) (*os.File, error) {
+// acquireAgentLock ensures that only one agent per cluster runs on a host.
+func acquireAgentLock(c *config.Config) (*os.File, error) {
 	for _, dir := range []string{c.RunDir, c.StateDir()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, fmt.Errorf("create the agent's directory: %w", err)
@@ -176,7 +178,7 @@ func lockHost(c *config.Config) (*os.File, error) {
 }
 
 // attachToLoop connects the host components to the main loop.
-func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
+func (h *hostComponents) attachToLoop(a *Agent, l *mainLoop) {
 	l.Kernel = h.kernel
 	l.Realtime = a.Config.Realtime && h.realtime.Scheduling == nil
 	l.endpoints, l.endpointSettings, l.addresses = h.endpoints, endpointSettingsOf(a.Config), configuredAddresses(a.Config)
@@ -220,8 +222,8 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	}
 	if !h.observeOnly {
 		a.startGoroutine(func() {
-			netcheck.Run(ctx, netcheck.NetworkTrackerOptions{Config: a.currentConfig, Log: a.Log,
-				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
+			netcheck.Run(ctx, netcheck.NetworkTrackerOptions{Config: a.activeConfigWithoutPasswords, Log: a.Log,
+				Report: func(v cluster.HealthResult) { a.postEvent(func(l *mainLoop) { l.Network = v }) }})
 		})
 	}
 

@@ -163,9 +163,9 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 	return cfg, nil
 }
 
-// removeStaleVIPs removes the network devices that a previous configuration of a VIP group left on
+// removeStaleVIPDevices removes the network devices that a previous configuration of a VIP group left on
 // the host.
-func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
+func removeStaleVIPDevices(cfg vip.Config, log *slog.Logger) {
 	if removed, err := vip.RemoveStaleDevices(cfg); err != nil {
 		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
 	} else if len(removed) > 0 {

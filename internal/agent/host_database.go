@@ -40,7 +40,7 @@ type databaseHost struct {
 	database   db.Server
 	process    *serverProcess
 	observer   *serverObserver
-	channel    *channelManager
+	channel    *replicationChannelManager
 	steps      *stepRunner
 	applier    applierMonitor
 	emptyCheck *emptyServerCheck // detects a server without user data
@@ -94,7 +94,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	for n, at := range otherServerAddrs(c) {
 		nodes[at] = n
 	}
-	if h.channel, err = newChannelManager(a); err != nil {
+	if h.channel, err = newReplicationChannelManager(a); err != nil {
 		return err
 	}
 	server, err := driver.Open(db.Config{
@@ -132,13 +132,13 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		stopCommand:  func() []string { return a.activeConfig().config.ServerConfigOf(c.Node).Stop },
 		mayKill:      func() bool { return a.activeConfig().config.ServerConfigOf(c.Node).KillHung },
 		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
-		onEvent: func(k proc.Kind) { a.postEvent(func(l *loop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
+		onEvent: func(k proc.Kind) { a.postEvent(func(l *mainLoop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
 	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,
 		hangTimeout: func() time.Duration { return h.hangTimeout(a.activeConfig().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) {
-			a.postEvent(func(l *loop) { l.onServerState(s, began) })
+			a.postEvent(func(l *mainLoop) { l.onServerState(s, began) })
 		},
 		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
 		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
@@ -148,11 +148,11 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
 	e.Database, e.Process, e.OpenReplica, e.CommitDelay = server, h.process, a.newCandidatePositionReader, h.commitDelay
 	e.Observe, e.IsServerHung, e.WriteTimedOut = h.observer.observe, h.observer.isServerHung, h.writeTimedOut.Load
-	e.Progress = fenceProgress{&h.progress, h.observer.hangTimeout}
+	e.Progress = fencingProgressMonitor{&h.progress, h.observer.hangTimeout}
 	e.ReplicationUser, e.Source = own.Replication.User, h.channel.prepareSource
 	h.steps = &stepRunner{
 		Host: e, timeline: a.recorder, process: h.process, startCommand: h.process.startCommand,
-		onRejoinProgress: func(p string) { a.postEvent(func(l *loop) { l.RejoinProgress = p }) },
+		onRejoinProgress: func(p string) { a.postEvent(func(l *mainLoop) { l.RejoinProgress = p }) },
 	}
 
 	h.initCloner(a, own)
@@ -169,10 +169,10 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		MaxSavedLogBytes: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
 		AuditWaitTimeout: 30*time.Second + 20*a.settings.PollInterval(),
 		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
-			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })
+			a.postEvent(func(l *mainLoop) { l.onErrantReport(errant, lost) })
 		},
 		OnDropped: func(detail string) {
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryTruncatedBinlog, detail) })
+			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.RecoveryTruncatedBinlog, detail) })
 		}})
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
 	h.steps.binlogSender = h.binlogSender
 	h.steps.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
-		InSession: h.executor.WithDBSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
+		InSession: h.executor.WithDBSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.hasWorkedWithTLS, Log: a.Log,
 		OpenStream: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Request) (io.ReadCloser, error) {
 			return a.openPeerStream(ctx, of, binlogfetch.Path, q)
 		}}
@@ -192,21 +192,21 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	return nil
 }
 
-// openGate sets up and returns the firewall gate. On a host without nftables it returns a
+// initClientGate sets up and returns the firewall gate. On a host without nftables it returns a
 // substitute, and Baton relies on read_only instead.
-func (h *databaseHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
+func (h *databaseHost) initClientGate(ctx context.Context, a *Agent) (Gate, error) {
 	gate, err := h.initFirewallGate(ctx, a)
 	if errors.Is(err, fence.ErrUnavailable) {
 		a.Log.Error("THIS HOST HAS NO GATE: only read_only and socket destruction block clients, and only while this agent is running", "err", err)
-		return &fallbackGate{}, nil
+		return &gateWithoutFirewall{}, nil
 	}
 	return gate, err
 }
 
-func (h *databaseHost) attachToLoop(a *Agent, l *loop) {
-	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
+func (h *databaseHost) attachToLoop(a *Agent, l *mainLoop) {
+	_, l.Host.NoFirewall = h.gate.(*gateWithoutFirewall)
 	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
-	l.stepQueues.performStep = h.steps.perform
+	l.stepQueues.performStep = h.steps.performStep
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
 	l.Host.UnfinishedReclone = h.cloner.Resume()
@@ -236,7 +236,7 @@ func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
 	a.startGoroutine(func() { h.reportApplierProgress(ctx, a) })
 	a.startGoroutine(func() { h.watchDisk(ctx, a) })
 	a.startGoroutine(func() { h.watchSuitabilityAsPrimary(ctx, a) })
-	a.startGoroutine(func() { runHealthChecks(ctx, a, healthCheckHost{h, a.Config.Node}) })
+	a.startGoroutine(func() { runHealthChecks(ctx, a, databaseMeasurements{h, a.Config.Node}) })
 	a.startGoroutine(func() { h.keepaliveMonitor.Run(ctx) })
 }
 
@@ -275,7 +275,7 @@ func (h *databaseHost) initBufferPoolPreheater(a *Agent) {
 	}
 	h.preheater = &preheat.Preheater{Self: a.Config.Node, Server: server, Log: a.Log,
 		Config:       func() config.Preheat { return a.activeConfig().config.Preheat },
-		ReportStatus: func(p string) { a.postEvent(func(l *loop) { l.PreheatResult = p }) },
+		ReportStatus: func(p string) { a.postEvent(func(l *mainLoop) { l.PreheatResult = p }) },
 		RequestPages: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
 			return a.openPeerStream(ctx, n, preheat.Path, nil)
 		}}
@@ -296,7 +296,7 @@ func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact,
 		o.Server.Connection = h.channel.observe(o.Server)
 		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
 		h.binlogSender.ObserveServer(o.Server)
-		h.applier.addApplierState(&o.Server, r, clock.Now())
+		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
 	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {

@@ -19,7 +19,7 @@ func (unsupportedServer) Observe(context.Context) (db.Observation, error) {
 	return db.Observation{}, fmt.Errorf("observe the server: %w", flavor.CheckSupported(map[string]string{"version": "5.6.51"}))
 }
 
-func TestUnsupportedServer_StopsActiveAgent(t *testing.T) {
+func TestAgentInActiveMode_ExitsIfServerIsUnsupported(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
 		h := &databaseHost{hostComponents: &hostComponents{observeOnly: observes, stopAgent: end}, database: unsupportedServer{},

@@ -24,7 +24,7 @@ func (h *hostComponents) initFirewallGate(ctx context.Context, a *Agent) (Gate, 
 		return nil, err
 	}
 	if !present && a.state.Epoch == 0 {
-		return &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
+		return &onDemandFirewallGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 			return h.adoptOrInstallFirewallTable(ctx, a, initial, until)
 		}}, nil
 	}
@@ -47,7 +47,7 @@ func (h *hostComponents) adoptOrInstallFirewallTable(ctx context.Context, a *Age
 		// may not report all of its ports yet.
 		h.discoveredPorts.CompareAndSwap(nil, &adopted)
 	}
-	if err := h.gateDiscoveredPorts(ctx); err != nil {
+	if err := h.addDiscoveredPortsToGate(ctx); err != nil {
 		a.Log.Warn("failed to add the server's other ports to the firewall gate, will retry", "err", err)
 	}
 	return firewallGate{Gate: g, peerServers: otherServerAddrs(c)}, nil
@@ -65,7 +65,7 @@ func (h *hostComponents) initVIPSet(a *Agent) error {
 	if err != nil {
 		return err
 	}
-	removeStaleVIPs(cfg, a.Log)
+	removeStaleVIPDevices(cfg, a.Log)
 	if len(cfg.Addresses) == 0 {
 		return nil
 	}
@@ -75,14 +75,14 @@ func (h *hostComponents) initVIPSet(a *Agent) error {
 	}
 	h.writerVIPs = set
 	h.vip = &vipAdapter{Set: set, log: a.Log, setCondition: func(why cluster.Reason, detail string) {
-		a.postEvent(func(l *loop) { l.setConditionDetail(why, "bind", detail) })
+		a.postEvent(func(l *mainLoop) { l.setConditionDetailOfSource(why, "bind", detail) })
 	}}
 	return nil
 }
 
-// extendKernelLease sets the timeouts of the firewall gate and of the VIPs in the kernel to the
+// extendKernelTimeouts sets the timeouts of the firewall gate and of the VIPs in the kernel to the
 // lease's expiry time.
-func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.Instant) error {
+func (h *hostComponents) extendKernelTimeouts(ctx context.Context, until cluster.Instant) error {
 	if err := h.gate.OpenUntil(ctx, until); err != nil {
 		return err
 	}
@@ -97,10 +97,10 @@ func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.In
 func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 	clock.RunEvery(ctx, time.Second, func() {
 		if gate, err := h.gate.State(ctx); err == nil {
-			a.postEvent(func(l *loop) { l.onGateState(gate) })
+			a.postEvent(func(l *mainLoop) { l.onGateState(gate) })
 		}
 		if bound, muted, err := h.vip.Observe(ctx); err == nil {
-			a.postEvent(func(l *loop) { l.UpdateBoundVIPs(bound, muted) })
+			a.postEvent(func(l *mainLoop) { l.UpdateBoundVIPs(bound, muted) })
 		}
 	})
 }
@@ -120,7 +120,7 @@ func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 		case <-poll.C:
 			poll.Reset(clock.TimeUntilNextTick(time.Second))
 		case t := <-tampered:
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.FirewallGateFlushed, fmt.Sprintf("%+v", t)) })
+			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.FirewallGateFlushed, fmt.Sprintf("%+v", t)) })
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (frozenServer) CountLogins(context.Context) ([]convergence.Login, error) {
 
 // The result covers the local host and a host reached over the peer link, and has an error for an
 // unreachable host.
-func TestHostInfo_CollectedFromAllAgents(t *testing.T) {
+func TestHostInfo_IsCollectedFromAllAgents(t *testing.T) {
 	configOf := func(self cluster.NodeName, role string) *config.Config {
 		cfg, found := config.Parse("baton.yaml", fmt.Appendf(nil, `node: %s
 cluster: shop

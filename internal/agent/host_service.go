@@ -42,12 +42,12 @@ func newServiceHost(a *Agent, host *hostComponents) *serviceHost {
 
 func (h *serviceHost) hasVIPs() bool { return len(h.scope.Only) > 0 }
 
-// openGate sets up and returns the firewall gate. It fails on a host without nftables. If the agent
+// initClientGate sets up and returns the firewall gate. It fails on a host without nftables. If the agent
 // died on such a host, the service would answer on the VIP for up to two seconds after another node
 // has taken over.
-func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
+func (h *serviceHost) initClientGate(ctx context.Context, a *Agent) (Gate, error) {
 	if !h.hasVIPs() {
-		return &fallbackGate{}, nil
+		return &gateWithoutFirewall{}, nil
 	}
 	gate, err := h.initFirewallGate(ctx, a)
 	if errors.Is(err, fence.ErrUnavailable) {
@@ -57,15 +57,15 @@ func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 	return gate, err
 }
 
-func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
+func (h *serviceHost) attachToLoop(a *Agent, l *mainLoop) {
 	l.stepQueues.performStep = h.executor.ExecuteStep
-	l.UpdateServiceChecks(servicecheck.PendingResults(a.currentConfig().LocalServiceChecks()))
+	l.UpdateServiceChecks(servicecheck.PendingResults(a.activeConfigWithoutPasswords().LocalServiceChecks()))
 	if adapter, ok := h.vip.(*vipAdapter); ok {
 		adapter.knownFree = h.vipsOfFencedNode
 	}
 
 	// The first state that this node publishes must show whether it has the VIPs.
-	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isManagedByBaton}
+	h.vip = vipsIncludingUnmanaged{ExpiringVIPSet: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isManagedByBaton}
 	h.executor.Addresses = h.vip
 	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
 		l.UpdateBoundVIPs(bound, muted)
@@ -101,9 +101,9 @@ func (h *serviceHost) startWorkers(ctx context.Context, a *Agent) {
 				active := a.activeConfig()
 				return active.config.LocalServiceChecks(), active.passwords.Prometheus
 			},
-			Report: func(all []cluster.CheckResult) { a.postEvent(func(l *loop) { l.UpdateServiceChecks(all) }) }})
+			Report: func(all []cluster.CheckResult) { a.postEvent(func(l *mainLoop) { l.UpdateServiceChecks(all) }) }})
 	})
-	a.startGoroutine(func() { runHealthChecks(ctx, a, serviceHealthCheckHost{}) })
+	a.startGoroutine(func() { runHealthChecks(ctx, a, serviceMeasurements{}) })
 }
 
 // watchListeners reports to the main loop on which ports the service listens for clients.
@@ -111,14 +111,14 @@ func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
 	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: a.Config.ServiceAddresses(), Log: a.Log,
 		IsActive: func() bool { return h.clusterRecord().Primary == a.Config.Node },
 		Report: func(listening []uint16, missingSince cluster.Instant) {
-			a.postEvent(func(l *loop) { l.onListeningPortsChange(h.scope.Ports, listening, missingSince) })
+			a.postEvent(func(l *mainLoop) { l.onListeningPortsChange(h.scope.Ports, listening, missingSince) })
 		}})
 }
 
 // onListeningPortsChange handles a change of the ports on which the service listens. In the
 // timeline, the outage begins when a port was first found closed, not when a later check confirmed
 // it.
-func (l *loop) onListeningPortsChange(ports, listening []uint16, missingSince cluster.Instant) {
+func (l *mainLoop) onListeningPortsChange(ports, listening []uint16, missingSince cluster.Instant) {
 	wasUp := l.Server.State == cluster.ServerUp
 	l.UpdateServicePorts(ports, listening)
 	if wasUp && l.Server.State != cluster.ServerUp && l.Cache.Record.Primary == l.Self {
@@ -149,18 +149,18 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 
 func (h *serviceHost) close() error { return nil }
 
-// adoptableVIPs wraps an ExpiringVIPSet. Until Baton manages this host, it also reports the VIPs
+// vipsIncludingUnmanaged wraps an ExpiringVIPSet. Until Baton manages this host, it also reports the VIPs
 // that another program, such as keepalived, has bound here. The node that has the VIPs becomes the
 // first active node. The other nodes do not replace that node while it has the VIPs but no firewall
 // rules yet.
-type adoptableVIPs struct {
-	Addresses
-	onHost    Addresses
+type vipsIncludingUnmanaged struct {
+	ExpiringVIPSet
+	onHost    ExpiringVIPSet
 	isAdopted func() bool
 }
 
-func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool, err error) {
-	bound, muted, err = v.Addresses.Observe(ctx)
+func (v vipsIncludingUnmanaged) Observe(ctx context.Context) (bound []string, muted bool, err error) {
+	bound, muted, err = v.ExpiringVIPSet.Observe(ctx)
 	if err == nil && len(bound) == 0 && !v.isAdopted() {
 		return v.onHost.Observe(ctx)
 	}

@@ -43,7 +43,7 @@ service: {ports: [80, 443]}
 		t.Fatal(err)
 	}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler), Wall: time.Now}, settings: c.Settings(),
-		events: make(chan event, 64), recorder: timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: "boot", Now: clock.Now})}
+		events: make(chan loopEvent, 64), recorder: timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: "boot", Now: clock.Now})}
 	if err := a.activateConfig(c); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestServiceFirewallGate_CoversAllPortsOfVIPs(t *testing.T) {
 		t.Errorf("the gate covers the ports %v on %v", scope.Ports, scope.Only)
 	}
 	want := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.50:80"), netip.MustParseAddrPort("10.9.0.50:443")}
-	if got := serviceAddresses(c); !slices.Equal(got, want) {
+	if got := writerVIPAddrPorts(c); !slices.Equal(got, want) {
 		t.Errorf("the client ledger covers %v, want %v", got, want)
 	}
 }
@@ -110,7 +110,7 @@ func TestServiceWithVIP_NeedsNftables(t *testing.T) {
 	}
 }
 
-func TestStoppedServiceAgent_KeepsGateWhileVIPIsOnHost(t *testing.T) {
+func TestStoppedServiceAgent_KeepsFirewallRulesWhileVIPIsOnHost(t *testing.T) {
 	for name, tt := range map[string]struct {
 		bind      func(*testing.T, *hostComponents)
 		keepsGate bool
@@ -165,7 +165,7 @@ func TestServiceHost_ReportsUnmanagedVIPUntilClusterRecordExists(t *testing.T) {
 }
 
 // Nothing stops an adopted node before it has a gate, so the other nodes must see its VIP until then.
-func TestServiceHost_ReportsUnmanagedVIPUntilGateIsInstalled(t *testing.T) {
+func TestServiceHost_ReportsUnmanagedVIPUntilFirewallRulesAreInstalled(t *testing.T) {
 	setupTwoNamespaces(t)
 	runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0")
 	a := newServiceAgent(t, serviceVIP)
@@ -191,7 +191,7 @@ func TestServiceHost_ReportsUnmanagedVIPUntilGateIsInstalled(t *testing.T) {
 	expect("with a gate", 0)
 }
 
-func TestServiceFailover_SkipsProbeOnlyForVIPsOfFencedNode(t *testing.T) {
+func TestServiceFailover_SkipsARPProbeOnlyForVIPsOfFencedNode(t *testing.T) {
 	held := []string{"10.9.0.50"}
 	for name, tt := range map[string]struct {
 		phase    cluster.Phase
@@ -222,7 +222,7 @@ func TestServiceAgent_RefusesDatabaseRequests(t *testing.T) {
 	a := newServiceAgent(t, "")
 	a.host = &hostComponents{workload: &serviceHost{}}
 	_, rejoinErr := a.InspectRejoin(t.Context(), decide.RejoinPlan{Node: "lb1", Donor: "lb2"})
-	for name, err := range map[string]error{"rejoin": rejoinErr, "stop replication": membershipAgent{a}.StopReplication(t.Context())} {
+	for name, err := range map[string]error{"rejoin": rejoinErr, "stop replication": membershipAgentAdapter{a}.StopReplication(t.Context())} {
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Status != http.StatusConflict || !strings.Contains(refusal.Message, "runs a service") {
 			t.Errorf("%s: got %v, want a refusal", name, err)
 		}

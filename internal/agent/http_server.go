@@ -77,7 +77,7 @@ func unhealthyReason(in reconcile.Input, w decide.World) string {
 }
 
 // publishStatus publishes the result of one main loop iteration for the HTTP health checks.
-func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
+func (l *mainLoop) publishStatus(in reconcile.Input, w decide.World) {
 	if l.statusCache == nil {
 		return
 	}
@@ -91,13 +91,13 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 }
 
 // serveDNS runs the built-in DNS server until ctx is cancelled.
-func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
+func (a *Agent) serveDNS(ctx context.Context, retryInterval time.Duration) {
 	if a.dnsZone == nil {
 		return
 	}
 	var notifier sync.WaitGroup
 	notifier.Go(func() { a.dnsZone.RunNotifier(ctx) })
-	a.serveWithRetry(ctx, a.Config.DNSListenAddresses(), again, cluster.DNSNotListening, a.dnsZone.Serve)
+	a.serveWithRetry(ctx, a.Config.DNSListenAddresses(), retryInterval, cluster.DNSNotListening, a.dnsZone.Serve)
 	notifier.Wait()
 }
 
@@ -110,8 +110,8 @@ type listenErrors struct {
 	byAddress map[string]string
 }
 
-// update sets or clears the error of one address, and returns all current errors for the status.
-func (p *listenErrors) update(address, problem string) string {
+// setAndDescribeAll sets or clears the error of one address, and returns all current errors for the status.
+func (p *listenErrors) setAndDescribeAll(address, problem string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byAddress == nil {
@@ -129,11 +129,11 @@ func (p *listenErrors) update(address, problem string) string {
 }
 
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
-func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
+func (a *Agent) serveHTTP(ctx context.Context, retryInterval time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
 		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkConnLongLived, Provider: web.NewOIDCProvider(a.Config.HTTP.Login),
 		InstalledClusters: installed.List})
-	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
+	a.serveWithRetry(ctx, a.Config.HTTP.Listen, retryInterval, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.serveHTTPOn(ctx, address, h, listening)
 		})
@@ -155,16 +155,16 @@ func (a *Agent) serveWithRetry(ctx context.Context, addresses []string, retryInt
 	defer all.Wait()
 	var failures listenErrors
 	report := func(problem string) {
-		a.postEvent(func(l *loop) { l.Conditions.Set(reason, problem) })
+		a.postEvent(func(l *mainLoop) { l.Conditions.Set(reason, problem) })
 	}
 	for _, address := range addresses {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				err := serve(ctx, address, func() { report(failures.update(address, "")) })
+				err := serve(ctx, address, func() { report(failures.setAndDescribeAll(address, "")) })
 				if ctx.Err() != nil {
 					return
 				}
-				report(failures.update(address, err.Error()))
+				report(failures.setAndDescribeAll(address, err.Error()))
 				clock.Sleep(ctx, retryInterval)
 			}
 		})

@@ -74,7 +74,7 @@ func startHTTPAgent(t *testing.T, http config.HTTP) (conditions <-chan string) {
 	t.Helper()
 	c := &config.Config{HTTP: http}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)},
-		events: make(chan event, 64), liveState: &server.LiveState{}}
+		events: make(chan loopEvent, 64), liveState: &server.LiveState{}}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.apiServer = a.newAPIServer()
 	a.statusCache.observation.Store(&public.HostObservation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
@@ -156,7 +156,7 @@ func writeCertificate(t *testing.T, ca *pki.Authority, name string) config.TLS {
 	return files
 }
 
-func TestHTTPTLS_RequiresClientCertAndReloads(t *testing.T) {
+func TestHTTPTLS_RequiresClientCertificateAndReloadsCertificates(t *testing.T) {
 	ca, err := pki.NewAuthority("shop", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -242,7 +242,7 @@ func TestServeDNS_ReportsAndRetriesListenError(t *testing.T) {
 		Nodes: []config.Node{{Name: "db1", Role: cluster.DataRole, Address: netip.MustParseAddr("127.0.0.1")}},
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
-	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan event, 64),
+	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan loopEvent, 64),
 		liveState: &server.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -19,16 +19,16 @@ import (
 // a crash or kill it is failed. Baton must not start a server that was stopped on purpose, because
 // an operator may be working on its files. If systemd does not respond, the function returns an
 // error and does not assume a crash.
-func detectIntentionalStop(ctx context.Context, start []string) (string, error) {
-	i := slices.Index(start, "start")
-	if len(start) == 0 || !strings.HasSuffix(start[0], "systemctl") || i < 0 || i+1 >= len(start) {
+func detectIntentionalStop(ctx context.Context, startCommand []string) (string, error) {
+	i := slices.Index(startCommand, "start")
+	if len(startCommand) == 0 || !strings.HasSuffix(startCommand[0], "systemctl") || i < 0 || i+1 >= len(startCommand) {
 		return "", nil
 	}
-	unit := start[i+1]
+	unit := startCommand[i+1]
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var out strings.Builder
-	cmd := exec.CommandContext(ctx, start[0], "show",
+	cmd := exec.CommandContext(ctx, startCommand[0], "show",
 		"--property=ActiveState,Result,InactiveEnterTimestampMonotonic", unit)
 	cmd.Stdout = &out
 	err := realtime.StartAtNormalPriority(cmd)
@@ -38,10 +38,10 @@ func detectIntentionalStop(ctx context.Context, start []string) (string, error) 
 	if err != nil {
 		return "", fmt.Errorf("ask systemd whether an operator stopped %s: %w", unit, err)
 	}
-	return parseUnitState(unit, out.String()), nil
+	return describeCleanUnitStop(unit, out.String()), nil
 }
 
-func parseUnitState(unit, output string) string {
+func describeCleanUnitStop(unit, output string) string {
 	lines := strings.Fields(output)
 	ended := slices.Contains(lines, "ActiveState=inactive") || slices.Contains(lines, "ActiveState=deactivating")
 	if slices.Contains(lines, "InactiveEnterTimestampMonotonic=0") {

@@ -3,7 +3,7 @@ package agent
 import "testing"
 
 // The inputs are the output of systemctl show for mariadb.service on Debian 12.
-func TestIntentionalStop_DetectedFromSystemdUnitState(t *testing.T) {
+func TestIntentionalStop_IsDetectedFromSystemdUnitState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		shown string
 		want  bool
@@ -19,7 +19,7 @@ func TestIntentionalStop_DetectedFromSystemdUnitState(t *testing.T) {
 			false},
 		"there is no such unit": {"", false},
 	} {
-		if got := parseUnitState("mariadb", tt.shown); (got != "") != tt.want {
+		if got := describeCleanUnitStop("mariadb", tt.shown); (got != "") != tt.want {
 			t.Errorf("%s: stopped on purpose %q, want %v", name, got, tt.want)
 		}
 	}

@@ -17,8 +17,8 @@ type Gate interface {
 	OpenUntil(ctx context.Context, until cluster.Instant) error
 }
 
-// Addresses manages the cluster's VIPs on this host, and can extend their lifetime.
-type Addresses interface {
+// ExpiringVIPSet manages the cluster's VIPs on this host, and can extend their lifetime.
+type ExpiringVIPSet interface {
 	executor.VIPSet
 	Extend(ctx context.Context, until cluster.Instant) error
 }
@@ -28,6 +28,6 @@ type Process interface {
 	executor.Process
 	// ExitState describes a process that is no longer alive. isExiting means that the process still
 	// exists. wasShutDown means that its exit began as a requested shutdown.
-	ExitState() (ending, ordered bool)
+	ExitState() (isExiting, wasShutDown bool)
 	Start(ctx context.Context) error
 }

@@ -52,7 +52,7 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 	l.cancelFuncs[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.RunningStep
 	if s.RequestID == "" { // a rejoin gets no timeline event: it can take hours and is no failover or switchover
-		span = l.timeline.BeginStep(timelineStep(s), s.String())
+		span = l.timeline.BeginStep(timelineStepName(s), s.String())
 	}
 	l.log.Debug("step started", "step", s.String(), "epoch", s.Epoch)
 	l.runningSteps.Add(1)
@@ -79,6 +79,6 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 }
 
 // finishStep marks a step as ended, so that its step queue can run the next one.
-func (l *stepQueueRunner) finishStep(f stepResult, now cluster.Instant) {
-	l.MarkFinished(f.step, f.err != nil, now)
+func (l *stepQueueRunner) finishStep(result stepResult, now cluster.Instant) {
+	l.MarkFinished(result.step, result.err != nil, now)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// lazyGate delays the installation of Baton's firewall rules on a host that Baton has never
+// onDemandFirewallGate delays the installation of Baton's firewall rules on a host that Baton has never
 // managed. The rules are installed only when a step needs them, in the mode that the step requests.
 // An agent that starts next to a running server therefore blocks no clients while it waits for the
 // other nodes' agents.
-type lazyGate struct {
+type onDemandFirewallGate struct {
 	open func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error)
 
 	mu   sync.Mutex
 	gate Gate // the real firewall gate; nil until first needed
 }
 
-func (g *lazyGate) getOrCreate(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
+func (g *onDemandFirewallGate) getOrCreate(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.gate != nil {
@@ -35,7 +35,7 @@ func (g *lazyGate) getOrCreate(ctx context.Context, initial fence.Mode, until cl
 	return gate, nil
 }
 
-func (g *lazyGate) State(ctx context.Context) (node.GateState, error) {
+func (g *onDemandFirewallGate) State(ctx context.Context) (node.GateState, error) {
 	g.mu.Lock()
 	gate := g.gate
 	g.mu.Unlock()
@@ -45,7 +45,7 @@ func (g *lazyGate) State(ctx context.Context) (node.GateState, error) {
 	return gate.State(ctx)
 }
 
-func (g *lazyGate) withGate(ctx context.Context, initial fence.Mode, until cluster.Instant, f func(Gate) error) error {
+func (g *onDemandFirewallGate) withGate(ctx context.Context, initial fence.Mode, until cluster.Instant, f func(Gate) error) error {
 	gate, err := g.getOrCreate(ctx, initial, until)
 	if err != nil {
 		return err
@@ -53,38 +53,38 @@ func (g *lazyGate) withGate(ctx context.Context, initial fence.Mode, until clust
 	return f(gate)
 }
 
-func (g *lazyGate) Close(ctx context.Context) error {
+func (g *onDemandFirewallGate) Close(ctx context.Context) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Close(ctx) })
 }
 
-func (g *lazyGate) OpenReadOnly(ctx context.Context) error {
+func (g *onDemandFirewallGate) OpenReadOnly(ctx context.Context) error {
 	return g.withGate(ctx, fence.ReadOnly, 0, func(gate Gate) error { return gate.OpenReadOnly(ctx) })
 }
 
-func (g *lazyGate) OpenUntil(ctx context.Context, until cluster.Instant) error {
+func (g *onDemandFirewallGate) OpenUntil(ctx context.Context, until cluster.Instant) error {
 	return g.withGate(ctx, fence.Leased, until, func(gate Gate) error { return gate.OpenUntil(ctx, until) })
 }
 
-func (g *lazyGate) PauseClientTraffic(ctx context.Context, allowResponses bool) error {
+func (g *onDemandFirewallGate) PauseClientTraffic(ctx context.Context, allowResponses bool) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.PauseClientTraffic(ctx, allowResponses) })
 }
 
-func (g *lazyGate) ResumeClientTraffic(ctx context.Context) error {
+func (g *onDemandFirewallGate) ResumeClientTraffic(ctx context.Context) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.ResumeClientTraffic(ctx) })
 }
 
-func (g *lazyGate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g *onDemandFirewallGate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicas(ctx, nodes...) })
 }
 
-func (g *lazyGate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g *onDemandFirewallGate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicas(ctx, nodes...) })
 }
 
-func (g *lazyGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g *onDemandFirewallGate) BlockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicationSources(ctx, nodes...) })
 }
 
-func (g *lazyGate) UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g *onDemandFirewallGate) UnblockReplicationSources(ctx context.Context, nodes ...cluster.NodeName) error {
 	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicationSources(ctx, nodes...) })
 }

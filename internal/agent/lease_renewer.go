@@ -55,12 +55,12 @@ func (k *leaseRenewer) publishStateAndUnlock() {
 
 // setDesiredEpoch sets the epoch whose lease this node should hold. It also passes on the latest
 // cluster record and lease key that were read from the store.
-func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache) {
-	k.releasedLease.Store(b.Record.Released)
+func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, cache *node.ClusterCache) {
+	k.releasedLease.Store(cache.Record.Released)
 	k.mu.Lock()
-	k.holder.InitialRecord = b.InitialRecord
-	k.holder.ObserveLeaseKey(b.Lease)
-	changed := k.holder.SetDesiredLease(epoch, b.RecordRev, b.Record.Voters)
+	k.holder.InitialRecord = cache.InitialRecord
+	k.holder.ObserveLeaseKey(cache.Lease)
+	changed := k.holder.SetDesiredLease(epoch, cache.RecordRev, cache.Record.Voters)
 	k.mu.Unlock()
 	if changed {
 		notifyNonBlocking(k.renewNow)
@@ -187,23 +187,23 @@ func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
 }
 
 // applyRenewResult acts on the response to a lease renewal. The caller must hold the lock.
-func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, kept node.RenewResult) {
-	if kept.LateInterval > 0 {
-		k.log.Warn("lease renewal was late", "epoch", epoch, "after", kept.LateInterval, "lease", kept.LeaseLength)
+func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, result node.RenewResult) {
+	if result.LateInterval > 0 {
+		k.log.Warn("lease renewal was late", "epoch", epoch, "after", result.LateInterval, "lease", result.LeaseLength)
 		go k.onLateRenewal(fmt.Sprintf("%s after the previous renewal, with a lease of %s",
-			kept.LateInterval.Round(time.Millisecond), kept.LeaseLength))
+			result.LateInterval.Round(time.Millisecond), result.LeaseLength))
 	}
 
-	if kept.ExtendGate {
+	if result.ExtendGate {
 		if err := k.extendInKernel(ctx, k.holder.GateDeadline()); err != nil {
 			k.log.Error("failed to extend the timeouts of the firewall gate and the VIPs after a lease renewal", "epoch", epoch, "err", err)
 		}
 	}
 
-	if kept.Changed {
+	if result.Changed {
 		notifyNonBlocking(k.leaseChanged)
 	}
-	if kept.RenewNow {
+	if result.RenewNow {
 		notifyNonBlocking(k.renewNow)
 	}
 }
@@ -214,11 +214,11 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 // It triggers at most one request per interval. Every vote wakes the main loop, which calls this
 // function again. Without the limit, this node's own vote would cause a busy loop until the other
 // votes arrive.
-func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
+func (k *leaseRenewer) prepareVoterChange(newVoters []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := clock.Now()
-	value, ok = k.holder.PrepareVoterChange(to, record, now)
+	value, ok = k.holder.PrepareVoterChange(newVoters, record, now)
 	if !ok && (k.votesWantedAt == 0 || now.Sub(k.votesWantedAt) >= k.holder.VoteRequestInterval(now)) {
 		k.votesWantedAt = now
 		notifyNonBlocking(k.requestVotesNow)

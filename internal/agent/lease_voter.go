@@ -56,12 +56,12 @@ func (v *leaseVoter) currentVote() lease.Voter {
 	return v.vote
 }
 
-func (v *leaseVoter) handleRequest(q lease.VoteRequest) (response lease.VoteResponse) {
+func (v *leaseVoter) handleRequest(request lease.VoteRequest) (response lease.VoteResponse) {
 	now := clock.Now()
 	storeReachable := v.isStoreReachable(now)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.vote, response = v.vote.HandleRequest(q, now, storeReachable, v.settings)
+	v.vote, response = v.vote.HandleRequest(request, now, storeReachable, v.settings)
 	return response
 }
 
@@ -118,7 +118,7 @@ type peerConns struct {
 
 // newPeerConns creates the connections to all other nodes. onConnect is called whenever a
 // connection is established.
-func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *peerConns {
+func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, onConnect func()) *peerConns {
 	s := a.settings
 	l := &peerConns{localVoter: a.voter, localNode: a.Config.Node, conns: map[cluster.NodeName]*peer.MessageClient{}, log: a.Log}
 	if link == nil {
@@ -126,7 +126,7 @@ func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *p
 	}
 	for _, n := range a.Config.Nodes {
 		if n.Name != a.Config.Node {
-			l.conns[n.Name] = link.NewMessageClient(ctx, peer.MessageClientOptions{To: n.Name, ResponseTimeout: s.Lease / 5, RedialInterval: s.Lease / 32, OnConnect: up})
+			l.conns[n.Name] = link.NewMessageClient(ctx, peer.MessageClientOptions{To: n.Name, ResponseTimeout: s.Lease / 5, RedialInterval: s.Lease / 32, OnConnect: onConnect})
 		}
 	}
 	return l
@@ -170,7 +170,7 @@ func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
 		a.peerConns.send(n, peerMessage{ExpiryQuery: &q}, func(r peerReply) {
 			if r.Expired {
 				now := clock.Now()
-				a.tryPostEvent(func(l *loop) { l.RecordLeaseExpiry(n, q.Token, now) })
+				a.tryPostEvent(func(l *mainLoop) { l.RecordLeaseExpiry(n, q.Token, now) })
 			}
 		})
 	}
@@ -198,7 +198,7 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 			a.peerConns.send(n, peerMessage{Heartbeat: heartbeat}, func(peerReply) {
 				now := clock.Now()
 				answered.Store(n, true)
-				a.tryPostEvent(func(l *loop) {
+				a.tryPostEvent(func(l *mainLoop) {
 					l.RecordPeerResponse(n, now)
 					l.RecordRoundTrip(n, now.Sub(sent))
 				})
@@ -207,9 +207,9 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// renewByQuorum repeatedly requests lease renewals from the voting nodes. It sends requests only
+// runRenewalsByVoters repeatedly requests lease renewals from the voting nodes. It sends requests only
 // while the lease is granted by those nodes and not by the store. It runs until ctx is cancelled.
-func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
+func (k *leaseRenewer) runRenewalsByVoters(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()
 		now := clock.Now()
@@ -229,10 +229,10 @@ func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
 
 // onVote handles a voter's response to a lease request. sentAt is the time at which the request was
 // sent.
-func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
+func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, request lease.VoteRequest, sentAt cluster.Instant, response lease.VoteResponse) {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	k.applyRenewResult(ctx, q.Epoch, k.holder.RecordVote(voter, q, sent, clock.Now(), a))
+	k.applyRenewResult(ctx, request.Epoch, k.holder.RecordVote(voter, request, sentAt, clock.Now(), response))
 }
 
 // storeDowntime returns how long the store has not responded to this node, or 0 if it responds.

@@ -22,11 +22,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// loop is the agent's main loop. It collects observations, calls the decision logic, updates the
+// mainLoop is the agent's main loop. It collects observations, calls the decision logic, updates the
 // cluster record and starts steps. One goroutine owns it, and it never waits for the store, the
 // server or the kernel. All slow work runs in other goroutines, which send their results back as
 // events.
-type loop struct {
+type mainLoop struct {
 	node.Node // this node's observations and the decisions based on them
 	log       *slog.Logger
 	wallClock func() time.Time
@@ -43,7 +43,7 @@ type loop struct {
 	queryLeaseExpiry func(node.ExpiryQuery)
 	setHeartbeat     func(*node.Heartbeat)
 	pollStore        func()
-	components       [stageCount][]component
+	components       [stageCount][]loopComponent
 
 	state        persistentState
 	saveState    func(persistentState) error
@@ -68,18 +68,18 @@ type loop struct {
 	lastPrimaryChangeReadAt cluster.Instant // when lastPrimaryChange was read from the store
 	liveState               *server.LiveState
 	statusCache             *statusCache // status for the HTTP health checks; may be nil
-	clusterState            clusterState
+	clusterState            sharedClusterState
 	observeMode             observeModeState
 	loggedReason            cluster.Reason
 	accountErrors           map[string]string       // why the server rejects one of Baton's accounts, keyed by operation
 	loggedConditions        map[cluster.Reason]bool // conditions that have been logged as raised
 }
 
-// event is a state update that runs in the main loop's goroutine.
-type event func(*loop)
+// loopEvent is a state update that runs in the main loop's goroutine.
+type loopEvent func(*mainLoop)
 
 // run processes events until ctx is cancelled.
-func (l *loop) run(ctx context.Context, events <-chan event) {
+func (l *mainLoop) run(ctx context.Context, events <-chan loopEvent) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -101,7 +101,7 @@ func (l *loop) run(ctx context.Context, events <-chan event) {
 }
 
 // drainEvents processes the queued events, so that one loop iteration handles all of them.
-func (l *loop) drainEvents(events <-chan event) {
+func (l *mainLoop) drainEvents(events <-chan loopEvent) {
 	for range 100 {
 		select {
 		case e := <-events:
@@ -114,22 +114,22 @@ func (l *loop) drainEvents(events <-chan event) {
 	}
 }
 
-func (l *loop) onStepResult(f stepResult) {
-	l.stepQueues.finishStep(f, clock.Now())
-	if f.err != nil {
-		l.RecordStepFailure(f.step)
+func (l *mainLoop) onStepResult(result stepResult) {
+	l.stepQueues.finishStep(result, clock.Now())
+	if result.err != nil {
+		l.RecordStepFailure(result.step)
 	}
-	l.ApplyStepResult(f.step, f.result)
-	if f.step.StepKind == reconcile.StepFence && f.result.FencedEpoch != 0 {
+	l.ApplyStepResult(result.step, result.result)
+	if result.step.StepKind == reconcile.StepFence && result.result.FencedEpoch != 0 {
 		l.observeNow()
 	}
 }
 
 // tick runs one iteration: it evaluates the current state, starts the resulting actions, and
 // returns the delay until the next iteration.
-func (l *loop) tick(ctx context.Context) time.Duration {
+func (l *mainLoop) tick(ctx context.Context) time.Duration {
 	now := clock.Now()
-	l.recordMissedRenewals()
+	l.recordMissedLeaseRenewals()
 	l.reportReadProbeErrors()
 	result := l.Tick(l.tickInput(now))
 	if result.Fact != nil {
@@ -138,7 +138,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	if result.View != nil {
 		l.viewPublisher.put(*result.View)
 	}
-	l.logOutcomeReason()
+	l.logWhyNoActionIsTaken()
 	l.logConditionChanges()
 	wake := result.WakeAt
 	l.storeLiveness.setPollInterval(node.StorePollInterval(l.Cache.Record, l.Settings))
@@ -167,7 +167,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	l.publishStatus(result.Input, result.World)
 	l.RecordStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
 	l.runComponents(ctx, afterStoreContact, result)
-	l.liveState.Publish(l.snapshot(result.World, result.Input.LocalFact, now))
+	l.liveState.Publish(l.buildAPISnapshot(result.World, result.Input.LocalFact, now))
 	l.runComponents(ctx, afterSnapshot, result)
 	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.stepQueues.HasRunningSteps() {
 		l.onResigned()
@@ -176,34 +176,34 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 }
 
 // tickInput returns the inputs of a loop iteration that do not arrive as events.
-func (l *loop) tickInput(now cluster.Instant) node.TickInput {
+func (l *mainLoop) tickInput(now cluster.Instant) node.TickInput {
 	held := l.renewer.heldLease()
 	unreachable, recoveredAt := l.storeLiveness.state(now)
 	return node.TickInput{Now: now, WallTime: l.wallClock(), Lease: held, RenewalsExtendGate: l.renewer.isKeepingGateOpen(), Vote: l.voter.currentVote(),
 		StoreUnavailable: unreachable, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: recoveredAt, Running: l.stepQueues.RunningSteps()}
 }
 
-// logOutcomeReason logs why the cluster record is left unchanged, whenever that reason changes.
-func (l *loop) logOutcomeReason() {
+// logWhyNoActionIsTaken logs why the cluster record is left unchanged, whenever that reason changes.
+func (l *mainLoop) logWhyNoActionIsTaken() {
 	if l.Outcome.Next != nil || l.Outcome.Why == l.loggedReason {
 		return
 	}
 	l.loggedReason = l.Outcome.Why
 	if l.Outcome.Why != cluster.NoReason {
-		l.log.Log(context.Background(), logLevel(l.Outcome.Why), "no action taken", "why", l.Outcome.Why, "detail",
+		l.log.Log(context.Background(), logLevelForReason(l.Outcome.Why), "no action taken", "why", l.Outcome.Why, "detail",
 			l.Outcome.Detail, "phase", l.Cache.Record.Phase, "epoch", l.Cache.Record.Epoch)
 	}
 }
 
 // logConditionChanges logs the conditions that were raised or cleared on this node.
-func (l *loop) logConditionChanges() {
+func (l *mainLoop) logConditionChanges() {
 	if l.loggedConditions == nil {
 		l.loggedConditions = map[cluster.Reason]bool{}
 	}
 	for reason, c := range l.Conditions {
 		if !l.loggedConditions[reason] {
 			l.loggedConditions[reason] = true
-			l.log.Log(context.Background(), logLevel(reason), "condition raised", "what", reason, "detail", c.Detail)
+			l.log.Log(context.Background(), logLevelForReason(reason), "condition raised", "what", reason, "detail", c.Detail)
 		}
 	}
 	for reason := range l.loggedConditions {
@@ -214,9 +214,9 @@ func (l *loop) logConditionChanges() {
 	}
 }
 
-// logLevel returns the level at which a reason is logged. Waits that occur in every failover or
+// logLevelForReason returns the level at which a reason is logged. Waits that occur in every failover or
 // switchover are logged at info level, although a long wait would be a serious problem.
-func logLevel(why cluster.Reason) slog.Level {
+func logLevelForReason(why cluster.Reason) slog.Level {
 	if isWaitReason(why) {
 		return slog.LevelInfo
 	}
@@ -229,7 +229,7 @@ func logLevel(why cluster.Reason) slog.Level {
 
 // onClusterRecord handles a new cluster record, which comes from the store's watch or from this
 // node's own write to the store.
-func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
+func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	if l.SupersededBy != 0 {
 		return
 	}
@@ -271,7 +271,7 @@ func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 }
 
 // onServerState handles a new observation of the local server.
-func (l *loop) onServerState(s cluster.ServerFact, began cluster.Instant) {
+func (l *mainLoop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 	if s.Incarnation != l.Server.Incarnation && l.Server.Incarnation != "" && s.Incarnation != "" {
 		l.log.Warn("the server has restarted", "was", l.Server.Incarnation, "is", s.Incarnation)
 	}
@@ -284,7 +284,7 @@ func (l *loop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 
 // onProcessEvent handles a state change of the server's process, such as its exit. The agent learns
 // of such a change before any SQL query could detect it.
-func (l *loop) onProcessEvent(k proc.Kind) {
+func (l *mainLoop) onProcessEvent(k proc.Kind) {
 	switch k {
 	case shuttingDown:
 		l.MarkServerGone(cluster.ServerExiting, true)
@@ -299,25 +299,25 @@ func (l *loop) onProcessEvent(k proc.Kind) {
 	l.observeNow()
 }
 
-// clusterState holds the latest cluster record and node states that the main loop has acted on.
+// sharedClusterState holds the latest cluster record and node states that the main loop has acted on.
 // Steps read it from their own goroutines.
-type clusterState struct {
+type sharedClusterState struct {
 	mu     sync.Mutex
 	record cluster.Record
 	peers  map[cluster.NodeName]cluster.Fact
 }
 
-func (s *clusterState) set(r cluster.Record, peers map[cluster.NodeName]cluster.Fact) {
+func (s *sharedClusterState) set(r cluster.Record, peers map[cluster.NodeName]cluster.Fact) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.record, s.peers = r, peers
 }
 
-func (s *clusterState) get() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+func (s *sharedClusterState) get() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.record, s.peers
 }
 
 // onGateState handles the state of the firewall gate as read from the kernel.
-func (l *loop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.BlockedReplicas, s.Blocked) }
+func (l *mainLoop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.BlockedReplicas, s.Blocked) }

@@ -25,14 +25,14 @@ import (
 
 // newPrimaryLoop returns the main loop of db1, which is the primary in epoch 5 at record revision
 // 51.
-func newPrimaryLoop() *loop {
+func newPrimaryLoop() *mainLoop {
 	s := cluster.Settings{
 		Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
 			{Name: "db3", Role: cluster.DataRole}},
 		Lease: time.Second, RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond,
 		Durability: cluster.Lossless, Acks: 1,
 	}
-	l := &loop{Node: node.Node{Self: "db1", Settings: s, Cache: node.NewClusterCache(), Conditions: node.Conditions{}},
+	l := &mainLoop{Node: node.Node{Self: "db1", Settings: s, Cache: node.NewClusterCache(), Conditions: node.Conditions{}},
 		log: slog.New(slog.DiscardHandler), wallClock: time.Now,
 		voter: &leaseVoter{}, renewer: &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}}, storeLiveness: &storeLiveness{}, stepQueues: &stepQueueRunner{},
 		endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{}}
@@ -58,7 +58,7 @@ func TestReplicationBlock_RequiresFreshGTIDPosition(t *testing.T) {
 // The primary lets a node replicate again once the node reports, for the current record, that it
 // does not acknowledge. Here a step for an earlier record is still about to enable
 // acknowledgements, so the fact must not name the current record yet.
-func TestNodeFact_OmitsRecordRevisionWhileOutdatedStepRuns(t *testing.T) {
+func TestPublishedNodeState_OmitsRecordRevisionWhileOutdatedStepRuns(t *testing.T) {
 	l := newPrimaryLoop()
 	l.Self = "db3"
 	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
@@ -82,7 +82,7 @@ func TestRestartedAgent_KeepsFirewallGateOpen(t *testing.T) {
 }
 
 // Each renewal states the holder's lease length, and the other nodes wait at least that long.
-func TestLeaseRenewal_IncludesHoldersLeaseDuration(t *testing.T) {
+func TestLeaseRenewal_IncludesLeaseDurationOfPrimary(t *testing.T) {
 	l := newPrimaryLoop()
 	l.renewer.setDesiredEpoch(5, &node.ClusterCache{RecordRev: 51})
 	if sent := l.renewer.nextRenewal().Lease; sent.Length != time.Second {
@@ -102,7 +102,7 @@ func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
 		l.WriteError = "disk full"
 		l.Cache.Record.Primary = "db2"
 		a := &Agent{Options: Options{Config: &config.Config{Node: "db1"}, Log: l.log}, settings: l.Settings,
-			events: make(chan event, 100)}
+			events: make(chan loopEvent, 100)}
 		a.Config.Detection.Normal = time.Second
 		a.runningConfig.Store(&activeConfig{config: a.Config, settings: l.Settings})
 		h := &databaseHost{process: &serverProcess{}, hostComponents: &hostComponents{
@@ -129,7 +129,7 @@ func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &hostComponents{gate: &fallbackGate{}, executor: &executor.Host{}}
+	h := &hostComponents{gate: &gateWithoutFirewall{}, executor: &executor.Host{}}
 	h.workload = &databaseHost{hostComponents: h, steps: &stepRunner{Host: h.executor}, errantData: errantData,
 		observer: &serverObserver{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
 	h.attachToLoop(&Agent{Options: Options{Config: c, Log: l.log}}, l)
@@ -164,7 +164,7 @@ func TestClusterRecord_OlderEpochIsIgnored(t *testing.T) {
 
 // The cut of db3 is being undone, but the fact that shows this is not in the store yet. db3 may
 // acknowledge in the meantime, so it must stay in the ack set.
-func TestAckSet_KeepsReplicaWhileItIsBeingUnblocked(t *testing.T) {
+func TestSemiSyncReplicaSet_KeepsReplicaWhileItIsBeingUnblocked(t *testing.T) {
 	l := newPrimaryLoop()
 	l.storeLiveness = &storeLiveness{}
 	now := clock.Now()

@@ -23,7 +23,7 @@ import (
 // to disk, together with information about this node's last epoch as primary. The saved state keeps
 // this server out of an election after a power loss, when there may be no primary to compare the
 // server with.
-func (l *loop) updateErrantState() {
+func (l *mainLoop) updateErrantState() {
 	m := l.state
 	if l.Mode == cluster.ModeActive {
 		m.Errant = l.Divergence.Errant
@@ -42,9 +42,9 @@ func (l *loop) updateErrantState() {
 	}
 }
 
-// onAuditResult stores the summary of a report on errant transactions, unless the node's errant
+// onErrantReport stores the summary of a report on errant transactions, unless the node's errant
 // transactions have changed meanwhile.
-func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
+func (l *mainLoop) onErrantReport(errant gtid.Set, lost cluster.ErrantSummary) {
 	if errant.Equal(l.Divergence.Errant) {
 		l.ErrantReport, l.AuditedErrant = lost, errant
 	}
@@ -59,13 +59,13 @@ func (a *Agent) LostTransactionReports(context.Context) ([]api.LostReport, error
 	}
 	all := []api.LostReport{}
 	for _, one := range found {
-		all = append(all, errantAuditToAPI(one))
+		all = append(all, errantReportToAPI(one))
 	}
 	return all, nil
 }
 
-// errantAuditToAPI converts a report on errant transactions to its API representation.
-func errantAuditToAPI(a errant.TransactionReport) api.LostReport {
+// errantReportToAPI converts a report on errant transactions to its API representation.
+func errantReportToAPI(a errant.TransactionReport) api.LostReport {
 	s := a.Summary
 	one := api.LostReport{
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
@@ -95,7 +95,7 @@ func (a *Agent) CheckLostTransactionReport(ctx context.Context, name string) (ap
 	}
 	i := slices.IndexFunc(found, func(a errant.TransactionReport) bool { return filepath.Base(a.Dir) == name })
 	if i < 0 {
-		return api.LostReport{}, errAuditNotFound(name)
+		return api.LostReport{}, newReportNotFoundError(name)
 	}
 	h, err := a.localDatabase()
 	if err != nil {
@@ -113,19 +113,19 @@ func (a *Agent) CheckLostTransactionReport(ctx context.Context, name string) (ap
 	if _, err := h.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
 		return api.LostReport{}, err
 	}
-	return errantAuditToAPI(found[i]), nil
+	return errantReportToAPI(found[i]), nil
 }
 
-func errAuditNotFound(name string) error {
+func newReportNotFoundError(name string) error {
 	return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
 		Hint: "`baton lost` lists this node's audits; every node keeps its own"}
 }
 
 // OpenLostTransactionReport opens the text of the named report or, if wantTransactionsFile is set,
 // its file of transactions. It implements server.Agent.
-func (a *Agent) OpenLostTransactionReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+func (a *Agent) OpenLostTransactionReport(_ context.Context, name string, wantTransactionsFile bool) (io.ReadCloser, error) {
 	file := txreport.ReportFile
-	if transactions {
+	if wantTransactionsFile {
 		file = txreport.TransactionsFile
 	}
 	if name != filepath.Base(name) || strings.HasPrefix(name, ".") {
@@ -135,9 +135,9 @@ func (a *Agent) OpenLostTransactionReport(_ context.Context, name string, transa
 	dir := filepath.Join(a.Config.LostTransactionsDir(), name)
 	f, err := os.Open(filepath.Join(dir, file))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errAuditNotFound(name)
+		return nil, newReportNotFoundError(name)
 	}
-	if err != nil || transactions {
+	if err != nil || wantTransactionsFile {
 		return f, err
 	}
 	return struct {

@@ -13,49 +13,51 @@ import (
 
 // newMembershipManager creates the component that adds and removes nodes.
 func (a *Agent) newMembershipManager() *membership.Manager {
-	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.currentConfig, Build: a.Build,
-		Agent: membershipAgent{a}, Settings: a.settingsManager, LostNodes: a.recovery, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,
+	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, Build: a.Build,
+		Agent: membershipAgentAdapter{a}, Settings: a.settingsManager, LostNodes: a.recovery, Snapshot: a.liveState.Snapshot, Notes: sharedKVStore{a}, Wall: a.Wall, Log: a.Log,
 		JoinedStore: func() (membership.Store, error) {
 			s, err := a.joinedStore()
 			if err != nil {
 				return nil, err
 			}
-			return membershipStore{s}, nil
+			return membershipStoreAdapter{s}, nil
 		}})
 }
 
-// membershipStore implements membership.Store.
-type membershipStore struct{ *storeClient }
+// membershipStoreAdapter implements membership.Store.
+type membershipStoreAdapter struct{ *storeClient }
 
-func (s membershipStore) Status(ctx context.Context) (store.Status, error) { return s.etcd.Status(ctx) }
+func (s membershipStoreAdapter) Status(ctx context.Context) (store.Status, error) {
+	return s.etcd.Status(ctx)
+}
 
-func (s membershipStore) EmbeddedMember() membership.StoreMember {
+func (s membershipStoreAdapter) EmbeddedMember() membership.StoreMember {
 	if s.member == nil {
 		return nil
 	}
 	return s.member
 }
 
-// membershipAgent implements membership.Agent.
-type membershipAgent struct{ *Agent }
+// membershipAgentAdapter implements membership.Agent.
+type membershipAgentAdapter struct{ *Agent }
 
-func (a membershipAgent) Primary(ctx context.Context) (cluster.NodeName, error) {
-	return callInMainLoop(ctx, a.Agent, func(l *loop) cluster.NodeName { return l.Cache.Record.Primary })
+func (a membershipAgentAdapter) Primary(ctx context.Context) (cluster.NodeName, error) {
+	return callInMainLoop(ctx, a.Agent, func(l *mainLoop) cluster.NodeName { return l.Cache.Record.Primary })
 }
 
-func (a membershipAgent) IsStoreUnreachable(ctx context.Context) (bool, error) {
-	return callInMainLoop(ctx, a.Agent, func(l *loop) bool {
+func (a membershipAgentAdapter) IsStoreUnreachable(ctx context.Context) (bool, error) {
+	return callInMainLoop(ctx, a.Agent, func(l *mainLoop) bool {
 		unreachable, _ := l.storeLiveness.state(clock.Now())
 		return unreachable
 	})
 }
 
-func (a membershipAgent) PingPeer(ctx context.Context, n cluster.NodeName) error {
+func (a membershipAgentAdapter) PingPeer(ctx context.Context, n cluster.NodeName) error {
 	var empty struct{}
 	return a.peerLink.Call(ctx, n, hostInfoPath, empty, &empty)
 }
 
-func (a membershipAgent) StopReplication(ctx context.Context) error {
+func (a membershipAgentAdapter) StopReplication(ctx context.Context) error {
 	h, err := a.localDatabase()
 	if err != nil {
 		return err
@@ -66,4 +68,4 @@ func (a membershipAgent) StopReplication(ctx context.Context) error {
 	})
 }
 
-func (a membershipAgent) Stop(cause error) { a.host.stopAgent(cause) }
+func (a membershipAgentAdapter) Stop(cause error) { a.host.stopAgent(cause) }

@@ -47,8 +47,8 @@ type nodeWatcher struct {
 	log           *slog.Logger
 }
 
-// newWatchers returns a watcher for every other data node.
-func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
+// newNodeWatchers returns a watcher for every other data node.
+func newNodeWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 	passwords, findings := c.Passwords()
 	if err := findings.Err(); err != nil {
 		return nil, err
@@ -71,14 +71,14 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: &a.lastResponses,
 			clientLayer: clientLayer, log: a.Log,
 			report: func(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
-				a.postEvent(func(l *loop) { l.onProbeVerdict(n, kind, v) })
+				a.postEvent(func(l *mainLoop) { l.onProbeResult(n, kind, v) })
 			},
 			onReadResult: func(n cluster.NodeName, problem string) {
-				a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) })
+				a.postEvent(func(l *mainLoop) { l.onReadProbeResult(n, problem) })
 			},
-			onHostBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlockedByServer(n, is) }) },
+			onHostBlocked: func(is bool) { a.postEvent(func(l *mainLoop) { l.SetProbeBlockedByServer(n, is) }) },
 			onAccountRefused: func(why string) {
-				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
+				a.postEvent(func(l *mainLoop) { l.setAccountError("probing the server of "+string(n), why) })
 			}})
 	}
 	return all, nil
@@ -102,8 +102,8 @@ func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, p
 	}
 }
 
-// runWatchers runs the watchers until ctx is cancelled.
-func runWatchers(ctx context.Context, all []*nodeWatcher) {
+// runNodeWatchers runs the watchers until ctx is cancelled.
+func runNodeWatchers(ctx context.Context, all []*nodeWatcher) {
 	var running sync.WaitGroup
 	for _, w := range all {
 		running.Go(func() { w.run(ctx) })
@@ -196,9 +196,9 @@ func probeLoginRefusalReason(kind detect.ProbeKind, r probe.Result) string {
 	return ""
 }
 
-// onProbeVerdict saves the result of probing another node. The main loop then publishes it with
+// onProbeResult saves the result of probing another node. The main loop then publishes it with
 // this node's other probe results.
-func (l *loop) onProbeVerdict(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
+func (l *mainLoop) onProbeResult(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
 	l.UpdateView(n, func(view *cluster.NodeView) {
 		switch kind {
 		case detect.HostProbe:

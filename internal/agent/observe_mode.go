@@ -23,7 +23,7 @@ type observeModeState struct {
 
 // updateObserveModePlan computes what the cluster would do now if all nodes were in active mode.
 // The result is only shown to operators and never acted on.
-func (l *loop) updateObserveModePlan(w decide.World, in reconcile.Input, now cluster.Instant) {
+func (l *mainLoop) updateObserveModePlan(w decide.World, in reconcile.Input, now cluster.Instant) {
 	if l.Mode != cluster.ModeObserve {
 		return
 	}
@@ -47,7 +47,7 @@ func (l *loop) updateObserveModePlan(w decide.World, in reconcile.Input, now clu
 	if p := plan.IfLost; p != nil {
 		args = append(args, "if_lost_to", p.Candidate, "by", p.DecidedBy, "refused", p.Refused, "passed", p.Rejected)
 	}
-	l.log.Log(context.Background(), logLevel(plan.Reason), "observe mode: this is what an active cluster would do", args...)
+	l.log.Log(context.Background(), logLevelForReason(plan.Reason), "observe mode: this is what an active cluster would do", args...)
 }
 
 func planFingerprint(p *api.SwitchPlan) string {
@@ -139,7 +139,7 @@ func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) 
 }
 
 // activeModeBlockers returns the problems that prevent this host from running with `mode: active`.
-func (l *loop) activeModeBlockers() []string {
+func (l *mainLoop) activeModeBlockers() []string {
 	all := slices.Clone(l.observeMode.missingPrerequisites)
 	if same := (decide.World{Settings: l.Settings, Facts: l.Cache.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
 		all = append(all, same)
@@ -165,7 +165,7 @@ func (a *Agent) watchPrerequisites(ctx context.Context) {
 			leftoverGate = fmt.Sprintf("the firewall table %s of a previous agent is still on this host and may block clients: remove it with `nft delete table inet %s`",
 				fence.TableName(a.Config.Cluster), fence.TableName(a.Config.Cluster))
 		}
-		a.postEvent(func(l *loop) {
+		a.postEvent(func(l *mainLoop) {
 			l.observeMode.missingPrerequisites = missing
 			l.Conditions.Set(cluster.ObserveOnly, leftoverGate)
 		})

@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// listenPeers starts to listen for requests from the other agents, and registers the handlers.
+// listenForPeers starts to listen for requests from the other agents, and registers the handlers.
 // Without cluster certificates it returns nil; the agents can then only exchange lease requests and
 // heartbeats (see peerLinkForLease).
-func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
+func (a *Agent) listenForPeers(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if !c.HasPeerTLS() {
 		return nil, nil
@@ -38,9 +38,9 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 }
 
 // peerAddresses returns the address on which each node's agent listens for the other agents.
-func peerAddresses(c *config.Config, of []config.Node) map[cluster.NodeName]netip.AddrPort {
+func peerAddresses(c *config.Config, configuredNodes []config.Node) map[cluster.NodeName]netip.AddrPort {
 	nodes := map[cluster.NodeName]netip.AddrPort{}
-	for _, n := range of {
+	for _, n := range configuredNodes {
 		nodes[n.Name] = c.PeerLinkAddress(n)
 	}
 	return nodes
@@ -52,7 +52,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	a.host.registerVIPHandlers(a, link)
 	a.registerHostInfoHandler(link)
 	a.registerLoginsHandler(link)
-	registerQueryHandler(link, seriesPath, a.localSeries)
+	registerQueryHandler(link, seriesPath, a.localMetricSeries)
 	a.registerAnnouncementHandler(link)
 	a.settingsManager.AttachPeerLink(link)
 	a.membership.AttachPeerLink(link, id)

@@ -83,7 +83,7 @@ func (w *primaryAnnouncer) OnTick(ctx context.Context, _ *node.Node, tick node.T
 func (a *Agent) registerAnnouncementHandler(link *peer.Link) {
 	link.Handle(announcementPath, peer.JSONHandler(func(_ context.Context, from cluster.NodeName, s primaryAnnouncement) (struct{}, error) {
 		if s.Open {
-			a.postEvent(func(l *loop) {
+			a.postEvent(func(l *mainLoop) {
 				l.Cache.SetPrimaryAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch})
 			})
 		}

@@ -79,10 +79,10 @@ func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
 }
 
 func TestPrimaryAnnouncement_ReceiverKeepsLatestEpoch(t *testing.T) {
-	events := make(chan event, 10)
+	events := make(chan loopEvent, 10)
 	db1 := &Agent{events: events}
 	link := newLinkedPeer(t, func(l *peer.Link) { db1.registerAnnouncementHandler(l) })
-	l := &loop{Node: node.Node{Self: "db1", Cache: node.NewClusterCache()}}
+	l := &mainLoop{Node: node.Node{Self: "db1", Cache: node.NewClusterCache()}}
 	announce := func(s primaryAnnouncement) {
 		t.Helper()
 		var none struct{}

@@ -37,7 +37,7 @@ func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) 
 			a.Log.Debug("failed to check whether the server is healthy enough to be the primary", "err", err)
 		} else if unfit != reported {
 			reported = unfit
-			a.postEvent(func(l *loop) { l.UnfitReason, l.Filters = unfit, filters })
+			a.postEvent(func(l *mainLoop) { l.UnfitReason, l.Filters = unfit, filters })
 		}
 	}
 }

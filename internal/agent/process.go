@@ -229,7 +229,7 @@ func (p *serverProcess) HasExited() bool {
 
 // ExitState reports whether the process is exiting but still exists, and whether its exit began as
 // a requested shutdown.
-func (p *serverProcess) ExitState() (ending, ordered bool) {
+func (p *serverProcess) ExitState() (isExiting, wasShutDown bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exiting, p.cleanShutdown
@@ -319,7 +319,7 @@ func (p *serverProcess) Start(ctx context.Context) error {
 	if err := p.runCommand(ctx, "start", p.startCommand()); err != nil {
 		return err
 	}
-	p.awaitRecovery(ctx)
+	p.awaitCrashRecovery(ctx)
 	return nil
 }
 

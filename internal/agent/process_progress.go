@@ -19,9 +19,9 @@ func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	return bytes
 }
 
-// awaitRecovery returns once the server listens or has no process. The wait is needed because some
+// awaitCrashRecovery returns once the server listens or has no process. The wait is needed because some
 // start commands return before crash recovery has finished.
-func (p *serverProcess) awaitRecovery(ctx context.Context) {
+func (p *serverProcess) awaitCrashRecovery(ctx context.Context) {
 	for {
 		if _, listens := p.find(ctx); listens {
 			return

@@ -186,22 +186,22 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.PagesFlushed, FreeWaits: a.FreePageWaits}, tasks
 }
 
-// fenceProgress tells the executor whether a server that is being fenced still makes progress. It
+// fencingProgressMonitor tells the executor whether a server that is being fenced still makes progress. It
 // implements executor.ProgressMonitor.
-type fenceProgress struct {
+type fencingProgressMonitor struct {
 	monitor     *progressMonitor
 	hangTimeout func() time.Duration
 }
 
-func (p fenceProgress) Watch() (stop func()) {
+func (p fencingProgressMonitor) Watch() (stop func()) {
 	p.monitor.fence.begin()
 	return p.monitor.fence.end
 }
 
-func (p fenceProgress) IsBusy() bool {
+func (p fencingProgressMonitor) IsBusy() bool {
 	return p.monitor.lastProgress().ProgressExplainingSlowFence().IsYoungerThan(clock.Now(), p.hangTimeout())
 }
 
-func (p fenceProgress) IsStalled() bool {
+func (p fencingProgressMonitor) IsStalled() bool {
 	return p.monitor.fence.hasLasted(p.hangTimeout()) && !p.IsBusy()
 }

@@ -21,9 +21,9 @@ type storeValuePublisher[T any] struct {
 	wake         chan struct{}
 }
 
-func newStoreValuePublisher[T any](call time.Duration, write func(context.Context, T) (cluster.Revision, error),
-	wrote func(T, cluster.Revision)) *storeValuePublisher[T] {
-	return &storeValuePublisher[T]{write: write, onWritten: wrote, timeout: call, wake: make(chan struct{}, 1)}
+func newStoreValuePublisher[T any](timeout time.Duration, write func(context.Context, T) (cluster.Revision, error),
+	onWritten func(T, cluster.Revision)) *storeValuePublisher[T] {
+	return &storeValuePublisher[T]{write: write, onWritten: onWritten, timeout: timeout, wake: make(chan struct{}, 1)}
 }
 
 // put schedules v to be written as soon as any write in progress has finished.

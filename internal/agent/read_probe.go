@@ -9,7 +9,7 @@ import (
 
 // onReadProbeResult records the error of the user-defined read statement on another node's server.
 // An empty string means success.
-func (l *loop) onReadProbeResult(n cluster.NodeName, failure string) {
+func (l *mainLoop) onReadProbeResult(n cluster.NodeName, failure string) {
 	if l.readProbeErrors == nil {
 		l.readProbeErrors = map[cluster.NodeName]string{}
 	}
@@ -20,7 +20,7 @@ func (l *loop) onReadProbeResult(n cluster.NodeName, failure string) {
 // server. Every node probes every server. To avoid duplicates, only the first data node other than
 // the probed one reports the error. A server that does not respond at all is covered by a different
 // warning.
-func (l *loop) reportReadProbeErrors() {
+func (l *mainLoop) reportReadProbeErrors() {
 	var all []string
 	for _, n := range l.Settings.DataNodes() {
 		others := l.Settings.DataNodesExcept(n)

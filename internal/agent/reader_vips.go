@@ -29,7 +29,7 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 	if err != nil {
 		return err
 	}
-	removeStaleVIPs(cfg, a.Log)
+	removeStaleVIPDevices(cfg, a.Log)
 	if len(c.Readers.Addresses) == 0 {
 		return nil
 	}
@@ -56,9 +56,9 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 			return response, err
 		},
 		ReportStatus: func(s readervip.Status) {
-			a.postEvent(func(l *loop) {
+			a.postEvent(func(l *mainLoop) {
 				l.Readers = s.Bound
-				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "readers", s.ConflictDetail)
+				l.setConditionDetailOfSource(cluster.AddressOnUnmanagedHost, "readers", s.ConflictDetail)
 				l.Conditions.Set(cluster.ReaderAddressUnbound, s.UnboundDetail)
 			})
 		}}
@@ -86,7 +86,7 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 
 // attachReaderVIPsToLoop adds the MAC addresses of the reader VIPs to the main loop's list of this
 // host's MAC addresses.
-func (h *hostComponents) attachReaderVIPsToLoop(l *loop) {
+func (h *hostComponents) attachReaderVIPsToLoop(l *mainLoop) {
 	if h.readerVIPs == nil {
 		return
 	}

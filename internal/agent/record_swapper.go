@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// recordCASRequest is one attempt to replace the cluster record by compare-and-swap.
-type recordCASRequest struct {
+// recordSwapRequest is one attempt to replace the cluster record by compare-and-swap.
+type recordSwapRequest struct {
 	prevRev           cluster.Revision
 	leaseRev          *cluster.Revision // required revision of the lease key; nil accepts every revision
 	nextRecord        cluster.Record
@@ -36,7 +36,7 @@ type clusterRecordWriter struct {
 	self          cluster.NodeName
 	timeout       time.Duration // timeout for one compare-and-swap
 	wall          func() time.Time
-	swap          func(ctx context.Context, s recordCASRequest) (cluster.Revision, error)
+	swap          func(ctx context.Context, s recordSwapRequest) (cluster.Revision, error)
 	refuseRequest func(ctx context.Context, q cluster.Request) error
 	// prepareVoterChange asks the leaseRenewer whether the set of nodes that vote on the lease may
 	// change. finishVoterChange reports the result of that change to the leaseRenewer.
@@ -44,7 +44,7 @@ type clusterRecordWriter struct {
 	finishVoterChange  func(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error)
 	// onResult is called after each compare-and-swap of the cluster record. err is nil if it
 	// succeeded.
-	onResult func(s recordCASRequest, rev cluster.Revision, err error)
+	onResult func(s recordSwapRequest, rev cluster.Revision, err error)
 
 	mu     sync.Mutex
 	isBusy bool
@@ -77,8 +77,8 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 		if out.Next == nil {
 			return
 		}
-		s := recordCASRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
-			requestRev: handoffRequestRevision(out, w)}
+		s := recordSwapRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
+			requestRev: switchoverRequestRevision(out, w)}
 		s.nextRecord = s.nextRecord.Stamped(p.self, p.wall().UTC().Format(time.RFC3339Nano), w.Record)
 		if out.ChangesVoters {
 			key, may := p.prepareVoterChange(s.nextRecord.Voters, s.prevRev)
@@ -99,10 +99,10 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 	}()
 }
 
-// handoffRequestRevision returns the store revision of the switchover request if the decision out
+// switchoverRequestRevision returns the store revision of the switchover request if the decision out
 // starts a switchover, and 0 otherwise. The compare-and-swap requires that revision, because the
 // request may have been withdrawn since it was read.
-func handoffRequestRevision(out decide.Outcome, w decide.World) cluster.Revision {
+func switchoverRequestRevision(out decide.Outcome, w decide.World) cluster.Revision {
 	if out.Next.Phase != cluster.PhaseHandoff || w.Record.Phase == cluster.PhaseHandoff {
 		return 0
 	}

@@ -17,10 +17,10 @@ func TestRecordUpdate_StartsSwitchoverOnlyIfRequestIsUnchanged(t *testing.T) {
 		{Value: cluster.Request{ID: "switchover"}, Rev: 7},
 	}}
 	for phase, want := range map[cluster.Phase]cluster.Revision{cluster.PhaseHandoff: 7, cluster.PhaseFencing: 0} {
-		sent := make(chan recordCASRequest)
+		sent := make(chan recordSwapRequest)
 		p := clusterRecordWriter{timeout: time.Minute, wall: time.Now,
-			swap:     func(context.Context, recordCASRequest) (cluster.Revision, error) { return 8, nil },
-			onResult: func(s recordCASRequest, _ cluster.Revision, _ error) { sent <- s }}
+			swap:     func(context.Context, recordSwapRequest) (cluster.Revision, error) { return 8, nil },
+			onResult: func(s recordSwapRequest, _ cluster.Revision, _ error) { sent <- s }}
 		p.startCompareAndSwap(t.Context(), decide.Outcome{Next: &cluster.Record{Phase: phase, Request: "switchover"}}, w)
 		if got := (<-sent).requestRev; got != want {
 			t.Errorf("the swap to phase %s requires revision %d of the request, want %d", phase, got, want)
@@ -38,9 +38,9 @@ func TestRecordUpdate_CompletedRequestIsNotExecutedAgain(t *testing.T) {
 	paused := l.Cache.Record
 	paused.Paused = &cluster.Pause{By: "root"}
 
-	a := &Agent{events: make(chan event, 1), recorder: l.timeline}
+	a := &Agent{events: make(chan loopEvent, 1), recorder: l.timeline}
 	a.Log = slog.New(slog.DiscardHandler)
-	a.onRecordCASResult(recordCASRequest{nextRecord: paused, completedRequests: []string{"pause"}}, 54, nil)
+	a.onRecordSwapResult(recordSwapRequest{nextRecord: paused, completedRequests: []string{"pause"}}, 54, nil)
 	(<-a.events)(l)
 
 	if pending := l.Cache.SortedRequests(); l.Cache.RecordRev != 54 || len(pending) != 1 || pending[0].Value.ID != "resume" {

@@ -18,48 +18,48 @@ import (
 
 // newRecoveryManager creates the component that handles `baton recover` on this node.
 func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
-	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.currentConfig, SavedEpoch: a.state.Epoch,
-		Agent: recoveryAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
+	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch,
+		Agent: recoveryAgentAdapter{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
 		Failpoint: failpoints{file: a.FailpointFile, log: a.Log}.trigger,
 		JoinedStore: func() (recovery.Store, error) {
 			s, err := a.joinedStore()
-			return recoveryStore{s}, err
+			return recoveryStoreAdapter{s}, err
 		}})
 }
 
-// recoverer handles the API requests for recovering a cluster and readmitting lost nodes. It
+// recoveryAPIHandler handles the API requests for recovering a cluster and readmitting lost nodes. It
 // implements server.Recoverer.
-type recoverer struct {
+type recoveryAPIHandler struct {
 	*membership.Manager
 	recovery *recovery.Manager
 }
 
-func (r recoverer) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
+func (r recoveryAPIHandler) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
 	return r.recovery.Recover(ctx, q)
 }
 
-// recoveryStore implements recovery.Store.
-type recoveryStore struct{ *storeClient }
+// recoveryStoreAdapter implements recovery.Store.
+type recoveryStoreAdapter struct{ *storeClient }
 
-func (s recoveryStore) LocalCopy(ctx context.Context) (cluster.Record, store.Archive, error) {
+func (s recoveryStoreAdapter) LocalCopy(ctx context.Context) (cluster.Record, store.Archive, error) {
 	return s.ReadLocalCopy(ctx, s.etcd)
 }
 
-func (s recoveryStore) FormerEndpoints(ctx context.Context) ([]string, error) {
+func (s recoveryStoreAdapter) FormerEndpoints(ctx context.Context) ([]string, error) {
 	return s.etcd.FormerEndpoints(ctx)
 }
 
-// recoveryAgent implements recovery.Agent.
-type recoveryAgent struct{ *Agent }
+// recoveryAgentAdapter implements recovery.Agent.
+type recoveryAgentAdapter struct{ *Agent }
 
-func (a recoveryAgent) CheckRestart(ctx context.Context, next *config.Config) error {
+func (a recoveryAgentAdapter) CheckRestart(ctx context.Context, next *config.Config) error {
 	if a.Successor == nil {
 		return errors.New("the agent does not know the path of its own executable")
 	}
 	return errors.Join(a.Successor.Check(ctx), preflight.CheckStart(ctx, next).Err())
 }
 
-func (a recoveryAgent) Restart() {
+func (a recoveryAgentAdapter) Restart() {
 	err := errors.New("this agent does not know the path of its own executable")
 	if a.Successor != nil {
 		err = a.Successor.Exec()
@@ -69,15 +69,15 @@ func (a recoveryAgent) Restart() {
 	panic("restart the agent for a new generation of the cluster: " + err.Error())
 }
 
-func (a recoveryAgent) Supersede(g cluster.Generation) {
-	go a.postEvent(func(l *loop) { l.supersede(g) }) // the caller may be the main loop itself, or the loop may not be running yet
+func (a recoveryAgentAdapter) Supersede(g cluster.Generation) {
+	go a.postEvent(func(l *mainLoop) { l.fenceAfterRecoveryElsewhere(g) }) // the caller may be the main loop itself, or the loop may not be running yet
 }
 
-func (a recoveryAgent) StopReplication(ctx context.Context) error {
-	return membershipAgent(a).StopReplication(ctx)
+func (a recoveryAgentAdapter) StopReplication(ctx context.Context) error {
+	return membershipAgentAdapter(a).StopReplication(ctx)
 }
 
-func (a recoveryAgent) ApplyRelayLog(ctx context.Context, received gtid.Set) error {
+func (a recoveryAgentAdapter) ApplyRelayLog(ctx context.Context, received gtid.Set) error {
 	h, err := a.localDatabase()
 	if err != nil {
 		return err
@@ -85,17 +85,17 @@ func (a recoveryAgent) ApplyRelayLog(ctx context.Context, received gtid.Set) err
 	return h.executor.WithDBSession(ctx, func(s db.Session) error { return s.WaitApplied(ctx, received, nil) })
 }
 
-func (a recoveryAgent) SetErrant(errant gtid.Set) {
-	a.tryPostEvent(func(l *loop) { l.Divergence.Errant = errant })
+func (a recoveryAgentAdapter) SetErrant(errant gtid.Set) {
+	a.tryPostEvent(func(l *mainLoop) { l.Divergence.Errant = errant })
 }
 
-func (a recoveryAgent) ReportLostNodes(detail string) {
-	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.NodesLost, detail) })
+func (a recoveryAgentAdapter) ReportLostNodes(detail string) {
+	a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.NodesLost, detail) })
 }
 
-// supersede fences this node, because a recovered cluster (generation g) has replaced the cluster
+// fenceAfterRecoveryElsewhere fences this node, because a recovered cluster (generation g) has replaced the cluster
 // that this node belongs to.
-func (l *loop) supersede(g cluster.Generation) {
+func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 	before := l.Cache.Record
 	if g <= l.SupersededBy {
 		return
@@ -107,10 +107,10 @@ func (l *loop) supersede(g cluster.Generation) {
 	l.onSuperseded(before)
 }
 
-// onEndpointEpoch handles the epoch that is stored in an endpoint that all nodes share. If that
+// onNewerEpochInEndpoint handles the epoch that is stored in an endpoint that all nodes share. If that
 // epoch shows that the cluster was recovered without this primary, the primary fences itself.
-func (a *Agent) onEndpointEpoch(endpoint string, epoch cluster.Epoch) {
-	a.postEvent(func(l *loop) {
+func (a *Agent) onNewerEpochInEndpoint(endpoint string, epoch cluster.Epoch) {
+	a.postEvent(func(l *mainLoop) {
 		before := l.Cache.Record
 		if l.ObserveEndpointEpoch(epoch, clock.Now()) {
 			l.onSuperseded(before)
@@ -123,7 +123,7 @@ func (a *Agent) onEndpointEpoch(endpoint string, epoch cluster.Epoch) {
 // passes the node's changed copy of the cluster record to the lease voter and the hooks. The epoch
 // of that copy is not saved to disk, so that an operator can undo the change just by deleting
 // superseded.json.
-func (l *loop) onSuperseded(before cluster.Record) {
+func (l *mainLoop) onSuperseded(before cluster.Record) {
 	l.voter.update(l.Cache.Record, l.Cache.Lease)
 	l.hooks.OnRecord(before, l.Cache.Record)
 	l.observeNow()

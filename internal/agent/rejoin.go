@@ -28,7 +28,7 @@ func (h *databaseHost) initCloner(a *Agent, own config.Server) {
 		RateLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
 		Link:      func() *peer.Link { return a.peerLink }, Source: h.executor.Source, ClusterRecord: h.clusterRecord,
 		StartServer: h.process.Start, StopServer: h.process.Stop, ReportProgress: h.steps.onRejoinProgress,
-		SetUnfinishedReason: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
+		SetUnfinishedReason: func(why string) { a.postEvent(func(l *mainLoop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.steps.cloner = h.cloner
 }
@@ -46,10 +46,10 @@ func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rej
 	return api.RejoinInspection(result), err
 }
 
-// rejoin executes this host's part of a rejoin, which makes its server a replica again. The rejoin
+// performRejoinStep executes this host's part of a rejoin, which makes its server a replica again. The rejoin
 // is attempted once: both success and failure end it, and the result is published to the other
 // nodes. After a failure, the operator who requested the rejoin decides whether to retry.
-func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error
 	e.reportRejoinProgress("%s started", s.StepKind)

@@ -19,8 +19,8 @@ import (
 // for busy hosts. If the host fails during the restart, the failover waits for this duration.
 const restartLeaseDuration = 5 * time.Second
 
-// SuccessorBinary is the executable that replaces the agent's process in a restart.
-type SuccessorBinary interface {
+// ReplacementBinary is the executable that replaces the agent's process in a restart.
+type ReplacementBinary interface {
 	// Check returns an error if the program could not run with the current configuration.
 	Check(ctx context.Context) error
 	// Exec replaces this process. It returns only if that fails.
@@ -66,15 +66,15 @@ func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 
 // checkRestartAllowed returns an error if this agent must not be replaced now.
 func (a *Agent) checkRestartAllowed(ctx context.Context) error {
-	refusal, err := callInMainLoop(ctx, a, (*loop).checkRestartAllowed)
+	refusal, err := callInMainLoop(ctx, a, (*mainLoop).checkRestartAllowed)
 	return errors.Join(err, refusal)
 }
 
 // callInMainLoop runs a function in the main loop and returns its result.
-func callInMainLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (result T, err error) {
+func callInMainLoop[T any](ctx context.Context, a *Agent, query func(*mainLoop) T) (result T, err error) {
 	reply := make(chan T, 1)
 	select {
-	case a.events <- func(l *loop) { reply <- query(l) }:
+	case a.events <- func(l *mainLoop) { reply <- query(l) }:
 	case <-ctx.Done():
 		return result, ctx.Err()
 	}
@@ -86,7 +86,7 @@ func callInMainLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (
 	}
 }
 
-func (l *loop) checkRestartAllowed() error {
+func (l *mainLoop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(message, hint string) error {
 		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terminology().Text(message), Hint: l.Settings.Terminology().Text(hint)}
@@ -107,13 +107,13 @@ func (l *loop) checkRestartAllowed() error {
 // isServiceDownEverywhere reports whether a service cluster cannot elect an active node because no
 // node is eligible. The remedy can be a change of service.ports, which needs a restart of the
 // agents.
-func (l *loop) isServiceDownEverywhere() bool {
+func (l *mainLoop) isServiceDownEverywhere() bool {
 	return l.Settings.Service && l.Cache.Record.Phase == cluster.PhaseElecting && l.Outcome.Why == cluster.NoEligibleCandidate
 }
 
 // restartEndsBGPSessions reports whether restarting this agent now would end the BGP sessions that
 // route clients to the primary.
-func (l *loop) restartEndsBGPSessions() bool {
+func (l *mainLoop) restartEndsBGPSessions() bool {
 	return l.Cache.Record.Primary == l.Self && l.endpoints.HasSessions()
 }
 
@@ -144,7 +144,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 		record cluster.Record
 		rev    cluster.Revision
 	}
-	current, err := callInMainLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
+	current, err := callInMainLoop(ctx, a, func(l *mainLoop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.postEvent(func(l *loop) { l.onClusterRecord(current.record, rev) })
+	a.postEvent(func(l *mainLoop) { l.onClusterRecord(current.record, rev) })
 	return k.extendLeaseInStore(ctx, rev, until)
 }
 
@@ -165,10 +165,10 @@ func (k *leaseRenewer) isRenewing(now cluster.Instant) bool {
 
 // requestLeaseUntil makes all further renewals request a lease that lasts at least until minExpiry.
 // It returns true if the voting nodes grant the lease, and false if the store does.
-func (k *leaseRenewer) requestLeaseUntil(until cluster.Instant) bool {
+func (k *leaseRenewer) requestLeaseUntil(minExpiry cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.holder.RequireLeaseUntil(until)
+	k.holder.RequireLeaseUntil(minExpiry)
 	notifyNonBlocking(k.renewNow)
 	return k.holder.UsesVoters()
 }

@@ -66,7 +66,7 @@ func TestCheckRestartAllowed_RefusesUnsafeRestart(t *testing.T) {
 			none, "a failover or switchover is in progress"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
+			l := &mainLoop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
 				Cache: node.NewClusterCache()}, storeLiveness: &storeLiveness{}, stepQueues: &stepQueueRunner{}, endpoints: tt.endpoints}
 			l.storeLiveness.tracker.PollInterval = time.Minute
 			l.storeLiveness.recordResponse(clock.Now())
@@ -115,10 +115,10 @@ func TestAgentRestart_ExtendsLeaseBeforehand(t *testing.T) {
 		},
 		storeDowntime: func(cluster.Instant) time.Duration { return 0 }, onRenewed: func(cluster.Instant) {}, onLateRenewal: func(string) {},
 		renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1)}
-	a := &Agent{settings: s, loop: &loop{renewer: k}}
+	a := &Agent{settings: s, loop: &mainLoop{renewer: k}}
 	t.Cleanup(a.goroutines.Wait)
 	a.startGoroutine(func() { k.run(t.Context()) })
-	a.startGoroutine(func() { k.renewByQuorum(t.Context()) })
+	a.startGoroutine(func() { k.runRenewalsByVoters(t.Context()) })
 
 	k.setDesiredEpoch(1, &node.ClusterCache{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
 	for !k.heldLease().IsValid(1, clock.Now()) {

@@ -30,16 +30,16 @@ func (a *Agent) countConnections(ctx context.Context) {
 		} else {
 			a.Log.Debug("failed to count the client connections", "err", err)
 		}
-		a.postEvent(func(l *loop) { l.Connections = count })
+		a.postEvent(func(l *mainLoop) { l.Connections = count })
 	})
 }
 
-func (a *Agent) localSeries(context.Context) api.Series { return a.liveState.Series() }
+func (a *Agent) localMetricSeries(context.Context) api.Series { return a.liveState.Series() }
 
-// restoreSeries fetches from the other nodes the metric samples that were taken before this agent
+// restoreMetricSeries fetches from the other nodes the metric samples that were taken before this agent
 // started. It gives up after seriesRestoreTimeout, because agents of earlier versions keep no
 // samples.
-func (a *Agent) restoreSeries(ctx context.Context) {
+func (a *Agent) restoreMetricSeries(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, seriesRestoreTimeout)
 	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(a.Config.Nodes), func(n config.Node) bool { return n.Name == a.Config.Node })
@@ -47,7 +47,7 @@ func (a *Agent) restoreSeries(ctx context.Context) {
 		if _, hasSnapshot := a.liveState.Snapshot(); !hasSnapshot {
 			return
 		}
-		for _, s := range queryAllAgents(ctx, a, others, seriesPath, a.localSeries, func(cluster.NodeName, error) api.Series { return api.Series{} }) {
+		for _, s := range queryAllAgents(ctx, a, others, seriesPath, a.localMetricSeries, func(cluster.NodeName, error) api.Series { return api.Series{} }) {
 			if len(s.Samples) > 0 {
 				a.liveState.PrependSeries(s)
 				cancel()

@@ -52,16 +52,16 @@ func (h *databaseHost) discoverPorts(ctx context.Context, serverResponds bool) {
 		if known := h.discoveredPorts.Swap(&ports); len(ports) > 0 && (known == nil || !slices.Equal(*known, ports)) {
 			d.log.Info("the server listens on additional ports, which the firewall gate also covers", "ports", ports)
 		}
-		err = h.gateDiscoveredPorts(ctx)
+		err = h.addDiscoveredPortsToGate(ctx)
 	}
 	if err != nil {
 		d.log.Warn("failed to add the server's other ports to the firewall gate, will retry", "err", err)
 	}
 }
 
-// gateDiscoveredPorts adds the server's ports to Baton's firewall rules. It does nothing until the
+// addDiscoveredPortsToGate adds the server's ports to Baton's firewall rules. It does nothing until the
 // firewall is set up and the ports are known.
-func (h *hostComponents) gateDiscoveredPorts(ctx context.Context) error {
+func (h *hostComponents) addDiscoveredPortsToGate(ctx context.Context) error {
 	if gate, ports := h.firewall(), h.discoveredPorts.Load(); gate != nil && ports != nil {
 		return gate.SetDiscoveredPorts(ctx, *ports)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-func TestTLSMode_RequiredOnlyIfKnownToWork(t *testing.T) {
+func TestTLSMode_RequiresTLSOnlyIfItIsKnownToWork(t *testing.T) {
 	usable := cluster.ConnectionFact{Support: cluster.TLSUsable}
 	unverified := cluster.ConnectionFact{Support: cluster.TLSUnverified}
 	for name, tt := range map[string]struct {

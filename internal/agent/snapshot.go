@@ -12,10 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// snapshot returns the cluster state as this node knows it, for the API. ownState is this node's
+// buildAPISnapshot returns the cluster state as this node knows it, for the API. ownState is this node's
 // current state, which may be newer than the state in the store if the store is unreachable.
-func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
-	forecast := l.FailoverForecastInput(w, own, now)
+func (l *mainLoop) buildAPISnapshot(w decide.World, ownState cluster.Fact, now cluster.Instant) api.Snapshot {
+	forecast := l.FailoverForecastInput(w, ownState, now)
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wallClock(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
@@ -34,9 +34,9 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		s.Facts[n] = api.ValueWithAge[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At), AgeUnknown: seen.AgeUnknown}
 	}
 
-	if own.Node != "" {
-		own.Seq = s.Facts[l.Self].Value.Seq
-		s.Facts[l.Self] = api.ValueWithAge[cluster.Fact]{Value: own}
+	if ownState.Node != "" {
+		ownState.Seq = s.Facts[l.Self].Value.Seq
+		s.Facts[l.Self] = api.ValueWithAge[cluster.Fact]{Value: ownState}
 	}
 	for n, seen := range l.Cache.Views {
 		s.Views[n] = api.ValueWithAge[cluster.View]{Value: seen.Value, Age: now.Sub(seen.At)}
@@ -118,7 +118,7 @@ func excludeLaggingCandidates(plan api.SwitchPlan, w decide.World) api.SwitchPla
 }
 
 // previewSwitchover returns what a switchover requested now would do. Package api adds the failover plans.
-func (l *loop) previewSwitchover(w decide.World, now cluster.Instant) *api.SwitchPreview {
+func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.SwitchPreview {
 	if l.Cache.RecordRev == 0 {
 		return nil
 	}

@@ -30,8 +30,8 @@ type stepRunner struct {
 	binlogReceiver   *binlogfetch.Receiver
 }
 
-// perform executes one step.
-func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+// performStep executes one step.
+func (e *stepRunner) performStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepStartServer:
 		if why, err := detectIntentionalStop(ctx, e.startCommand()); why != "" || err != nil {
@@ -57,7 +57,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		_, err := e.Observe(ctx)
 		return node.StepResult{Done: err == nil}, err
 	case reconcile.StepReclone, reconcile.StepRewind, reconcile.StepAcceptHistory:
-		return e.rejoin(ctx, s)
+		return e.performRejoinStep(ctx, s)
 	}
 	return e.ExecuteStep(ctx, s)
 }
@@ -67,8 +67,8 @@ func (e *stepRunner) reportRejoinProgress(format string, args ...any) {
 	e.onRejoinProgress(fmt.Sprintf(format, args...))
 }
 
-// timelineStep returns the name of a step in the timeline.
-func timelineStep(s reconcile.Step) timeline.Step {
+// timelineStepName returns the name of a step in the timeline.
+func timelineStepName(s reconcile.Step) timeline.Step {
 	switch s.StepKind {
 	case reconcile.StepGateLease:
 		return timeline.StepOpenFirewallGate

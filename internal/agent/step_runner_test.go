@@ -40,7 +40,7 @@ func newStubStepRunner() *stepRunner {
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
 		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealRuntime{}, BeginTimelineEvent: recorder.StartStepTimer,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
-		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
+		Gate: &gateWithoutFirewall{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
 		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},
 		Addresses:    noopVIPs{}, Process: stubProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, IsServerHung: no, WriteTimedOut: no,
@@ -51,7 +51,7 @@ func newStubStepRunner() *stepRunner {
 
 // A caller with a short deadline, such as a fence with 250 ms, must not wait for another reading
 // that hangs.
-func TestServerObserver_WaitingCallerHonorsDeadline(t *testing.T) {
+func TestServerObserver_WaitingCallerGivesUpAtItsDeadline(t *testing.T) {
 	reads := make(chan struct{})
 	o := &serverObserver{pid: func() int { return 1 }, hangTimeout: func() time.Duration { return time.Hour },
 		log: slog.New(slog.DiscardHandler), readSlot: make(chan struct{}, 1), process: stubProcess{alive: true},
@@ -83,7 +83,7 @@ func TestServerObserver_WaitingCallerHonorsDeadline(t *testing.T) {
 	<-over
 }
 
-type cuttingGate struct{ *fallbackGate }
+type cuttingGate struct{ *gateWithoutFirewall }
 
 func (g cuttingGate) BlockReplicas(context.Context, ...cluster.NodeName) error { return nil }
 
@@ -91,7 +91,7 @@ func (g cuttingGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
 // needs the same lane and must cancel the cut.
 func TestFence_DoesNotWaitForReplicationBlockStep(t *testing.T) {
 	h := newStubStepRunner()
-	h.Gate = cuttingGate{&fallbackGate{}}
+	h.Gate = cuttingGate{&gateWithoutFirewall{}}
 	o := &serverObserver{pid: func() int { return 1 },
 		hangTimeout: func() time.Duration { return time.Hour }, readSlot: make(chan struct{}, 1)}
 	o.readSlot <- struct{}{} // simulates a reading that hangs
@@ -100,7 +100,7 @@ func TestFence_DoesNotWaitForReplicationBlockStep(t *testing.T) {
 		close(waits)
 		return o.observe(ctx)
 	}
-	l := &stepQueueRunner{performStep: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: h.Log,
+	l := &stepQueueRunner{performStep: h.performStep, results: make(chan stepResult, 2), timeline: h.timeline, log: h.Log,
 		cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

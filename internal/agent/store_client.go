@@ -43,7 +43,7 @@ func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
 	c := a.Config
 	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: a.storeLiveness, log: a.Log, callTimeout: a.settings.StoreTimeout}
 	if c.Store.IsExternal() {
-		if err := s.dial(c, a.activeConfig().passwords.Store.Reveal()); err != nil {
+		if err := s.dialExternalStore(c, a.activeConfig().passwords.Store.Reveal()); err != nil {
 			return nil, err
 		}
 	} else {
@@ -65,8 +65,8 @@ func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
 	return s, nil
 }
 
-// dial connects to an external store.
-func (s *storeClient) dial(c *config.Config, password string) error {
+// dialExternalStore connects to an external store.
+func (s *storeClient) dialExternalStore(c *config.Config, password string) error {
 	o := store.DialOptions{Endpoints: c.Store.Endpoints, User: c.Store.User, Password: password,
 		WatchIdleTimeout: c.Timing.Pace / 2}
 	if t := c.Store.TLS; t != (config.TLS{}) {
@@ -83,20 +83,20 @@ func (s *storeClient) dial(c *config.Config, password string) error {
 }
 
 // forwardChanges sends all changes in the store to the main loop.
-func (s *storeClient) forwardChanges(ctx context.Context, post func(event)) {
+func (s *storeClient) forwardChanges(ctx context.Context, post func(loopEvent)) {
 	for b := range s.Watch(ctx, 0) {
 		if b.Err != nil {
 			s.recordError(b.Err)
 		}
 		now := clock.Now()
-		post(func(l *loop) { l.onWatchBatch(b, now) })
+		post(func(l *mainLoop) { l.onWatchBatch(b, now) })
 	}
 }
 
 // pollLease reads the lease key whenever the store has sent nothing for one renewal interval. A
 // response proves that the store is alive. Without a response, this node cannot tell whether
 // nothing has changed or the store is down.
-func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
+func (s *storeClient) pollLease(ctx context.Context, post func(loopEvent)) {
 	for next := range clock.Wakeups(ctx, s.wakePoller) {
 		every := s.liveness.pollInterval()
 		next.Reset(clock.TimeUntilNextTick(every / 2))
@@ -109,15 +109,15 @@ func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
 		if err != nil && ctx.Err() == nil {
 			s.recordError(err)
 			s.liveness.recordFailure()
-			post(func(*loop) {})
+			post(func(*mainLoop) {})
 			continue
 		}
 
 		now := clock.Now()
 		s.liveness.recordResponse(now)
-		post(func(l *loop) {
+		post(func(l *mainLoop) {
 			if seen.Rev != 0 && seen.Err == nil {
-				l.onLease(seen.Value, seen.Rev, now)
+				l.onLeaseUpdate(seen.Value, seen.Rev, now)
 			}
 		})
 	}
@@ -175,7 +175,7 @@ func (s *storeClient) slowDiskReason() string {
 	return s.member.SlowDiskReason()
 }
 
-func (s *storeClient) compareAndSwapRecord(ctx context.Context, w recordCASRequest) (cluster.Revision, error) {
+func (s *storeClient) compareAndSwapRecord(ctx context.Context, w recordSwapRequest) (cluster.Revision, error) {
 	if w.newLease != nil {
 		return s.SwapRecordAndLease(ctx, w.prevRev, *w.leaseRev, w.nextRecord, *w.newLease)
 	}
@@ -197,12 +197,12 @@ func (s *storeClient) writeLease(ctx context.Context, r node.Renewal) (cluster.R
 	return s.RenewLease(ctx, r.Record, r.Lease)
 }
 
-func (s *storeClient) refuseRequest(ctx context.Context, q cluster.Request) error {
+func (s *storeClient) saveRefusedRequest(ctx context.Context, q cluster.Request) error {
 	_, err := s.UpdateRequest(ctx, q)
 	return err
 }
 
-func (s *storeClient) putHistory(ctx context.Context, p timeline.NodePart) error {
+func (s *storeClient) saveTimeline(ctx context.Context, p timeline.NodePart) error {
 	b, err := timeline.Encode(p)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 // onWatchBatch handles a batch of changes from the store's watch. now is the time at which the
 // batch arrived.
-func (l *loop) onWatchBatch(b store.WatchBatch, now cluster.Instant) {
+func (l *mainLoop) onWatchBatch(b store.WatchBatch, now cluster.Instant) {
 	if b.Err != nil {
 		l.log.Debug("the store watch was interrupted", "err", b.Err)
 		return
@@ -25,7 +25,7 @@ func (l *loop) onWatchBatch(b store.WatchBatch, now cluster.Instant) {
 }
 
 // onStoreSnapshot loads a full snapshot of the store, and drops cached values that no longer exist.
-func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
+func (l *mainLoop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 	l.Cache.DecodeErrors, l.Cache.StoreRollback = map[string]error{}, ""
 	for key, err := range s.UnreadableKeys() {
 		l.onUnreadableValue(key, err, s.Lease.Rev, now)
@@ -34,7 +34,7 @@ func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 		l.onClusterRecord(s.Record.Value, s.Record.Rev)
 	}
 	if s.Lease.Rev != 0 && s.Lease.Err == nil {
-		l.onLease(s.Lease.Value, s.Lease.Rev, now)
+		l.onLeaseUpdate(s.Lease.Value, s.Lease.Rev, now)
 	}
 	if s.Record.Err == nil && s.Lease.Err == nil {
 		l.voter.initialize(l.Cache.Record, l.Cache.Lease)
@@ -72,14 +72,14 @@ func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 
 // onUnreadableValue records that a value in the store cannot be decoded by this version of Baton.
 // The node keeps the previous value and bases no decision on the unreadable one.
-func (l *loop) onUnreadableValue(key string, err error, rev cluster.Revision, now cluster.Instant) {
+func (l *mainLoop) onUnreadableValue(key string, err error, rev cluster.Revision, now cluster.Instant) {
 	if _, known := l.Cache.DecodeErrors[key]; !known {
 		l.log.Error("failed to decode a value from the store", "key", key, "err", err)
 	}
 	l.Cache.SetDecodeError(key, err, rev, now)
 }
 
-func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
+func (l *mainLoop) onStoreChange(c store.Change, now cluster.Instant) {
 	if c.Err != nil {
 		l.onUnreadableValue(c.Key, c.Err, c.Rev, now)
 		return
@@ -100,7 +100,7 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 	case c.Kind == store.KindClusterRecord:
 		l.onClusterRecord(c.Record, c.Rev)
 	case c.Kind == store.KindLease:
-		l.onLease(c.Lease, c.Rev, now)
+		l.onLeaseUpdate(c.Lease, c.Rev, now)
 	case c.Kind == store.KindNodeFact:
 		l.timeline.RecordClockSyncPoint(c.Rev, false)
 		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
@@ -111,8 +111,8 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 	}
 }
 
-// onLease handles a new revision of the lease key.
-func (l *loop) onLease(lease cluster.Lease, rev cluster.Revision, now cluster.Instant) {
+// onLeaseUpdate handles a new revision of the lease key.
+func (l *mainLoop) onLeaseUpdate(lease cluster.Lease, rev cluster.Revision, now cluster.Instant) {
 	if l.Cache.UpdateLease(lease, rev, now) {
 		l.voter.update(l.Cache.Record, l.Cache.Lease)
 		l.timeline.RecordClockSyncPoint(rev, false)

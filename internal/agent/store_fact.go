@@ -19,7 +19,7 @@ func summarizeStoreMembers(status store.Status, nodes []config.Node) cluster.Sto
 		if m.Learner {
 			continue
 		}
-		host := memberHost(m, nodes)
+		host := nodeHostingMember(m, nodes)
 		f.Members = append(f.Members, host)
 		// A member behind a load balancer cannot be queried directly, which does not mean that it
 		// is down.
@@ -35,10 +35,10 @@ func summarizeStoreMembers(status store.Status, nodes []config.Node) cluster.Sto
 	return f
 }
 
-// memberHost returns the node on whose host a store member runs, or the member's own name if there
+// nodeHostingMember returns the node on whose host a store member runs, or the member's own name if there
 // is no such node. A member of an external store is assumed to run on a node's host, and to fail
 // with that host, if it has the node's name or address.
-func memberHost(m store.Member, nodes []config.Node) cluster.NodeName {
+func nodeHostingMember(m store.Member, nodes []config.Node) cluster.NodeName {
 	if slices.ContainsFunc(nodes, func(n config.Node) bool { return string(n.Name) == m.Name }) {
 		return cluster.NodeName(m.Name)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestStoreFactOf_SummarizesStoreMembers(t *testing.T) {
+func TestSummarizeStoreMembers_ListsMembersByNode(t *testing.T) {
 	nodes := []config.Node{{Name: "db1", Address: netip.MustParseAddr("10.0.0.1")},
 		{Name: "db2", Address: netip.MustParseAddr("10.0.0.2")}}
 	got := summarizeStoreMembers(store.Status{

@@ -17,21 +17,21 @@ type storeLeaderPolicy struct {
 	settings cluster.Settings
 }
 
-// followsSite reports whether the store's leader should be in the primary's site, with a witness as
+// shouldFollowPrimarySite reports whether the store's leader should be in the primary's site, with a witness as
 // the second choice. This is the case if the cluster has several sites. If only the link between
 // two sites fails, a leader in the other site keeps its majority. The primary then cannot use the
 // store, so it cannot replace the replicas whose acknowledgements it is waiting for.
-func (p storeLeaderPolicy) followsSite() bool { return len(p.settings.SiteNames(nil)) > 1 }
+func (p storeLeaderPolicy) shouldFollowPrimarySite() bool { return len(p.settings.SiteNames(nil)) > 1 }
 
-// rank returns how suitable a node is as the store's leader while the voting nodes grant the lease.
+// leaderRank returns how suitable a node is as the store's leader while the voting nodes grant the lease.
 // The lowest rank is best. Witnesses come before data nodes, because a witness's disk is otherwise
 // idle.
-func (p storeLeaderPolicy) rank(name cluster.NodeName) int {
+func (p storeLeaderPolicy) leaderRank(name cluster.NodeName) int {
 	n, _ := p.settings.Node(name)
 	switch {
 	case name == p.record.Primary:
 		return 3
-	case p.followsSite() && p.settings.AreAtSameSite(p.record.Primary, name):
+	case p.shouldFollowPrimarySite() && p.settings.AreAtSameSite(p.record.Primary, name):
 		return 0
 	case n.Role == cluster.WitnessRole:
 		return 1
@@ -39,9 +39,9 @@ func (p storeLeaderPolicy) rank(name cluster.NodeName) int {
 	return 2
 }
 
-// successors returns the nodes that should become the store's leader instead of the node self, best
+// alternativeLeaders returns the nodes that should become the store's leader instead of the node self, best
 // first.
-func (p storeLeaderPolicy) successors(self cluster.NodeName) (names []cluster.NodeName) {
+func (p storeLeaderPolicy) alternativeLeaders(self cluster.NodeName) (names []cluster.NodeName) {
 	if len(p.record.Voters) == 0 {
 		return []cluster.NodeName{p.record.Primary}
 	}
@@ -50,7 +50,7 @@ func (p storeLeaderPolicy) successors(self cluster.NodeName) (names []cluster.No
 			names = append(names, n.Name)
 		}
 	}
-	slices.SortStableFunc(names, func(a, b cluster.NodeName) int { return cmp.Compare(p.rank(a), p.rank(b)) })
+	slices.SortStableFunc(names, func(a, b cluster.NodeName) int { return cmp.Compare(p.leaderRank(a), p.leaderRank(b)) })
 	return names
 }
 
@@ -62,9 +62,9 @@ func (p storeLeaderPolicy) betterLeaders(leader cluster.NodeName) []cluster.Node
 	case p.record.Phase != cluster.PhaseSteady:
 		return nil
 	case usesVoters == (leader == p.record.Primary):
-		return p.successors(leader)
-	case usesVoters && p.followsSite():
-		return slices.DeleteFunc(p.successors(leader), func(n cluster.NodeName) bool { return p.rank(n) >= p.rank(leader) })
+		return p.alternativeLeaders(leader)
+	case usesVoters && p.shouldFollowPrimarySite():
+		return slices.DeleteFunc(p.alternativeLeaders(leader), func(n cluster.NodeName) bool { return p.leaderRank(n) >= p.leaderRank(leader) })
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestStoreLeaderPolicy_BetterLeaders(t *testing.T) {
+func TestStoreLeaderPolicy_ListsBetterLeadersInOrder(t *testing.T) {
 	settings := cluster.Settings{Nodes: []cluster.Node{
 		{Name: "a1", Site: "a", Role: cluster.DataRole}, {Name: "a2", Site: "a", Role: cluster.DataRole},
 		{Name: "b1", Site: "b", Role: cluster.DataRole}, {Name: "w1", Site: "c", Role: cluster.WitnessRole},

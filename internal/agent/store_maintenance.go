@@ -16,10 +16,10 @@ const (
 	storeMaintenanceTimeout = 10 * time.Second
 )
 
-// maintainStore runs periodic store maintenance. For an external etcd, it keeps the database from
+// runStoreMaintenance runs periodic store maintenance. For an external etcd, it keeps the database from
 // filling up. For the embedded store, it checks that all members have the same data. Every node
 // runs it, so that it continues when any node is down.
-func (a *Agent) maintainStore(ctx context.Context) {
+func (a *Agent) runStoreMaintenance(ctx context.Context) {
 	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
 	var check func(context.Context) (string, error)
 	if m := a.store.member; m != nil {
@@ -36,7 +36,7 @@ func (a *Agent) maintainStore(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			a.Log.Warn("store maintenance failed, will retry", "err", err)
 		} else {
-			a.postEvent(func(l *loop) {
+			a.postEvent(func(l *mainLoop) {
 				if reason == cluster.StoreNearlyFull && l.Cache.Record.Primary != l.Self {
 					problem = "" // all nodes see the same problem, so only the primary reports it
 				}

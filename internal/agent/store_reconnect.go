@@ -142,7 +142,7 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 		}
 		at := a.Config.StorePeerAddress(n)
 		all = append(all, &storeReconnector{
-			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
+			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return checkTCPReachable(ctx, at) },
 			resetConns: func(ctx context.Context, idle time.Duration) (int, error) {
 				return fence.ResetStalledConns(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), idle)
 			},
@@ -161,9 +161,9 @@ func distinctPorts(x, y uint16) []uint16 {
 	return []uint16{x, y}
 }
 
-// canConnect returns nil if the address is reachable over TCP. A refused connection also proves
+// checkTCPReachable returns nil if the address is reachable over TCP. A refused connection also proves
 // that the network works.
-func canConnect(ctx context.Context, at netip.AddrPort) error {
+func checkTCPReachable(ctx context.Context, at netip.AddrPort) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", at.String())
 	switch {

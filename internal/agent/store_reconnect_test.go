@@ -57,7 +57,7 @@ func runReconnector(t *testing.T, s outageScenario) (at, idle []time.Duration, t
 	return at, idle, tried.Load()
 }
 
-func TestStoreReconnector_ResetsAfterNetworkRecovers(t *testing.T) {
+func TestStoreReconnector_ResetsConnectionsAfterNetworkRecovers(t *testing.T) {
 	for name, s := range map[string]outageScenario{
 		"dials time out":         {networkDown: 600 * time.Millisecond, storeDown: 610 * time.Millisecond},
 		"dials fail immediately": {networkDown: 600 * time.Millisecond, storeDown: 610 * time.Millisecond, refuses: true},
@@ -88,7 +88,7 @@ func TestStoreReconnector_KeepsIdleConnsIfNetworkWasUp(t *testing.T) {
 	}
 }
 
-func TestStoreReconnector_IdleWhileStoreResponds(t *testing.T) {
+func TestStoreReconnector_DoesNothingWhileStoreResponds(t *testing.T) {
 	if at, _, tries := runReconnector(t, outageScenario{networkDown: time.Hour}); tries != 0 || len(at) != 0 {
 		t.Errorf("dialed %d times, reset at %v", tries, at)
 	}

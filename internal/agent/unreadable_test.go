@@ -72,7 +72,7 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 				if now := cachedState(l); !slices.Equal(now, kept) {
 					t.Errorf("the cached state is %v, was %v", now, kept)
 				}
-				shown := l.snapshot(result.World, result.Input.LocalFact, now).Waiting
+				shown := l.buildAPISnapshot(result.World, result.Input.LocalFact, now).Waiting
 				if !slices.ContainsFunc(shown, func(w api.WaitCondition) bool {
 					return w.For == cluster.NewerSchema &&
 						strings.HasPrefix(w.Detail, key+": ")
@@ -102,9 +102,9 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 }
 
 // newHealthyReplicaLoop returns the main loop of db2 in a healthy cluster, and its cached state.
-func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) {
+func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*mainLoop, []string) {
 	t.Helper()
-	l := &loop{log: slog.New(slog.DiscardHandler), wallClock: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
+	l := &mainLoop{log: slog.New(slog.DiscardHandler), wallClock: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
 		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Manager{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		Node: node.Node{Self: "db2", Agent: "b", ConfigHash: "c", Mode: cluster.ModeActive, Cache: node.NewClusterCache(),
@@ -118,7 +118,7 @@ func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) 
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
 	l.onClusterRecord(good["record"].(cluster.Record), 50)
-	l.onLease(good["lease"].(cluster.Lease), 90, now)
+	l.onLeaseUpdate(good["lease"].(cluster.Lease), 90, now)
 	for _, n := range []string{"db1", "db3"} {
 		l.Cache.UpdateFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
 	}
@@ -128,7 +128,7 @@ func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) 
 }
 
 // cachedState returns a node's cached cluster state as strings, for comparison.
-func cachedState(l *loop) []string {
+func cachedState(l *mainLoop) []string {
 	b := l.Cache
 	all := []string{string(b.Record.Primary), string(b.Record.Phase), string(b.Lease.Holder)}
 	for _, n := range slices.Sorted(maps.Keys(b.Facts)) {

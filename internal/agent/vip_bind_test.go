@@ -128,11 +128,11 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 			l.renewer.holder.Current = lease.Lease{Epoch: 5, ExpiresAt: clock.Now().Add(time.Hour)}
 			h.ClusterState = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Cache.Record, nil }
 			h.Addresses = &vipAdapter{Set: set, log: l.log,
-				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetail(why, "bind", detail) }}
+				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetailOfSource(why, "bind", detail) }}
 			l.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = h.timeline
 			h.timeline.ObserveClusterRecord(l.Cache.Record, l.Cache.RecordRev)
-			l.stepQueues = &stepQueueRunner{performStep: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
+			l.stepQueues = &stepQueueRunner{performStep: h.performStep, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
 				cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 			l.Host.AddressCount = 1
 			step := []reconcile.Step{{StepKind: reconcile.StepBindAddresses, Lane: reconcile.LaneAddress, Epoch: 5}}

@@ -89,13 +89,13 @@ func (a *Agent) vipProbeTarget(n cluster.NodeName) *probe.Target {
 	return &t
 }
 
-// netcheckNode returns this node's description for package netcheck.
-func (a *Agent) netcheckNode(l *loop) netcheck.Node {
+// describeNodeForNetcheck returns this node's description for package netcheck.
+func (a *Agent) describeNodeForNetcheck(l *mainLoop) netcheck.Node {
 	return netcheck.Node{Self: a.Config.Node, ClusterState: l.clusterState.get, HeldLease: l.renewer.heldLease}
 }
 
 // addLocalMACs records MAC addresses of this host, by which the other nodes recognize it.
-func (l *loop) addLocalMACs(macs []string, err error) {
+func (l *mainLoop) addLocalMACs(macs []string, err error) {
 	if err != nil {
 		l.log.Warn("failed to read the MAC addresses", "err", err)
 	}
@@ -107,7 +107,7 @@ func (l *loop) addLocalMACs(macs []string, err error) {
 }
 
 // attachVIPChecks connects the main loop to the component that asks other nodes to check the VIPs.
-func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
+func (h *hostComponents) attachVIPChecks(a *Agent, l *mainLoop) {
 	if h.linkProber != nil && len(l.MACs) == 0 {
 		l.addLocalMACs(h.linkProber.MACs(config.IPsOf(a.Config.Addresses)))
 	}
@@ -115,7 +115,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 		return
 	}
 
-	o := netcheck.Options{Node: a.netcheckNode(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.Self().Address,
+	o := netcheck.Options{Node: a.describeNodeForNetcheck(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.Self().Address,
 		VIPPlacements: h.writerVIPs.BoundLocations, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
@@ -125,10 +125,10 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 			return h.writerVIPs.ListenForICMPEchoes(ips, tokens)
 		},
 		SetConditions: func(all map[cluster.Reason]string) {
-			a.postEvent(func(l *loop) {
-				l.setConditionDetail(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
-				l.setConditionDetail(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
-				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "others", all[cluster.AddressOnUnmanagedHost])
+			a.postEvent(func(l *mainLoop) {
+				l.setConditionDetailOfSource(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
+				l.setConditionDetailOfSource(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
+				l.setConditionDetailOfSource(cluster.AddressOnUnmanagedHost, "others", all[cluster.AddressOnUnmanagedHost])
 			})
 		}}
 	for _, n := range a.Config.Nodes {
@@ -144,7 +144,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: config.IPsOf(a.Config.Addresses),
+	s := &netcheck.StrayVIPRemover{Node: a.describeNodeForNetcheck(a.loop), Host: h.linkProber, IPs: config.IPsOf(a.Config.Addresses),
 		HasFence: h.writerVIPs != nil, Terms: a.settings.Terminology(), Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {
@@ -157,7 +157,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 			}
 		},
 		SetCondition: func(detail string) {
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) })
+			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) })
 		}}
 
 	a.startGoroutine(func() { s.Run(ctx) })
@@ -169,11 +169,11 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 // watchVIPConflicts reacts when another host claims this host's VIPs, or another program removes
 // them.
 func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
-	c := &netcheck.VIPConflictHandler{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
+	c := &netcheck.VIPConflictHandler{Node: a.describeNodeForNetcheck(a.loop), Addresses: h.writerVIPs,
 		ResetClients: h.executor.Sockets.DestroyClients, Log: a.Log,
 		OnLost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, a, address, due) },
 		SetCondition: func(why cluster.Reason, detail string) {
-			a.postEvent(func(l *loop) { l.setConditionDetail(why, "claim", detail) })
+			a.postEvent(func(l *mainLoop) { l.setConditionDetailOfSource(why, "claim", detail) })
 		}}
 	c.Run(ctx)
 }
@@ -181,11 +181,11 @@ func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
 // onVIPLost triggers an immediate repair when a VIP disappears from this host. It reports a problem
 // only if the VIP should still be bound, because the kernel also removes a VIP when the lease
 // expires.
-func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string, expected bool) {
+func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string, shouldBeBound bool) {
 	addresses := h.executor.ObserveVIPs(ctx)
-	a.postEvent(func(l *loop) {
+	a.postEvent(func(l *mainLoop) {
 		l.UpdateBoundVIPs(addresses.Bound, addresses.ARPSilenced)
-		if expected {
+		if shouldBeBound {
 			detail := address + " was removed from this host by something other than Baton: it is bound again"
 			l.timeline.RecordInstantStep(timeline.StepVIPLost, timeline.OutcomeFailed, detail)
 			l.raiseTransientCondition(a, cluster.AddressLost, detail)
@@ -195,12 +195,12 @@ func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string
 
 // raiseTransientCondition raises a condition for a problem that is already fixed, and clears the
 // condition after a limited time.
-func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
+func (l *mainLoop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
 	l.Conditions.Set(reason, detail)
 	l.transientConditionCount++
 	seq := l.transientConditionCount
 	time.AfterFunc(netcheck.ConditionDisplayTime, func() {
-		a.postEvent(func(l *loop) {
+		a.postEvent(func(l *mainLoop) {
 			if l.transientConditionCount == seq {
 				l.Conditions.Set(reason, "")
 			}
@@ -208,10 +208,10 @@ func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail s
 	})
 }
 
-// setConditionDetail sets the detail that one source reports for a condition. Several sources can
+// setConditionDetailOfSource sets the detail that one source reports for a condition. Several sources can
 // raise the same condition, and their details are joined. An empty detail removes the entry of that
 // source.
-func (l *loop) setConditionDetail(reason cluster.Reason, source, detail string) {
+func (l *mainLoop) setConditionDetailOfSource(reason cluster.Reason, source, detail string) {
 	if l.conditionSources == nil {
 		l.conditionSources = map[cluster.Reason]map[string]string{}
 	}

@@ -25,20 +25,20 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 	var own, business detect.WriteProbeTracker
 	stalls := writeStallTracker{timeline: a.recorder}
 	var recorded cluster.Instant
-	var commits commitProgress
+	var commits blockedCommitDetector
 	for next := range clock.Wakeups(ctx, nil) {
 		now := a.activeConfig()
 		next.Reset(now.config.Detection.Normal)
 		r, _ := h.executor.ClusterState()
 		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
-			own, business, commits = detect.WriteProbeTracker{}, detect.WriteProbeTracker{}, commitProgress{}
+			own, business, commits = detect.WriteProbeTracker{}, detect.WriteProbeTracker{}, blockedCommitDetector{}
 			stalls.reset()
 			h.progress.write.end()
 			h.progress.awaitsAck.Store(false)
 			h.writeTimedOut.Store(false)
 			h.lastWriteDuration.Store(0)
-			a.postEvent(func(l *loop) { l.onWriteProbeResult(writeProbeResult{}) })
+			a.postEvent(func(l *mainLoop) { l.onWriteProbeResult(writeProbeResult{}) })
 			continue
 		}
 
@@ -91,7 +91,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		if _, failing := own.LastFailure(); failing || stalls.isStalled() {
 			next.Reset(now.config.Detection.Critical)
 		}
-		a.postEvent(func(l *loop) { l.onWriteProbeResult(p) })
+		a.postEvent(func(l *mainLoop) { l.onWriteProbeResult(p) })
 	}
 }
 
@@ -120,11 +120,11 @@ func (h *databaseHost) runCustomWriteProbe(ctx context.Context, writes detect.Wr
 // watchCPUStarvation starts to check, after half of the probe's timeout, whether the server is
 // running or waiting for a CPU. The returned function ends the checks and reports whether the
 // server was seen in either state. If it was not, a longer timeout would not help.
-func (h *databaseHost) watchCPUStarvation(ctx context.Context, within time.Duration) (starved func() bool) {
+func (h *databaseHost) watchCPUStarvation(ctx context.Context, probeTimeout time.Duration) (starved func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var seen atomic.Bool
-	late := time.AfterFunc(within/2, func() {
-		for !seen.Load() && clock.Sleep(ctx, within/12) {
+	late := time.AfterFunc(probeTimeout/2, func() {
+		for !seen.Load() && clock.Sleep(ctx, probeTimeout/12) {
 			seen.Store(hoststat.IsRunnable(h.process.pid()))
 		}
 	})
@@ -232,7 +232,7 @@ type writeProbeResult struct {
 // onWriteProbeResult records whether and why writes fail on the primary. A user-defined statement
 // that has never succeeded in this epoch only causes a warning. It is no reason for a failover,
 // because the statement would also fail on the next primary.
-func (l *loop) onWriteProbeResult(p writeProbeResult) {
+func (l *mainLoop) onWriteProbeResult(p writeProbeResult) {
 	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.failureDetail, p.failureReason, p.blockedDetail
 	l.Conditions.Set(cluster.BusinessWriteFailing, p.businessError)
 	l.Conditions.Set(cluster.WritesLocked, p.lockDetail)
@@ -258,7 +258,7 @@ func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 		if why := d.WhyServerCannotStart(); why != unfit {
 			a.Log.Info("the state of the data directory's disk changed", "dir", dir, "unfit", why, "free", d.Free)
 			unfit = why
-			a.postEvent(func(l *loop) { l.Host.DiskUnfit = why })
+			a.postEvent(func(l *mainLoop) { l.Host.DiskUnfit = why })
 		}
 	}
 }
