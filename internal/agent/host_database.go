@@ -295,7 +295,7 @@ func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact,
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
 		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
-		h.binlogSender.ObserveServer(o.Server)
+		h.binlogSender.RecordExecutedGTIDs(o.Server)
 		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}

@@ -168,14 +168,14 @@ func (p fakeProcess) Alive() bool     { return bool(p) }
 func (p fakeProcess) HasExited() bool { return !bool(p) }
 
 // The log is sent only to the chosen candidate, and never while the server could write to it.
-func TestBinlogSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
+func TestBinlogSender_SendsOnlyToNewPrimaryAndOnlyWhileServerIsDown(t *testing.T) {
 	record := cluster.Record{Epoch: 6, Primary: "db2"}
 	lookups := 0
 	k := &Sender{Flavor: flavor.MariaDB, Process: fakeProcess(false), Log: slog.New(slog.DiscardHandler),
 		ClusterRecord: func() cluster.Record { return record },
 		LastLog:       func() (string, error) { lookups++; return "", errors.New("log location unknown") }}
 	give := func(from cluster.NodeName, epoch cluster.Epoch) error {
-		return k.sendLog(testContext(t), from, Request{Epoch: epoch, Limit: time.Minute}, io.Discard)
+		return k.sendMissingTransactions(testContext(t), from, Request{Epoch: epoch, Limit: time.Minute}, io.Discard)
 	}
 	for name, tt := range map[string]struct {
 		from       cluster.NodeName

@@ -96,7 +96,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	f.Known = true
 	if tail.Transactions > 0 {
 		var held gtid.Set
-		held, err = t.replay(ctx, limited, in, own)
+		held, err = t.replicateFromStream(ctx, limited, in, own)
 		left := tail.Set.Subtract(own.Executed.Union(held))
 		fetched := tail.Set.Subtract(left)
 		f.Recovered, f.GTIDs = fetched.Count(), fetched.String()
@@ -120,16 +120,16 @@ func contextCauseOrError(ctx context.Context, err error) error {
 	return err
 }
 
-// replay makes the local server replicate the transactions in the incoming stream. It returns the
+// replicateFromStream makes the local server replicate the transactions in the incoming stream. It returns the
 // GTIDs that the server has received or executed afterwards.
-func (t *Receiver) replay(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.ServerFact) (held gtid.Set, err error) {
+func (t *Receiver) replicateFromStream(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.ServerFact) (serverGTIDs gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {
-		return held, err
+		return serverGTIDs, err
 	}
 	source, err := backfill.NewReplicationSource(in, own.Flavor, t.Log)
 	if err != nil {
-		return held, err
+		return serverGTIDs, err
 	}
 	source.ReplicaVersion = own.Version
 	source.TLS = encryption
@@ -161,10 +161,10 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Transaction
 	defer done()
 	stopErr := t.InSession(stopCtx, func(session db.Session) error {
 		now, err := session.StopReceiver(stopCtx)
-		held = now.Executed.Union(now.Received)
+		serverGTIDs = now.Executed.Union(now.Received)
 		return err
 	})
-	return held, errors.Join(err, stopErr)
+	return serverGTIDs, errors.Join(err, stopErr)
 }
 
 // tlsConfig returns a TLS configuration with a new certificate for one back-fill, or nil if the
@@ -202,11 +202,11 @@ func (t *Receiver) awaitSentTransactions(ctx, limited context.Context, delivered
 
 // requestLogTail asks another node's agent for the end of its binary log or relay log, with the
 // transactions that this server lacks. The stream is closed if no data arrives for a while.
-func (t *Receiver) requestLogTail(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error) {
+func (t *Receiver) requestLogTail(ctx context.Context, node cluster.NodeName, request Request) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idleTimeout := max(backFillIdleTimeout, t.Settings().GracePeriod())
-	timer := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the agent of %s does not respond", of)) })
-	stream, err := t.OpenStream(ctx, of, q)
+	timer := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the agent of %s does not respond", node)) })
+	stream, err := t.OpenStream(ctx, node, request)
 	if err != nil {
 		timer.Stop()
 		err = contextCauseOrError(ctx, err)

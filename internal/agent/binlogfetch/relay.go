@@ -84,6 +84,6 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 	case !tail.FilterByServerID(own.ID).IsZero():
 		return fetched, errors.New("the relay log contains transactions with this server's server_id, which the receiver would skip")
 	}
-	_, err = t.replay(ctx, ctx, in, own)
+	_, err = t.replicateFromStream(ctx, ctx, in, own)
 	return in.Tail.Set, err
 }

@@ -57,15 +57,15 @@ type Request struct {
 	Relay bool `json:"relay,omitempty"`
 }
 
-// ObserveServer saves the executed GTID set from an observation of the server.
-func (k *Sender) ObserveServer(s cluster.ServerFact) {
+// RecordExecutedGTIDs saves the executed GTID set from an observation of the server.
+func (k *Sender) RecordExecutedGTIDs(s cluster.ServerFact) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.executedGTIDs = s.Executed
 }
 
-// binaryLog returns the binary log files as they are on disk.
-func (k *Sender) binaryLog() (backfill.OfflineBinlog, error) {
+// listBinlogFiles returns the binary log files as they are on disk.
+func (k *Sender) listBinlogFiles() (backfill.OfflineBinlog, error) {
 	last, err := k.LastLog()
 	if err != nil {
 		return backfill.OfflineBinlog{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
@@ -94,9 +94,9 @@ const (
 	processExitPollInterval = 5 * time.Millisecond
 )
 
-// sendLog sends the transactions that the requesting node lacks, from this server's binary log or
+// sendMissingTransactions sends the transactions that the requesting node lacks, from this server's binary log or
 // relay log.
-func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
+func (k *Sender) sendMissingTransactions(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if q.Relay {
 		return k.sendRelayLog(ctx, from, q, w)
 	}
@@ -112,7 +112,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 	if err := k.awaitProcessExit(ctx); err != nil {
 		return err
 	}
-	log, err := k.binaryLog()
+	log, err := k.listBinlogFiles()
 	if err != nil {
 		return err
 	}
@@ -150,5 +150,5 @@ func (k *Sender) awaitProcessExit(ctx context.Context) error {
 // RegisterHandlers registers the handler with which a new primary's agent fetches missing
 // transactions from this node.
 func (k *Sender) RegisterHandlers(link *peer.Link) {
-	link.HandleStream(Path, peer.JSONStreamHandler(k.sendLog))
+	link.HandleStream(Path, peer.JSONStreamHandler(k.sendMissingTransactions))
 }
