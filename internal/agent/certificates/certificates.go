@@ -43,7 +43,7 @@ type Manager struct {
 func (m *Manager) AttachPeerLink(link *peer.Link, identity *pki.Identity) {
 	m.link, m.identity = link, identity
 	link.HandleRenewal(describePath, peer.JSONHandler(func(context.Context, cluster.NodeName, struct{}) (api.NodeCertificate, error) {
-		return m.describe(), nil
+		return m.describeOwnCertificate(), nil
 	}))
 	link.HandleRenewal(installPath, peer.JSONHandler(func(_ context.Context, _ cluster.NodeName, r api.RenewedCertificate) (api.NodeCertificate, error) {
 		return m.installLocally(r)
@@ -68,7 +68,7 @@ func (m *Manager) List(ctx context.Context) []api.NodeCertificate {
 	for i, n := range c.Nodes {
 		calls.Go(func() {
 			if n.Name == c.Node {
-				all[i] = m.describe()
+				all[i] = m.describeOwnCertificate()
 			} else if err := m.link.CallRenewal(ctx, n.Name, describePath, struct{}{}, &all[i]); err != nil {
 				all[i] = api.NodeCertificate{Error: describeCallError(err)}
 			}
@@ -117,14 +117,14 @@ func (m *Manager) installLocally(r api.RenewedCertificate) (api.NodeCertificate,
 	if err := m.identity.Install(cert, ca, m.Wall()); err != nil {
 		return api.NodeCertificate{}, err
 	}
-	installed := m.describe()
+	installed := m.describeOwnCertificate()
 	m.Log.Info("installed a renewed certificate", "serial", installed.Serial, "expires", installed.Expires)
 	m.OnInstalled()
 	return installed, nil
 }
 
-// describe returns the certificate that this node uses.
-func (m *Manager) describe() api.NodeCertificate {
+// describeOwnCertificate returns the certificate that this node uses.
+func (m *Manager) describeOwnCertificate() api.NodeCertificate {
 	m.Reload()
 	c := m.ActiveConfig()
 	cert, ca := m.identity.Certificates()
