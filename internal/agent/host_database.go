@@ -257,7 +257,7 @@ func (h *databaseHost) addHostInfo(ctx context.Context, info *convergence.Host) 
 		info.ServerLimits = &limits
 	}
 
-	if connected, err := h.keepaliveMonitor.Clients(ctx); err != nil {
+	if connected, err := h.keepaliveMonitor.SummarizeClientConnections(ctx); err != nil {
 		info.Missing = append(info.Missing, err.Error())
 	} else {
 		info.ClientConnections = &connected

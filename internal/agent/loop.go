@@ -265,7 +265,7 @@ func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	}
 	l.hooks.OnRecord(before, r)
 	if l.clientLedger != nil {
-		l.clientLedger.OnRecord(r)
+		l.clientLedger.OnClusterRecord(r)
 	}
 	l.observeNow()
 }

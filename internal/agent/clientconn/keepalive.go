@@ -72,9 +72,9 @@ func (p *KeepaliveMonitor) keepaliveStats() *convergence.KeepaliveStats {
 	return p.detector.Stats()
 }
 
-// Clients counts the connections by their active TCP timer, and adds the observed keepalive
+// SummarizeClientConnections counts the connections by their active TCP timer, and adds the observed keepalive
 // statistics.
-func (p *KeepaliveMonitor) Clients(ctx context.Context) (convergence.ClientConnections, error) {
+func (p *KeepaliveMonitor) SummarizeClientConnections(ctx context.Context) (convergence.ClientConnections, error) {
 	watches, err := p.listConnTimers(ctx)
 	if err != nil {
 		return convergence.ClientConnections{}, err

@@ -92,10 +92,10 @@ func NewConnectionTracker(o Options) *ConnectionTracker {
 	}}
 }
 
-// OnRecord reads from a new cluster record which node serves clients. While a new primary is being
+// OnClusterRecord reads from a new cluster record which node serves clients. While a new primary is being
 // elected and promoted, no node does, and the copy of the old primary's connections is kept.
 // Otherwise a candidate that fails would replace that copy with an empty list.
-func (k *ConnectionTracker) OnRecord(r cluster.Record) {
+func (k *ConnectionTracker) OnClusterRecord(r cluster.Record) {
 	var primary cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
 		primary = r.Primary

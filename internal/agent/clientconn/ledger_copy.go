@@ -22,7 +22,7 @@ func (k *ConnectionTracker) syncFromPrimary(ctx context.Context, primary cluster
 	defer k.setStaleReason("")
 	backoff := clock.Backoff{Initial: minRetryDelay, Max: maxRetryDelay}
 	for {
-		received, err := k.copyFrom(ctx, primary)
+		received, err := k.copyConnectionsFrom(ctx, primary)
 		if ctx.Err() != nil {
 			return
 		}
@@ -47,9 +47,9 @@ var (
 	errStreamIdle = errors.New("the update stream of the client connections was idle for too long")
 )
 
-// copyFrom copies the primary's list of client connections, and keeps the copy up to date until the
+// copyConnectionsFrom copies the primary's list of client connections, and keeps the copy up to date until the
 // stream ends. It reports whether a complete copy arrived.
-func (k *ConnectionTracker) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
+func (k *ConnectionTracker) copyConnectionsFrom(ctx context.Context, primary cluster.NodeName) (hasCompleteCopy bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errStreamIdle) })
@@ -73,12 +73,12 @@ func (k *ConnectionTracker) copyFrom(ctx context.Context, primary cluster.NodeNa
 			err = errNotPrimary
 		}
 		if err != nil {
-			return received, withCause(err)
+			return hasCompleteCopy, withCause(err)
 		}
 		idleTimer.Reset(streamIdleTimeout)
 		k.applyUpdateFromPrimary(fresh, primary, frame)
-		if !frame.HasMoreFrames && !received {
-			received = true
+		if !frame.HasMoreFrames && !hasCompleteCopy {
+			hasCompleteCopy = true
 			k.setStaleReason("")
 		}
 	}

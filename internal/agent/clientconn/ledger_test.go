@@ -108,7 +108,7 @@ func (l *ledgerPair) setLink(err error) {
 
 func (l *ledgerPair) setRecord(phase cluster.Phase, primary cluster.NodeName) {
 	for _, k := range []*ConnectionTracker{l.db1, l.db2} {
-		k.OnRecord(cluster.Record{Phase: phase, Primary: primary})
+		k.OnClusterRecord(cluster.Record{Phase: phase, Primary: primary})
 	}
 }
 
@@ -219,7 +219,7 @@ func TestConnectionTracker_ReopensIdleUpdateStream(t *testing.T) {
 			context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
 			return r, nil
 		}
-		l.db2.OnRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
+		l.db2.OnClusterRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
 		time.Sleep(streamIdleTimeout + minRetryDelay + time.Millisecond)
 		synctest.Wait()
 		if stale := l.condition("db2 ledger-stale"); opened != 2 || !strings.Contains(stale, "idle for too long") {
@@ -248,7 +248,7 @@ func TestConnectionTracker_RetriesOpeningSocketList(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { k.Run(ctx) })
-		k.OnRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
+		k.OnClusterRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
 		time.Sleep(minRetryDelay + time.Millisecond)
 		end()
 		running.Wait()

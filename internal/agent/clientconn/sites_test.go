@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/fence/conntable"
 )
 
-func TestTakeover_SkipsConnectionsToVIPOfOtherSite(t *testing.T) {
+func TestStaleConnResetter_SkipsConnectionsToVIPOfOtherSite(t *testing.T) {
 	k := NewConnectionTracker(Options{Self: "db2", Services: []netip.AddrPort{netip.MustParseAddrPort("127.0.2.50:3306")}})
 	k.openLister = func() (connLister, error) { return &fakeSockets{}, nil }
 	other := conntable.Connection{Local: netip.MustParseAddrPort("127.0.1.50:3306"), Remote: netip.MustParseAddrPort("127.0.1.99:40000")}
@@ -27,7 +27,7 @@ func TestConnectionTracker_DoesNotWaitForPrimaryWithoutVIPs(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		synctest.Wait()
 		l.db2.HasNoVIPs = func(n cluster.NodeName) bool { return n == "db1" }
-		l.db2.OnRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
+		l.db2.OnClusterRecord(cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"})
 		time.Sleep(2 * streamIdleTimeout) // in synctest's virtual time
 		wantLedger(t, l.db2, ": the site of db1 has no VIP, so its connections are not tracked")
 	})

@@ -83,9 +83,9 @@ func (t *StaleConnResetter) OnTick(_ context.Context, _ *node.Node, tick node.Ti
 // Normally the old primary resets them itself, when it fences itself or releases the VIPs in a
 // switchover. This node must do it if the old primary failed before that, or if its kernel cannot
 // reset connections reliably.
-func decideConnReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant) connResetDecision {
+func decideConnReset(in reconcile.Input, oldPrimary cluster.NodeName, since cluster.Instant) connResetDecision {
 	r := in.Record
-	f, known := in.Peers[of]
+	f, known := in.Peers[oldPrimary]
 	if known && f.Network.State != "" && f.Network.State != cluster.HealthUp {
 		known = false // the old primary's network is down, so its TCP resets did not reach the clients
 	}
@@ -93,9 +93,9 @@ func decideConnReset(in reconcile.Input, of cluster.NodeName, since cluster.Inst
 		known = false // the old primary cannot verify that it has sent a reset to each client
 	}
 	switch {
-	case of == "" || of == in.Self:
+	case oldPrimary == "" || oldPrimary == in.Self:
 		return resetNotNeeded
-	case r.Planned && of == r.Previous:
+	case r.Planned && oldPrimary == r.Previous:
 		if known && f.ClientsReset >= r.Epoch {
 			return resetNotNeeded
 		}
@@ -126,12 +126,12 @@ func (t *StaleConnResetter) Run(ctx context.Context) {
 }
 
 // resetClientConnections resets all connections of the previous host.
-func (t *StaleConnResetter) resetClientConnections(ctx context.Context, o connResetRequest) {
+func (t *StaleConnResetter) resetClientConnections(ctx context.Context, request connResetRequest) {
 	span := t.timeline.BeginStep(timeline.StepResetClientConnections, "")
-	log := t.ledger.Log.With("of", o.SourceNode, "epoch", o.epoch, "connections", len(o.Entries))
-	summary, err := t.sendTickleACKs(ctx, o)
+	log := t.ledger.Log.With("of", request.SourceNode, "epoch", request.epoch, "connections", len(request.Entries))
+	summary, err := t.sendTickleACKs(ctx, request)
 	detail := fmt.Sprintf("%d connections that %s had %s ago: %s",
-		len(o.Entries), o.SourceNode, clock.Now().Sub(o.At).Round(10*time.Millisecond), summary)
+		len(request.Entries), request.SourceNode, clock.Now().Sub(request.At).Round(10*time.Millisecond), summary)
 	if err != nil {
 		span.End(timeline.OutcomeFailed, fmt.Sprintf("%s: %v", detail, err))
 		log.Warn("failed to reset the previous primary's client connections", "did", summary, "err", err)
@@ -144,7 +144,7 @@ func (t *StaleConnResetter) resetClientConnections(ctx context.Context, o connRe
 		if !clock.Sleep(ctx, pause) {
 			return
 		}
-		if summary, err = t.sendTickleACKs(ctx, o); err != nil {
+		if summary, err = t.sendTickleACKs(ctx, request); err != nil {
 			log.Warn("failed to repeat the connection resets", "did", summary, "err", err)
 			return
 		}
@@ -155,14 +155,14 @@ func (t *StaleConnResetter) resetClientConnections(ctx context.Context, o connRe
 // connection. It skips connections that exist on this host: those clients have reconnected, some of
 // them from the same port. It also skips connections to a VIP of another site, because the clients'
 // responses would not reach this host.
-func (t *StaleConnResetter) sendTickleACKs(ctx context.Context, o connResetRequest) (summary string, err error) {
+func (t *StaleConnResetter) sendTickleACKs(ctx context.Context, request connResetRequest) (summary string, err error) {
 	local, err := t.localConnections(ctx)
 	if err != nil {
 		return "none notified", err
 	}
 	var gone []tickle.Connection
 	inOtherSite := 0
-	for _, e := range o.Entries {
+	for _, e := range request.Entries {
 		switch {
 		case !slices.ContainsFunc(t.ledger.Services, func(s netip.AddrPort) bool { return s.Addr() == e.Local.Addr().Unmap() }):
 			inOtherSite++
@@ -171,9 +171,9 @@ func (t *StaleConnResetter) sendTickleACKs(ctx context.Context, o connResetReque
 		}
 	}
 
-	sent, err := tickle.Send(ctx, gone, tickle.Options{IsAllowed: func() bool { return t.ownsVIPs(o.epoch) }})
+	sent, err := tickle.Send(ctx, gone, tickle.Options{IsAllowed: func() bool { return t.ownsVIPs(request.epoch) }})
 	summary = fmt.Sprintf("%d notified", sent.Connections)
-	if n := len(o.Entries) - len(gone) - inOtherSite; n > 0 {
+	if n := len(request.Entries) - len(gone) - inOtherSite; n > 0 {
 		summary += fmt.Sprintf(", %d already reconnected", n)
 	}
 	if inOtherSite > 0 {

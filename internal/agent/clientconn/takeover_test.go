@@ -98,7 +98,7 @@ func setLedgerCopy(k *ConnectionTracker, c conntable.Connection) {
 	k.primaryCopy, k.copiedFrom = copied, "db1"
 }
 
-func TestTakeover_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
+func TestStaleConnResetter_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
 	enabled := true
 	k := &ConnectionTracker{Options: Options{Self: "db2"}}
 	to := NewStaleConnResetter(k, nil, func() bool { return enabled }, nil)
@@ -148,7 +148,7 @@ func TestTakeover_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
 }
 
 // The test runs on one host, with one client that has reconnected and one that has not.
-func TestTakeover_SkipsReconnectedClients(t *testing.T) {
+func TestStaleConnResetter_SkipsReconnectedClients(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: needs root, for raw sockets")
 	}
