@@ -101,8 +101,8 @@ type Agent struct {
 	lateRenewalCount atomic.Int64 // number of late lease renewals
 	statusCache      statusCache
 	lastResponses    lastResponseTimes
-	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
-	history          *historyWriter    // set once this node has joined the store
+	dnsZone          *endpointmgr.DNSZone // nil if this node serves no DNS zone
+	history          *historyWriter       // set once this node has joined the store
 }
 
 // Run runs the agent until ctx is cancelled, and then releases everything that it holds. If the
@@ -145,7 +145,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.certificates = &certificates.Manager{ActiveConfig: a.activeConfigWithoutPasswords, Wall: a.Wall, OnInstalled: a.reportCertificateExpiry, Log: a.Log}
 	a.apiServer = a.newAPIServer()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, Service: c.IsService()})
-	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
+	a.dnsZone = endpointmgr.OpenDNSZone(c, a.Log)
 	a.voter = &leaseVoter{settings: a.settings, startedAt: clock.Now(), isStoreReachable: func(now cluster.Instant) bool {
 		unreachable, _ := a.storeLiveness.state(now)
 		return !unreachable

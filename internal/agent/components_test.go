@@ -28,7 +28,7 @@ func TestAttachComponents_KeepsOrderAndSkipsMissingComponents(t *testing.T) {
 		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Manager{}}},
 			[]string{"1 *endpointmgr.Manager"}},
 		"all components": {
-			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
+			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.DNSZone{}, notifier: &notify.Notifier{},
 				host: &hostComponents{endpoints: &endpointmgr.Manager{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
 					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
 			[]string{"0 *agent.commitDelay", "1 *clientconn.StaleConnResetter", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",

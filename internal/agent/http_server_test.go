@@ -243,7 +243,7 @@ func TestServeDNS_ReportsAndRetriesListenError(t *testing.T) {
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan loopEvent, 64),
-		liveState: &server.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
+		liveState: &server.LiveState{}, dnsZone: endpointmgr.OpenDNSZone(c, slog.New(slog.DiscardHandler))}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); a.serveDNS(ctx, 10*time.Millisecond) }()

@@ -114,7 +114,7 @@ func (l *mainLoop) isServiceDownEverywhere() bool {
 // restartEndsBGPSessions reports whether restarting this agent now would end the BGP sessions that
 // route clients to the primary.
 func (l *mainLoop) restartEndsBGPSessions() bool {
-	return l.Cache.Record.Primary == l.Self && l.endpoints.HasSessions()
+	return l.Cache.Record.Primary == l.Self && l.endpoints.HasLongLivedSessions()
 }
 
 // extendLeaseForRestart extends the lease, if this node holds it, for long enough that the

@@ -13,16 +13,16 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/server"
 )
 
-// Zone is the cluster's built-in DNS zone, which this node serves.
-type Zone struct {
+// DNSZone is the cluster's built-in DNS zone, which this node serves.
+type DNSZone struct {
 	*server.Server
 	maxLag            time.Duration
 	fallbackToPrimary bool // route readers to the primary if no replica is healthy
 	readerVIPs        []config.Address
 }
 
-// OpenZone creates the zone, or returns nil if none is configured. It does not start serving.
-func OpenZone(c *config.Config, log *slog.Logger) *Zone {
+// OpenDNSZone creates the zone, or returns nil if none is configured. It does not start serving.
+func OpenDNSZone(c *config.Config, log *slog.Logger) *DNSZone {
 	d := c.DNS
 	if d.Zone == "" {
 		return nil
@@ -51,11 +51,11 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 			}
 		}
 	}
-	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary, readerVIPs: c.Readers.Addresses}
+	return &DNSZone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary, readerVIPs: c.Readers.Addresses}
 }
 
 // OnTick passes the current primary and the healthy replicas to the DNS server.
-func (z *Zone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
+func (z *DNSZone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
 	if in.Rev == 0 {
 		return
@@ -79,7 +79,7 @@ func (z *Zone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 // boundSiteReaderVIPs returns, for each node in readable, the site-specific reader VIPs that the
 // node has bound. If no such VIP is bound in a site, the result omits that site's nodes, so that
 // DNS publishes their own addresses.
-func (z *Zone) boundSiteReaderVIPs(n *node.Node, settings cluster.Settings, readable []cluster.NodeName) (bound map[cluster.NodeName][]netip.Addr) {
+func (z *DNSZone) boundSiteReaderVIPs(n *node.Node, settings cluster.Settings, readable []cluster.NodeName) (bound map[cluster.NodeName][]netip.Addr) {
 	for _, vip := range z.readerVIPs {
 		holder := slices.IndexFunc(readable, func(name cluster.NodeName) bool {
 			return slices.Contains(n.Cache.Facts[name].Value.Readers, vip.Address.String())

@@ -26,11 +26,11 @@ type zoneFixture struct {
 	in           reconcile.Input
 	w            decide.World
 	storeHeardAt cluster.Instant
-	zone         Zone
+	zone         DNSZone
 }
 
 func newZoneFixture() *zoneFixture {
-	n := &zoneFixture{storeHeardAt: 100 * second, zone: Zone{maxLag: 10 * time.Second, fallbackToPrimary: true,
+	n := &zoneFixture{storeHeardAt: 100 * second, zone: DNSZone{maxLag: 10 * time.Second, fallbackToPrimary: true,
 		Server: server.New(server.Options{
 			Log: slog.New(slog.DiscardHandler), Zone: server.Zone{Name: "shop.test",
 				Nodes: []server.Node{{Name: "db1", Address: netip.MustParseAddr("10.77.0.11")}}}})}}

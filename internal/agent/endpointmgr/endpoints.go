@@ -73,12 +73,12 @@ func Open(o Options) (*Manager, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
 		}
-		s.add(e, endpoint.Kind(kind), o.Config.IsPerNodeEndpoint(i), opened)
+		s.addEndpoint(e, endpoint.Kind(kind), o.Config.IsPerNodeEndpoint(i), opened)
 	}
 	return s, nil
 }
 
-func (s *Manager) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
+func (s *Manager) addEndpoint(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
 	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port, isActiveIn: e.IsActiveIn}
 	if e.Replicas {
 		one.replicas = &replicaListTracker{}
@@ -112,9 +112,9 @@ func (s *Manager) Close() error {
 	return errors.Join(errs...)
 }
 
-// HasSessions reports whether any endpoint keeps network sessions open, such as BGP sessions, that
+// HasLongLivedSessions reports whether any endpoint keeps network sessions open, such as BGP sessions, that
 // end when this process exits.
-func (s *Manager) HasSessions() bool {
+func (s *Manager) HasLongLivedSessions() bool {
 	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.BackgroundRunner)
 		return runs
@@ -150,7 +150,7 @@ func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) 
 		if e.port != 0 && target.Node != "" {
 			target.Port = e.port
 		}
-		e.SetTarget(s.withReplicas(e, target, n, in))
+		e.SetTarget(s.targetWithReplicas(e, target, n, in))
 	}
 }
 
@@ -170,7 +170,7 @@ func (s *Manager) onStateChange(e *managedEndpoint, now endpoint.State) {
 	defer s.mu.Unlock()
 	e.history.recordStateChange(s.opts.Timeline, e.state, now)
 	e.state = now
-	if epoch := e.storedEpoch(); epoch > now.Want.Epoch && now.Want.Node != "" && !e.hostLocal && s.opts.OnNewerEpoch != nil {
+	if epoch := e.newestKnownEpoch(); epoch > now.Want.Epoch && now.Want.Node != "" && !e.hostLocal && s.opts.OnNewerEpoch != nil {
 		s.opts.OnNewerEpoch(e.Name, epoch)
 	}
 

@@ -45,8 +45,8 @@ func (e *fakeEndpoint) Observe(context.Context) (endpoint.Target, error) {
 func (r *fixture) addEndpoints(shared, own endpoint.Endpoint) {
 	r.Manager = &Manager{opts: r.options(&config.Config{Node: "db1"}), servers: map[cluster.NodeName]netip.AddrPort{
 		"db1": netip.MustParseAddrPort("10.0.0.1:3306"), "db2": netip.MustParseAddrPort("10.0.0.2:3307")}}
-	r.add(config.Endpoint{Name: "proxy", Timeout: time.Second, Check: time.Hour}, "own", true, own)
-	r.add(config.Endpoint{Name: "app", Timeout: time.Second, Check: time.Hour}, "central", false, shared)
+	r.addEndpoint(config.Endpoint{Name: "proxy", Timeout: time.Second, Check: time.Hour}, "own", true, own)
+	r.addEndpoint(config.Endpoint{Name: "app", Timeout: time.Second, Check: time.Hour}, "central", false, shared)
 }
 
 // The node has one shared endpoint and one host-local endpoint.
@@ -116,7 +116,7 @@ func TestOnTick_SetsTargetsOfSharedAndHostLocalEndpoints(t *testing.T) {
 func TestEndpointStatus_ShowsProblemOnNonPrimaryNode(t *testing.T) {
 	r := newFixture()
 	r.addEndpoints(&fakeEndpoint{}, &fakeEndpoint{})
-	bgp := r.add(config.Endpoint{Name: "bgp"}, "frr", false, &fakeEndpoint{})
+	bgp := r.addEndpoint(config.Endpoint{Name: "bgp"}, "frr", false, &fakeEndpoint{})
 	r.onStateChange(bgp, endpoint.State{Name: "bgp", Kind: "frr", Problem: errors.New("the router refuses us")})
 	want := []cluster.EndpointStatus{{On: "db1", Endpoint: "bgp", Kind: "frr", Because: "the router refuses us"}}
 	if diff := cmp.Diff(want, r.reported()); diff != "" {
@@ -131,7 +131,7 @@ func TestEndpointStatus_ShowsProblemOnNonPrimaryNode(t *testing.T) {
 	}
 }
 
-func TestCallStats_RecordsLatency(t *testing.T) {
+func TestCallStats_RecordsLatencyOfEndpointCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture()
 		r.addEndpoints(&fakeEndpoint{set: 40 * time.Millisecond, observe: 3 * time.Millisecond, fails: 1}, &fakeEndpoint{})

@@ -82,8 +82,8 @@ func (o endpointParams) nodeByAddress(a netip.Addr) (cluster.NodeName, bool) {
 	return "", false
 }
 
-// servers returns the node name, address and port of every data node, for use in templates.
-func (o endpointParams) servers() []tmpl.Server {
+// dataNodeServers returns the node name, address and port of every data node, for use in templates.
+func (o endpointParams) dataNodeServers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole {

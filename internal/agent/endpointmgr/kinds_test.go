@@ -19,7 +19,7 @@ func TestEndpointConstructors_CoverAllEndpointKinds(t *testing.T) {
 
 // An invalid keys file is reported when the endpoint is opened, and the error does not contain the
 // keys.
-func TestCloudKeys_FromFileOrInstanceRole(t *testing.T) {
+func TestCloudKeys_AreReadFromFileOrInstanceRole(t *testing.T) {
 	named := config.CloudDNSName{Name: "db.shop.test", Zone: "shop.test"}
 	held := config.CloudAddress{ID: "eip-1", To: []string{"db1=i-1"}, Region: "cn-hangzhou"}
 	e := config.Endpoint{Name: "app", Route53: named, AliDNS: named, DNSPod: named, AWSElasticIP: held, AliyunEIP: held,

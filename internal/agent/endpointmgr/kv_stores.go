@@ -45,7 +45,7 @@ func newWebhookEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	}
 
 	return webhook.Open(o.Name, webhook.Options{Requests: all, Headers: w.Headers, Observe: webhook.ObserveOptions(w.Observe),
-		Secret: o.secret.Reveal(), Sign: w.Sign, Cluster: o.config.Cluster, Servers: o.servers(),
+		Secret: o.secret.Reveal(), Sign: w.Sign, Cluster: o.config.Cluster, Servers: o.dataNodeServers(),
 		Client: httpclient.Client{TLS: tls}, Now: o.wall})
 }
 

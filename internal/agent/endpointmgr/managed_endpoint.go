@@ -37,8 +37,8 @@ func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	return result
 }
 
-// storedEpoch returns the newest epoch that this agent knows to be stored in the endpoint.
-func (e *managedEndpoint) storedEpoch() cluster.Epoch {
+// newestKnownEpoch returns the newest epoch that this agent knows to be stored in the endpoint.
+func (e *managedEndpoint) newestKnownEpoch() cluster.Epoch {
 	if stale, ok := errors.AsType[*endpoint.StaleEpochError](e.state.Problem); ok {
 		return max(stale.Known, e.state.Got.Epoch)
 	}
@@ -64,7 +64,7 @@ func (c *callLatencies) record(call endpoint.CallKind, took time.Duration, err e
 	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrUnmanagedTarget))
 }
 
-func (c *callLatencies) stats() (_ convergence.EndpointLatency, called bool) {
+func (c *callLatencies) stats() (_ convergence.EndpointLatency, hasCalls bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := convergence.EndpointLatency{Set: c.set.Distribution(), Observe: c.observe.Distribution()}

@@ -46,7 +46,7 @@ func newMySQLRouterEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	}
 	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
 		PIDFile: m.PIDFile, RestartCommand: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Timeout: o.Timeout,
-		StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
+		StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.dataNodeServers(), TLS: servers, RouterTLS: router})
 }
 
 func newNginxEndpoint(o endpointParams) (endpoint.Endpoint, error) {
@@ -57,7 +57,7 @@ func newNginxEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 	}
 	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Parameters: parameters, Port: n.Port, PIDFile: n.PIDFile,
 		CheckCommand: n.CheckCommand(), ReloadCommand: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
-		Cluster: o.config.Cluster, Servers: o.servers()})
+		Cluster: o.config.Cluster, Servers: o.dataNodeServers()})
 }
 
 func newProxySQLEndpoint(o endpointParams) (endpoint.Endpoint, error) {
@@ -96,5 +96,5 @@ func newTemplateEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 
 	return template.Open(o.Name, template.Options{File: t.File, Text: string(text),
 		Mode: t.Permissions(), UID: uid, GID: gid,
-		CheckCommand: t.Check, ReloadCommand: t.Reload, Timeout: o.Timeout, StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers()})
+		CheckCommand: t.Check, ReloadCommand: t.Reload, Timeout: o.Timeout, StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.dataNodeServers()})
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestServiceEndpoints_PublishChosenPort(t *testing.T) {
+func TestServiceEndpoints_PublishConfiguredPortOrFirstServicePort(t *testing.T) {
 	var bodies sync.Map
 	url := startHTTPServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

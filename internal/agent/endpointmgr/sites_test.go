@@ -16,8 +16,8 @@ func TestOnTick_UpdatesHostLocalEndpointOnlyForPrimaryInItsSite(t *testing.T) {
 		r.Manager = &Manager{opts: r.options(&config.Config{Node: "db1", Nodes: []config.Node{{Name: "db1", Site: "a"}}}),
 			servers: map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("10.0.0.1:3306")}}
 		inA, inB := &fakeEndpoint{}, &fakeEndpoint{}
-		r.add(config.Endpoint{Name: "a", Site: "a", Timeout: time.Second, Check: time.Hour}, "own", true, inA)
-		r.add(config.Endpoint{Name: "b", Site: "b", Timeout: time.Second, Check: time.Hour}, "own", true, inB)
+		r.addEndpoint(config.Endpoint{Name: "a", Site: "a", Timeout: time.Second, Check: time.Hour}, "own", true, inA)
+		r.addEndpoint(config.Endpoint{Name: "b", Site: "b", Timeout: time.Second, Check: time.Hour}, "own", true, inB)
 		r.run(t)
 		r.becomePrimary()
 		synctest.Wait()

@@ -28,7 +28,7 @@ func (h *endpointTimeline) recordStateChange(t *timeline.Recorder, before, now e
 	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
 		h.recordTargetChange(t, before, now)
 	case (now.Converged || now.SetUnverified) && h.updateEvent != nil:
-		h.updateEvent.End(timeline.OutcomeOK, successDetail(before, now))
+		h.updateEvent.End(timeline.OutcomeOK, describeSuccess(before, now))
 		h.updateEvent, h.lastStatus = nil, now.StatusText
 	}
 	h.recordProblem(t, now)
@@ -52,9 +52,9 @@ func (h *endpointTimeline) recordTargetChange(t *timeline.Recorder, before, now 
 	}
 }
 
-// successDetail describes a successful endpoint update for the timeline: the number of attempts,
+// describeSuccess describes a successful endpoint update for the timeline: the number of attempts,
 // the target and the endpoint's status.
-func successDetail(before, now endpoint.State) string {
+func describeSuccess(before, now endpoint.State) string {
 	var parts []string
 	if n := before.Attempts + 1; n > 1 {
 		parts = append(parts, fmt.Sprintf("%d attempts", n))
