@@ -178,9 +178,9 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		return err
 	}
 	h.steps.errantData = h.errantData
-	h.steps.gtidHistory = errant.OpenGTIDHistoryWatcher(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
+	h.steps.gtidHistory = errant.OpenGTIDHistoryWatcher(c.StateDir(), h.errantData.DescribeUnfinishedRewind() != "", a.Log)
 	h.wasManagedBefore = a.state.Epoch != 0
-	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
+	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastKnownBinlogPath,
 		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
 	h.steps.binlogSender = h.binlogSender
 	h.steps.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
@@ -205,7 +205,7 @@ func (h *databaseHost) initClientGate(ctx context.Context, a *Agent) (Gate, erro
 
 func (h *databaseHost) attachToLoop(a *Agent, l *mainLoop) {
 	_, l.Host.NoFirewall = h.gate.(*gateWithoutFirewall)
-	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
+	l.Host.UnfinishedRewind = h.errantData.DescribeUnfinishedRewind()
 	l.stepQueues.performStep = h.steps.performStep
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater

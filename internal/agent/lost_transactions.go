@@ -30,7 +30,7 @@ func (l *mainLoop) updateErrantState() {
 	}
 	m.OutsideSource = l.OutsideSource
 	if l.errantData != nil {
-		m.PrimaryEpoch = l.errantData.Update(&l.Node, m.PrimaryEpoch)
+		m.PrimaryEpoch = l.errantData.UpdateNodeState(&l.Node, m.PrimaryEpoch)
 	}
 	if m.Errant.Equal(l.state.Errant) && m.PrimaryEpoch.Equal(l.state.PrimaryEpoch) && m.OutsideSource == l.state.OutsideSource {
 		return
@@ -110,7 +110,7 @@ func (a *Agent) CheckLostTransactionReport(ctx context.Context, name string) (ap
 		return api.LostReport{}, &api.Error{Status: http.StatusConflict, Message: "there is no primary to compare the rows with",
 			Hint: "try again when the cluster has a primary (baton status)"}
 	}
-	if _, err := h.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
+	if _, err := h.errantData.CompareRowsWithPrimary(ctx, record.Primary, found[i]); err != nil {
 		return api.LostReport{}, err
 	}
 	return errantReportToAPI(found[i]), nil

@@ -69,7 +69,7 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 		detail, err = e.errantData.Rewind(ctx, e.WithDBSession)
 	}
 
-	rewinding := e.errantData.UnfinishedRewind()
+	rewinding := e.errantData.DescribeUnfinishedRewind()
 	if rewinding == "" {
 		e.gtidHistory.Resume(err == nil)
 	}

@@ -38,7 +38,7 @@ func (e *stepRunner) performStep(ctx context.Context, s reconcile.Step) (node.St
 			return node.StepResult{StoppedBy: why}, err
 		}
 		return node.StepResult{}, e.binlogSender.StartUnlessReadingLog(func() error {
-			e.errantData.SaveCrashLog(ctx) // save the binary log first: crash recovery may drop transactions that only it has
+			e.errantData.SaveBinlogAfterCrash(ctx) // save the binary log first: crash recovery may drop transactions that only it has
 			return e.process.Start(ctx)
 		})
 

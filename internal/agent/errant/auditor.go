@@ -31,7 +31,7 @@ import (
 type auditor struct {
 	Options
 	// fetchRowStates requests the state of rows from another node's agent.
-	fetchRowStates func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error)
+	fetchRowStates func(context.Context, cluster.NodeName, rowStatesRequest) (rowStatesResponse, error)
 
 	wake            chan struct{}
 	mu              sync.Mutex
@@ -92,7 +92,7 @@ func (a *auditor) run(ctx context.Context) {
 			continue
 		}
 
-		found := a.findOrCreateAudit(ctx, now)
+		found := a.findOrCreateReport(ctx, now)
 		found.hasUnmanagedAcks = now.primaryEpoch.ForeignAcks
 		if ctx.Err() != nil {
 			return
@@ -101,7 +101,7 @@ func (a *auditor) run(ctx context.Context) {
 		if found.err == nil {
 			s, err := found.LastComparison()
 			if errors.Is(err, fs.ErrNotExist) {
-				s, err = a.Compare(ctx, now.record.Primary, found)
+				s, err = a.CompareRowsWithPrimary(ctx, now.record.Primary, found)
 			}
 			if found.err = err; err == nil {
 				found.comparison = &s
@@ -115,11 +115,11 @@ func (a *auditor) run(ctx context.Context) {
 	}
 }
 
-// findOrCreateAudit returns the report on the node's current errant transactions. It writes the
+// findOrCreateReport returns the report on the node's current errant transactions. It writes the
 // report if none exists yet.
-func (a *auditor) findOrCreateAudit(ctx context.Context, now nodeState) TransactionReport {
+func (a *auditor) findOrCreateReport(ctx context.Context, now nodeState) TransactionReport {
 	found := TransactionReport{errant: now.errant}
-	earlier, err := a.findAudit(now.errant)
+	earlier, err := a.findReport(now.errant)
 	if err != nil {
 		found.err = err
 		return found
@@ -142,8 +142,8 @@ func (a *auditor) findOrCreateAudit(ctx context.Context, now nodeState) Transact
 	return found
 }
 
-// findAudit returns the existing report on the given errant transactions, or nil if there is none.
-func (a *auditor) findAudit(errant gtid.Set) (*TransactionReport, error) {
+// findReport returns the existing report on the given errant transactions, or nil if there is none.
+func (a *auditor) findReport(errant gtid.Set) (*TransactionReport, error) {
 	all, err := ListTransactionReports(a.AuditDir)
 	for _, e := range all {
 		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.DroppedByRecovery {
@@ -225,7 +225,7 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 // acknowledged it. Unless a failover is forced, the new primary has all acknowledged transactions.
 // So no client saw the commit of a transaction that the new primary lacks (docs/dev/safety.md,
 // rules 15 to 19).
-func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, why string) {
+func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, explanation string) {
 	maybe := func(gtid.Set) txreport.AckStatus { return txreport.PossiblyAcknowledged }
 	t, forced := s.primaryEpoch, s.record.ForcedEpoch
 	switch {

@@ -118,7 +118,7 @@ func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {
 	}
 }
 
-func TestRowComparison_UsesBatches(t *testing.T) {
+func TestRowComparison_RequestsRowsInBatches(t *testing.T) {
 	var rows []txreport.ChangedRow
 	for i := range 120 {
 		rows = append(rows, txreport.ChangedRow{Table: "app.t", Key: fmt.Sprint(i), BeforeCondition: "x"})
@@ -126,7 +126,7 @@ func TestRowComparison_UsesBatches(t *testing.T) {
 	rows[7].BeforeCondition = strings.Repeat("x", maxRowRequestBytes)
 	requests := 0
 	s := RowComparison{Primary: "db2"}
-	err := s.compareInBatches(t.Context(), rows, func(_ context.Context, n cluster.NodeName, q rowsRequest) (a rowsResponse, err error) {
+	err := s.compareInBatches(t.Context(), rows, func(_ context.Context, n cluster.NodeName, q rowStatesRequest) (a rowStatesResponse, err error) {
 		requests++
 		if n != "db2" || len(q.Rows) > rowsPerRequest {
 			t.Errorf("%s got a request for %d rows", n, len(q.Rows))
@@ -147,7 +147,9 @@ func TestRowComparison_UsesBatches(t *testing.T) {
 	if got := s.String(); got != "1 of 120 rows have been changed on db2 since" {
 		t.Error(got)
 	}
-	emptyResponse := func(context.Context, cluster.NodeName, rowsRequest) (a rowsResponse, err error) { return a, nil }
+	emptyResponse := func(context.Context, cluster.NodeName, rowStatesRequest) (a rowStatesResponse, err error) {
+		return a, nil
+	}
 	err = s.compareInBatches(t.Context(), rows, emptyResponse)
 	if err == nil {
 		t.Error("a response without row states was accepted")

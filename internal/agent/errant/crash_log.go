@@ -95,7 +95,7 @@ func (d *crashBinlogArchive) loadSavedLogs() error {
 	return err
 }
 
-func (d *crashBinlogArchive) latestState() (s nodeState, after gtid.Set, incarnation string) {
+func (d *crashBinlogArchive) latestStateAndStartPosition() (s nodeState, startPosition gtid.Set, startIncarnation string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.currentState, d.startPosition, d.startIncarnation
@@ -119,7 +119,7 @@ func (d *crashBinlogArchive) run(ctx context.Context) {
 }
 
 func (d *crashBinlogArchive) checkSavedLogs(ctx context.Context) error {
-	s, after, incarnation := d.latestState()
+	s, after, incarnation := d.latestStateAndStartPosition()
 	if !s.isServerUp() {
 		return nil
 	}
@@ -177,18 +177,18 @@ func (d *crashBinlogArchive) loadLogLocation() (at logLocation, err error) {
 	return at, err
 }
 
-// LastLog returns the path of one binary log file of this host's server, even if the server is
+// LastKnownBinlogPath returns the path of one binary log file of this host's server, even if the server is
 // down.
-func (d *crashBinlogArchive) LastLog() (string, error) {
+func (d *crashBinlogArchive) LastKnownBinlogPath() (string, error) {
 	at, err := d.loadLogLocation()
 	return at.Log, err
 }
 
-// SaveCrashLog copies the part of a crashed primary's binary log that the other nodes lack. It must
+// SaveBinlogAfterCrash copies the part of a crashed primary's binary log that the other nodes lack. It must
 // be called before the server is started. If disk space or time runs out, the server is started
 // anyway, and the copy's metadata warns that the log could not be saved.
-func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
-	s, _, _ := d.latestState()
+func (d *crashBinlogArchive) SaveBinlogAfterCrash(ctx context.Context) {
+	s, _, _ := d.latestStateAndStartPosition()
 	t := s.primaryEpoch
 	crashed := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
 		(t.FinalPosition.IsZero() || s.server.Replica.Source == "")
@@ -206,7 +206,7 @@ func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
 	k := savedBinlog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, PrimaryEpoch: t}
 	call, cancel := context.WithTimeout(ctx, logCopyTimeout)
 	defer cancel()
-	kept, notes, err := d.copyLogTail(call, s, dir, limit)
+	kept, notes, err := d.copyBinlogTail(call, s, dir, limit)
 	if ctx.Err() != nil {
 		return // the start was cancelled; the next start retries the copy
 	}
@@ -224,7 +224,7 @@ func (d *crashBinlogArchive) SaveCrashLog(ctx context.Context) {
 		"directory", dir, "logs", k.Logs, "notes", k.Notes, "took", time.Since(begun))
 }
 
-func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir string, limit int64) (kept, notes []string, err error) {
+func (d *crashBinlogArchive) copyBinlogTail(ctx context.Context, s nodeState, dir string, maxBytes int64) (copiedFiles, notes []string, err error) {
 	if err := errors.Join(os.RemoveAll(dir), d.pruneSavedLogs()); err != nil {
 		return nil, nil, err
 	}
@@ -251,7 +251,7 @@ func (d *crashBinlogArchive) copyLogTail(ctx context.Context, s nodeState, dir s
 	if from < 0 {
 		return nil, nil, errors.New("no binary log was found")
 	}
-	return txreport.CopyLogTail(ctx, logs[from:], dir, limit)
+	return txreport.CopyLogTail(ctx, logs[from:], dir, maxBytes)
 }
 
 // pruneSavedLogs deletes the oldest binary log copies to stay within maxSavedLogs. Only unchecked
@@ -293,8 +293,8 @@ func (d *crashBinlogArchive) listSavedLogs() (map[string]savedBinlog, error) {
 	return all, nil
 }
 
-func (d *crashBinlogArchive) saveMetadata(dir string, k savedBinlog) error {
-	b, err := json.MarshalIndent(k, "", "  ")
+func (d *crashBinlogArchive) saveMetadata(dir string, metadata savedBinlog) error {
+	b, err := json.MarshalIndent(metadata, "", "  ")
 	if err == nil {
 		err = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.Write(filepath.Join(dir, savedLogFile), append(b, '\n'), 0o600))
 	}
@@ -303,15 +303,15 @@ func (d *crashBinlogArchive) saveMetadata(dir string, k savedBinlog) error {
 
 // reportDroppedTransactions reports the transactions that crash recovery dropped: those in the saved log that
 // neither the restarted server nor the primary has.
-func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, k savedBinlog) error {
+func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, metadata savedBinlog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriorityProcess, DroppedByRecovery: true, Notes: k.Notes,
-		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
-	for _, name := range k.Logs {
+	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriorityProcess, DroppedByRecovery: true, Notes: metadata.Notes,
+		Cluster: a.Cluster, Node: metadata.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
+	for _, name := range metadata.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
 	}
 
-	held := k.After
+	held := metadata.After
 	if primary != s.self {
 		for _, other := range s.peerPositions {
 			held = held.Union(other)
@@ -322,12 +322,12 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 		return err
 	}
 	if logged.Complete.IsZero() {
-		d.Log.Info("the restarted server or the primary has every transaction in the saved binary log", "kept", dir, "notes", k.Notes)
+		d.Log.Info("the restarted server or the primary has every transaction in the saved binary log", "kept", dir, "notes", metadata.Notes)
 		return os.RemoveAll(dir)
 	}
 
 	job.ErrantGTIDs = logged.Complete
-	s.primaryEpoch = k.PrimaryEpoch
+	s.primaryEpoch = metadata.PrimaryEpoch
 	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all logged transactions were written in the crashed primary's epoch
 	job.AckStatusOf, job.AckReason = s.ackClassifier()
 	to := nextAuditDir(a.AuditDir, epoch)
@@ -340,7 +340,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	if err := os.RemoveAll(dir); err != nil { // the report has its own copy of the binary logs
 		return err
 	}
-	_, err = a.Compare(ctx, primary, TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
+	_, err = a.CompareRowsWithPrimary(ctx, primary, TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
 	return err
 }
 

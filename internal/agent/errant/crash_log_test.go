@@ -25,7 +25,7 @@ func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashBinlogA
 		Flavor: flavor.MariaDB, BinlogProgram: "mariadb-binlog",
 		Database: d.driver, MaxSavedLogBytes: func() int64 { return limit }, Log: log, OnDropped: func(detail string) { condition = detail }}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1),
-		fetchRowStates: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {
+		fetchRowStates: func(_ context.Context, _ cluster.NodeName, q rowStatesRequest) (r rowStatesResponse, err error) {
 			for range q.Rows {
 				r.States = append(r.States, txreport.RowMatchesBefore)
 			}
@@ -79,7 +79,7 @@ func TestSavedBinlog_ReportsTransactionsDroppedByCrashRecovery(t *testing.T) {
 	dead := s
 	dead.server.State = cluster.ServerStopped
 	logs.updateNodeState(dead)
-	logs.SaveCrashLog(testContext(t))
+	logs.SaveBinlogAfterCrash(testContext(t))
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 || !logs.isBinlogHandled(s.primaryEpoch.Incarnation) {
 		t.Fatalf("saved logs: %v, %v", kept, err)
 	}
@@ -156,14 +156,14 @@ func TestSavedBinlog_IsDeletedIfCrashRecoveryDroppedNothing(t *testing.T) {
 		"keep_log is 0": func() *nodeState { logs.MaxSavedLogBytes = func() int64 { return 0 }; x := dead; return &x },
 	} {
 		logs.updateNodeState(*of())
-		logs.SaveCrashLog(testContext(t))
+		logs.SaveBinlogAfterCrash(testContext(t))
 		if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 {
 			t.Errorf("%s, but the log was saved: %v, %v", name, kept, err)
 		}
 		logs.MaxSavedLogBytes, logs.handledIncarnations = func() int64 { return 1 << 20 }, map[string]bool{}
 	}
 	logs.updateNodeState(dead)
-	logs.SaveCrashLog(testContext(t))
+	logs.SaveBinlogAfterCrash(testContext(t))
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 {
 		t.Fatalf("saved logs: %v, %v", kept, err)
 	}
@@ -184,7 +184,7 @@ func TestSavedBinlog_IsDeletedIfCrashRecoveryDroppedNothing(t *testing.T) {
 func TestSavedBinlog_CopyFailureIsRecorded(t *testing.T) {
 	logs, _ := newTestArchive(t, &divergedServer{}, 1<<20)
 	logs.updateNodeState(nodeState{self: "db3", server: cluster.ServerFact{Incarnation: "first"}, primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: "first"}})
-	logs.SaveCrashLog(testContext(t))
+	logs.SaveBinlogAfterCrash(testContext(t))
 	kept, err := logs.listSavedLogs()
 	if err != nil || len(kept) != 1 {
 		t.Fatalf("saved metadata: %v, %v", kept, err)
@@ -205,7 +205,7 @@ func TestSavedBinlog_CopyFailureIsRecorded(t *testing.T) {
 	for range maxSavedLogs + 2 {
 		logs.currentState.primaryEpoch.Incarnation += "x"
 		logs.currentState.server.Incarnation = logs.currentState.primaryEpoch.Incarnation
-		logs.SaveCrashLog(testContext(t))
+		logs.SaveBinlogAfterCrash(testContext(t))
 	}
 
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) > maxSavedLogs {

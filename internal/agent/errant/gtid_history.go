@@ -75,7 +75,7 @@ func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Cont
 	if err != nil {
 		return o, err
 	}
-	sample, complete := w.sample(o, last)
+	sample, complete := w.buildSample(o, last)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,14 +133,14 @@ func (w *GTIDHistoryWatcher) Resume(repaired bool) {
 // Run saves the state of the GTID history to disk whenever it changes, until ctx is cancelled.
 func (w *GTIDHistoryWatcher) Run(ctx context.Context) {
 	for again := range clock.Wakeups(ctx, w.changed) {
-		if !w.save() {
+		if !w.saveState() {
 			again.Reset(saveRetryInterval)
 		}
 	}
-	w.save()
+	w.saveState()
 }
 
-func (w *GTIDHistoryWatcher) save() bool {
+func (w *GTIDHistoryWatcher) saveState() bool {
 	w.mu.Lock()
 	state := w.state
 	w.mu.Unlock()
@@ -151,10 +151,10 @@ func (w *GTIDHistoryWatcher) save() bool {
 	return err == nil
 }
 
-// sample builds a continuity.Sample from an observation of the server and from the server's files
+// buildSample builds a continuity.Sample from an observation of the server and from the server's files
 // on disk. It returns false if the disk did not respond in time. If a file cannot be read, the
 // corresponding field stays empty.
-func (w *GTIDHistoryWatcher) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
+func (w *GTIDHistoryWatcher) buildSample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
 	if !w.isReadingFiles.CompareAndSwap(false, true) {
 		return continuity.Sample{}, false
 	}
@@ -164,7 +164,7 @@ func (w *GTIDHistoryWatcher) sample(o db.Observation, last continuity.Sample) (c
 		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
 		s.DataDirID, _ = fileIdentity(filepath.Join(h.DataDir, systemTablespace))
-		s.Oldest, _ = oldestLog(h, last.Oldest)
+		s.Oldest, _ = readOldestBinlog(h, last.Oldest)
 		w.isReadingFiles.Store(false)
 		done <- s
 	}()
@@ -176,9 +176,9 @@ func (w *GTIDHistoryWatcher) sample(o db.Observation, last continuity.Sample) (c
 	}
 }
 
-// oldestLog describes the first file in the binary log index. It reads the index instead of
+// readOldestBinlog describes the first file in the binary log index. It reads the index instead of
 // running SHOW BINARY LOGS, which waits for the lock that every commit needs.
-func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, error) {
+func readOldestBinlog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, error) {
 	resolve := func(path string) string {
 		if filepath.IsAbs(path) {
 			return path

@@ -13,7 +13,7 @@ import (
 )
 
 // An agent of an earlier version drops Record.Reset when it rewrites the record.
-func TestGTIDHistory_ChangeIsKeptUntilAllNodesAreRepaired(t *testing.T) {
+func TestGTIDHistoryWatcher_ReportsChangeUntilAllNodesAreRepaired(t *testing.T) {
 	w := OpenGTIDHistoryWatcher(t.TempDir(), false, slog.New(slog.DiscardHandler))
 	w.state.Change = cluster.HistoryChange{ID: "reset", Writable: true}
 	read := func(context.Context) (db.Observation, error) { return db.Observation{}, nil }
@@ -40,7 +40,7 @@ func TestOldestBinlog_HasNoTimestampIfEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := oldestLog(db.GTIDHistory{DataDir: dir, BinlogIndexPath: "binlog.index"}, continuity.LogFile{})
+	got, err := readOldestBinlog(db.GTIDHistory{DataDir: dir, BinlogIndexPath: "binlog.index"}, continuity.LogFile{})
 	if err != nil || got.Number != 3 || got.Created != 0 {
 		t.Errorf("got %+v, %v; want file 3 without a timestamp", got, err)
 	}

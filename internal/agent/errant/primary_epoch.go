@@ -97,9 +97,9 @@ type nodeState struct {
 	peerPositions []gtid.Set
 }
 
-func nodeStateOf(n *node.Node, t PrimaryEpoch) nodeState {
+func nodeStateOf(n *node.Node, primaryEpoch PrimaryEpoch) nodeState {
 	r := n.Cache.Record
-	s := nodeState{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, primaryEpoch: t,
+	s := nodeState{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, primaryEpoch: primaryEpoch,
 		lossless:        n.Settings.Durability == cluster.Lossless,
 		isClusterSteady: r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
 	for _, other := range n.Settings.DataNodes() {

@@ -65,13 +65,13 @@ type RewindRefusedError string
 
 func (r RewindRefusedError) Error() string { return string(r) }
 
-func refusef(format string, args ...any) error {
+func refuseRewindf(format string, args ...any) error {
 	return RewindRefusedError(fmt.Sprintf(format, args...))
 }
 
-// UnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
+// DescribeUnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
 // returns "" if there is none.
-func (r *rewinder) UnfinishedRewind() string {
+func (r *rewinder) DescribeUnfinishedRewind() string {
 	in, begun, err := r.loadRewindState()
 	switch {
 	case err != nil:
@@ -90,10 +90,10 @@ const maxRewindAttempts = 3
 type WithSessionFunc func(ctx context.Context, do func(db.Session) error) error
 
 // Rewind undoes this server's errant transactions and returns a summary.
-func (r *rewinder) Rewind(ctx context.Context, in WithSessionFunc) (summary string, err error) {
+func (r *rewinder) Rewind(ctx context.Context, withSession WithSessionFunc) (summary string, err error) {
 	for range maxRewindAttempts {
-		err = in(ctx, func(session db.Session) (err error) {
-			summary, err = r.run(ctx, session)
+		err = withSession(ctx, func(session db.Session) (err error) {
+			summary, err = r.startOrResume(ctx, session)
 			return err
 		})
 		if !errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
@@ -103,12 +103,12 @@ func (r *rewinder) Rewind(ctx context.Context, in WithSessionFunc) (summary stri
 	return summary, err
 }
 
-// run starts or resumes a rewind and returns a summary. The server must be read-only and must not
+// startOrResume starts or resumes a rewind and returns a summary. The server must be read-only and must not
 // be receiving from a source.
-func (r *rewinder) run(ctx context.Context, session db.Session) (summary string, err error) {
+func (r *rewinder) startOrResume(ctx context.Context, session db.Session) (summary string, err error) {
 	undoing, ok := session.(db.Rewinder)
 	if !ok {
-		return "", refusef("rewind is not supported on MySQL")
+		return "", refuseRewindf("rewind is not supported on MySQL")
 	}
 	in, begun, err := r.loadRewindState()
 	if err == nil && !begun {
@@ -134,12 +134,12 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (summary string,
 	case in.Undone && (logged.Equal(in.State) || logged.IsZero()):
 		summary = in.Summary
 	case logged.HasSameLastGTIDs(in.State.Union(in.Errant)):
-		if summary, err = r.undoRows(ctx, undoing, in); err != nil {
+		if summary, err = r.restoreOldRowValues(ctx, undoing, in); err != nil {
 			return "", err
 		}
 		in.Summary = summary
 	default:
-		return "", refusef("the binary log of this server has %s, and should have %s and %s: "+
+		return "", refuseRewindf("the binary log of this server has %s, and should have %s and %s: "+
 			"the server has been written to since the audit. Give it new data (reclone)", logged, in.State, in.Errant)
 	}
 
@@ -181,10 +181,10 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 // errNothingToRewind means that the server has no errant transactions.
 var errNothingToRewind = errors.New("this server has no transaction that the primary lacks")
 
-// awaitErrantAudit waits until this server's errant transactions are known and their report exists.
+// awaitTransactionReport waits until this server's errant transactions are known and their report exists.
 // A newly started agent must compare the server with the primary for a while before it knows the
 // transactions.
-func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found *TransactionReport, err error) {
+func (r *rewinder) awaitTransactionReport(ctx context.Context) (errant gtid.Set, report *TransactionReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.AuditWaitTimeout)
 	defer cancel()
 	for {
@@ -192,8 +192,8 @@ func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found
 		errant = r.auditor.latestNodeState.errant
 		r.auditor.mu.Unlock()
 		if !errant.IsZero() {
-			if found, err = r.auditor.findAudit(errant); err != nil || found != nil {
-				return errant, found, err
+			if report, err = r.auditor.findReport(errant); err != nil || report != nil {
+				return errant, report, err
 			}
 		}
 		if !clock.Sleep(ctx, 100*time.Millisecond) {
@@ -205,7 +205,7 @@ func (r *rewinder) awaitErrantAudit(ctx context.Context) (errant gtid.Set, found
 // planRewind determines what a rewind must do. It fails if the errant transactions have no report,
 // or if the report says that they cannot be undone.
 func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
-	errant, found, err := r.awaitErrantAudit(ctx)
+	errant, found, err := r.awaitTransactionReport(ctx)
 	switch {
 	case err != nil:
 		return rewindState{}, err
@@ -214,7 +214,7 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 	case found == nil:
 		return rewindState{}, fmt.Errorf("the transactions %s have not been audited yet", errant)
 	case found.Summary.UndoInfo.Blocker != "":
-		return rewindState{}, refusef("%s. Give this server new data (reclone)", found.Summary.UndoInfo.Blocker)
+		return rewindState{}, refuseRewindf("%s. Give this server new data (reclone)", found.Summary.UndoInfo.Blocker)
 	}
 
 	in := rewindState{Errant: errant, State: found.Summary.UndoInfo.State, Audit: found.Dir}
@@ -229,11 +229,11 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 	return in, nil
 }
 
-// undoRows restores the rows' old values, unless that has already been done.
-func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindState) (summary string, err error) {
-	found, err := r.auditor.findAudit(in.Errant)
+// restoreOldRowValues restores the rows' old values, unless that has already been done.
+func (r *rewinder) restoreOldRowValues(ctx context.Context, undoing db.Rewinder, in rewindState) (summary string, err error) {
+	found, err := r.auditor.findReport(in.Errant)
 	if err == nil && found == nil {
-		err = refusef("the audit of the transactions %s is missing from directory %s", in.Errant, in.Audit)
+		err = refuseRewindf("the audit of the transactions %s is missing from directory %s", in.Errant, in.Audit)
 	}
 	if err != nil {
 		return "", err
@@ -245,7 +245,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	rows, blocker, err := job.RowsToUndo(ctx)
 	switch { // check again: an older Baton version with fewer checks may have written the report
 	case blocker != "":
-		return "", refusef("%s. Give this server new data (reclone)", blocker)
+		return "", refuseRewindf("%s. Give this server new data (reclone)", blocker)
 	case err != nil:
 		return "", err
 	}
@@ -258,13 +258,13 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 	summary = fmt.Sprintf("%s rewound, %d rows restored", found.Summary.Headline(), len(rows))
 	switch {
 	case counts.modifiedRow != nil:
-		return "", refusef("a row of %s, changed by %s, has neither its old nor its new values: "+
+		return "", refuseRewindf("a row of %s, changed by %s, has neither its old nor its new values: "+
 			"it was changed outside the binary log. Give this server new data (reclone)",
 			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the error omits the row's key; only the report shows it
 	case counts.withNewValues == 0:
 		return summary, nil
 	case counts.withOldValues > 0:
-		return "", refusef("%d rows have their new values and %d have their old values: "+
+		return "", refuseRewindf("%d rows have their new values and %d have their old values: "+
 			"they were changed outside the binary log. Give this server new data (reclone)", counts.withNewValues, counts.withOldValues)
 	}
 
@@ -280,22 +280,22 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindS
 		return err
 	})
 	if err != nil && !errors.Is(err, db.ErrSessionBroken) && ctx.Err() == nil {
-		return "", refusef("%v. Nothing was changed; give this server new data (reclone)", err)
+		return "", refuseRewindf("%v. Nothing was changed; give this server new data (reclone)", err)
 	}
 	return summary, err
 }
 
-// rowCounts counts the rows that have their old values and those that have their new values.
-type rowCounts struct {
+// rowStateCounts counts the rows that have their old values and those that have their new values.
+type rowStateCounts struct {
 	withOldValues, withNewValues int
 	modifiedRow                  *txreport.ChangedRow // a row that has neither its old nor its new values, if any
 }
 
-func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string]string, error)) (t rowCounts, err error) {
+func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string]string, error)) (t rowStateCounts, err error) {
 	for i, row := range rows {
 		state, err := row.QueryCurrentState(query)
 		if err != nil {
-			return rowCounts{}, err
+			return rowStateCounts{}, err
 		}
 		switch state {
 		case txreport.RowMatchesBefore:
@@ -345,7 +345,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 
 // loadRewindState reads the state of a rewind in progress. It discards that state if the server's data
 // has been replaced since.
-func (r *rewinder) loadRewindState() (in rewindState, begun bool, err error) {
+func (r *rewinder) loadRewindState() (in rewindState, isInProgress bool, err error) {
 	err = atomicfile.ReadJSON(filepath.Join(r.StateDir, rewindStateFile), &in)
 	if errors.Is(err, fs.ErrNotExist) {
 		return rewindState{}, false, nil

@@ -74,7 +74,7 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	d.r = &rewinder{o, a}
 	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
 	a.updateNodeState(now)
-	if found := a.findOrCreateAudit(t.Context(), now); found.err != nil {
+	if found := a.findOrCreateReport(t.Context(), now); found.err != nil {
 		t.Fatal(found.err)
 	}
 }
@@ -103,7 +103,9 @@ func (d *divergedServer) session() db.Session {
 	return s
 }
 
-func (d *divergedServer) rewind() (string, error) { return d.r.run(testContext(d.t), d.session()) }
+func (d *divergedServer) rewind() (string, error) {
+	return d.r.startOrResume(testContext(d.t), d.session())
+}
 
 // assertRewound checks that the server has its state from before the errant transactions, and that
 // its logs were saved.
@@ -115,7 +117,7 @@ func (d *divergedServer) assertRewound() {
 	if got := d.gtidState(); !gtid.MustParse(got).Equal(gtid.MustParse(d.state)) {
 		d.t.Errorf("the GTID state is %s, was %s", got, d.state)
 	}
-	if why := d.r.UnfinishedRewind(); why != "" {
+	if why := d.r.DescribeUnfinishedRewind(); why != "" {
 		d.t.Error(why)
 	}
 	if got := d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
@@ -155,7 +157,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 		"after the rows were changed": func() {
 			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
+				_, err = d.r.restoreOldRowValues(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -164,7 +166,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 		"log removed, GTID state not set yet": func() {
 			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
+				_, err = d.r.restoreOldRowValues(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
 				err = errors.Join(d.r.saveRewindState(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.SavedBinlogDir)))
@@ -204,7 +206,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				if name != "before the rows were changed" && d.tableContents() != d.rows {
 					t.Fatalf("the setup did not restore the rows: %s", d.tableContents())
 				}
-				if d.r.UnfinishedRewind() == "" {
+				if d.r.DescribeUnfinishedRewind() == "" {
 					t.Error("the unfinished rewind is not reported")
 				}
 				if strings.Contains(name, "after") || strings.Contains(name, "removed") {
@@ -278,7 +280,7 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 	}
 }
 
-func TestUnfinishedRewind_IsDiscardedAfterDataIsReplaced(t *testing.T) {
+func TestDescribeUnfinishedRewind_IsDiscardedAfterDataIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, systemTablespace)
 	if err := os.WriteFile(data, nil, 0o600); err != nil {
@@ -292,7 +294,7 @@ func TestUnfinishedRewind_IsDiscardedAfterDataIsReplaced(t *testing.T) {
 	if err := r.saveRewindState(rewindState{Errant: gtid.MustParse("0-1-5"), DataFile: data, DataFileID: is}); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.UnfinishedRewind(); !strings.Contains(why, "0-1-5") {
+	if why := r.DescribeUnfinishedRewind(); !strings.Contains(why, "0-1-5") {
 		t.Errorf("unfinished rewind: %q", why)
 	}
 	if err := os.Rename(data, data+".old"); err != nil {
@@ -301,13 +303,13 @@ func TestUnfinishedRewind_IsDiscardedAfterDataIsReplaced(t *testing.T) {
 	if err := os.WriteFile(data, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.UnfinishedRewind(); why != "" {
+	if why := r.DescribeUnfinishedRewind(); why != "" {
 		t.Errorf("unfinished rewind on replaced data: %q", why)
 	}
 	if err := os.WriteFile(filepath.Join(dir, rewindStateFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r.UnfinishedRewind() == "" {
+	if r.DescribeUnfinishedRewind() == "" {
 		t.Error("an unreadable state file must count as an unfinished rewind")
 	}
 }

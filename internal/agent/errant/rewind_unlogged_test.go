@@ -13,7 +13,7 @@ import (
 // A server changes some rows implicitly, for example through foreign keys, and not all of those
 // changes are in the binary log. A rewind must either restore every table, or be refused and change
 // nothing.
-func TestRewind_UndoesChangesMissingFromBinlogOrIsRefused(t *testing.T) {
+func TestRewind_RestoresImplicitlyChangedRowsOrChangesNothing(t *testing.T) {
 	d := newDivergedServer(t)
 	const customers = "CREATE TABLE app.customers (id INT PRIMARY KEY, name VARCHAR(20)) ENGINE=InnoDB"
 	const rows = "INSERT INTO app.customers VALUES (1, 'one'), (2, 'two'), (3, 'three')"

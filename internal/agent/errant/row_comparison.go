@@ -33,12 +33,12 @@ type RowComparison struct {
 	NotCompared int    `json:"not_compared,omitempty"`
 	Why         string `json:"why,omitempty"`
 	// Conflicts lists the changed rows, up to maxListedConflicts.
-	Conflicts []Conflict `json:"conflicts,omitempty"`
+	Conflicts []RowConflict `json:"conflicts,omitempty"`
 }
 
-// Conflict is a row that was changed on the primary, with the errant transactions that also changed
+// RowConflict is a row that was changed on the primary, with the errant transactions that also changed
 // it.
-type Conflict struct {
+type RowConflict struct {
 	Table string   `json:"table"`
 	Key   string   `json:"key"`
 	GTIDs []string `json:"gtids"`
@@ -68,13 +68,13 @@ func (s RowComparison) String() string {
 	return fmt.Sprintf("none of the rows has been changed on %s since", s.Primary)
 }
 
-// rowsRequest asks another node whether the given rows have their old values, their new values or
+// rowStatesRequest asks another node whether the given rows have their old values, their new values or
 // other values. The response has one state per row.
-type rowsRequest struct {
+type rowStatesRequest struct {
 	Rows []txreport.ChangedRow `json:"rows"`
 }
 
-type rowsResponse struct {
+type rowStatesResponse struct {
 	States []txreport.RowState `json:"states"`
 }
 
@@ -84,13 +84,13 @@ const rowsPath = "rows"
 // RegisterHandlers registers the handler that answers other agents' requests to compare rows. The
 // handler needs no access check: every caller is a cluster member and has access to the same rows.
 func (a *auditor) RegisterHandlers(link *peer.Link) {
-	link.Handle(rowsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q rowsRequest) (rowsResponse, error) {
+	link.Handle(rowsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q rowStatesRequest) (rowStatesResponse, error) {
 		return a.readRowStates(ctx, q)
 	}))
 }
 
 // requestRowStates requests the state of rows from a node.
-func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q rowsRequest) (response rowsResponse, err error) {
+func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q rowStatesRequest) (response rowStatesResponse, err error) {
 	if n == a.Node {
 		return a.readRowStates(ctx, q) // this node has become the primary
 	}
@@ -104,7 +104,7 @@ func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q ro
 }
 
 // readRowStates reads the state of the requested rows in a read-only transaction.
-func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response rowsResponse, err error) {
+func (a *auditor) readRowStates(ctx context.Context, q rowStatesRequest) (response rowStatesResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
 	defer cancel()
 	err = a.Database.WithSnapshot(ctx, func(query db.QueryFunc) error {
@@ -126,18 +126,18 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 	return response, err
 }
 
-// Compare asks the primary for the current state of the rows that the errant transactions changed,
+// CompareRowsWithPrimary asks the primary for the current state of the rows that the errant transactions changed,
 // and saves the result in the report's directory. It reads the report's copy of the binary logs,
 // because the server may have purged the originals.
-func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found TransactionReport) (RowComparison, error) {
+func (a *auditor) CompareRowsWithPrimary(ctx context.Context, primary cluster.NodeName, report TransactionReport) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
-	logs, err := txreport.ListPreservedLogs(found.Dir)
+	logs, err := txreport.ListPreservedLogs(report.Dir)
 	if err != nil {
 		return s, err
 	}
 
-	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: logs, ErrantGTIDs: found.Summary.Errant,
-		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess}
+	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: logs, ErrantGTIDs: report.Summary.Errant,
+		Node: report.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess}
 	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {
 	case ctx.Err() != nil:
@@ -152,17 +152,17 @@ func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found T
 	}
 	b, err := json.MarshalIndent(s, "", "  ")
 	if err == nil {
-		err = atomicfile.Write(filepath.Join(found.Dir, comparisonFile), append(b, '\n'), 0o600)
+		err = atomicfile.Write(filepath.Join(report.Dir, comparisonFile), append(b, '\n'), 0o600)
 	}
 	return s, err
 }
 
 // compareInBatches compares the rows with the primary's, in batches.
 func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.ChangedRow,
-	at func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error),
+	fetchRowStates func(context.Context, cluster.NodeName, rowStatesRequest) (rowStatesResponse, error),
 ) error {
 	for len(rows) > 0 {
-		var q rowsRequest
+		var q rowStatesRequest
 		size := 0
 		for len(rows) > 0 && len(q.Rows) < rowsPerRequest && size < maxRowRequestBytes {
 			r := rows[0]
@@ -178,7 +178,7 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 		if len(q.Rows) == 0 {
 			continue
 		}
-		response, err := at(ctx, s.Primary, q)
+		response, err := fetchRowStates(ctx, s.Primary, q)
 		if err != nil {
 			return fmt.Errorf("compare rows with those of node %s: %w", s.Primary, err)
 		}
@@ -197,7 +197,7 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 			default:
 				s.Changed++
 				if len(s.Conflicts) < maxListedConflicts {
-					s.Conflicts = append(s.Conflicts, Conflict{Table: r.Table, Key: r.Key, GTIDs: r.GTIDs})
+					s.Conflicts = append(s.Conflicts, RowConflict{Table: r.Table, Key: r.Key, GTIDs: r.GTIDs})
 				}
 			}
 		}
