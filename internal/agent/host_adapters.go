@@ -112,7 +112,7 @@ func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
 	return fence.DestroyClientSockets(ctx, s.scope())
 }
 
-func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
+func (s clientSockets) CountConnsWithUnreadData(ctx context.Context) (int, error) {
 	return fence.CountConnsWithUnreadData(ctx, s.scope())
 }
 

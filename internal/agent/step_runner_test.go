@@ -30,8 +30,8 @@ func (stubProcess) IsSuspended() bool                 { return false }
 
 type stubSockets struct{}
 
-func (stubSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }
-func (stubSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
+func (stubSockets) DestroyClients(context.Context) (int, error)           { return 0, nil }
+func (stubSockets) CountConnsWithUnreadData(context.Context) (int, error) { return 0, nil }
 
 // newStubStepRunner returns the stepRunner of a host whose server is not running.
 func newStubStepRunner() *stepRunner {

@@ -117,7 +117,7 @@ func (s clientSockets) DestroyClients(context.Context) (int, error) {
 	return 0, nil
 }
 
-func (clientSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
+func (clientSockets) CountConnsWithUnreadData(context.Context) (int, error) { return 0, nil }
 
 // noPendingConns is a no-op implementation for clients that connect during a switchover. They are
 // not simulated, because an already connected client can do everything that they can.

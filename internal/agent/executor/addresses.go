@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// probeVIPs checks whether another host has the VIPs.
-func (h *Host) probeVIPs(ctx context.Context) (node.StepResult, error) {
+// probeForOtherVIPOwner checks whether another host has the VIPs.
+func (h *Host) probeForOtherVIPOwner(ctx context.Context) (node.StepResult, error) {
 	err := h.Addresses.Probe(ctx)
 	if ctx.Err() != nil {
 		return node.StepResult{}, fmt.Errorf("check whether another host has the VIPs: %w", ctx.Err()) // a cancelled probe has no result

@@ -51,7 +51,7 @@ func TestStopWrites_WaitsUntilCandidateAppliesFinalPosition(t *testing.T) {
 			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseExpired}
 			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }
 			h.OpenReplica = func(cluster.NodeName) ReplicaPositionReader { return tt.replica }
-			undoable, err := h.isServing(t.Context())
+			undoable, err := h.acceptsClientWrites(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestStopWrites_WaitsUntilCandidateAppliesFinalPosition(t *testing.T) {
 				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.record("observe")
 			}
 
-			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCandidateTracker("db2", false), canUndo: undoable})
+			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCatchUpMonitor("db2", false), canUndo: undoable})
 			if _, got, _ := strings.Cut(strings.Join(s.calls, ", "), "observe"); got != tt.afterObserve || !errors.Is(err, tt.want) {
 				t.Errorf("after the final reading: %q, %v; want %q, %v", got, err, tt.afterObserve, tt.want)
 			}

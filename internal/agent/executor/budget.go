@@ -16,9 +16,9 @@ var errSwitchoverTooSlow = errors.New("the switchover did not fit into timing.ma
 // The cause is then a lock that a session can hold indefinitely, such as LOCK TABLES.
 var errLockHeld = errors.New("a session holds a lock, for example from LOCK TABLES")
 
-// clientBlockTimeBudget divides timing.max_block, the time for which a switchover may block
+// switchoverTimeBudget divides timing.max_block, the time for which a switchover may block
 // clients, among the parts of the switchover.
-type clientBlockTimeBudget struct {
+type switchoverTimeBudget struct {
 	maxCatchUpRound time.Duration // clients are blocked only once a catch-up round takes at most this long
 	loginWait       time.Duration // time allowed for logins in progress, while new connections wait
 	// attemptTimeout limits the time from stopping writes on the old primary until the candidate
@@ -28,20 +28,22 @@ type clientBlockTimeBudget struct {
 	attemptTimeout time.Duration
 }
 
-func newClientBlockTimeBudget(s cluster.Settings) clientBlockTimeBudget {
+func newSwitchoverTimeBudget(s cluster.Settings) switchoverTimeBudget {
 	limit := s.MaxClientBlockTime()
-	return clientBlockTimeBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
+	return switchoverTimeBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 
-// attemptDeadline is the deadline of one attempt to stop the primary's writes in a switchover.
-type attemptDeadline struct {
+// stopWritesDeadline is the deadline of one attempt to stop the primary's writes in a switchover.
+type stopWritesDeadline struct {
 	time       Runtime
 	end        cluster.Instant
 	minTimeout time.Duration
 }
 
-func (d attemptDeadline) isExpired() bool { return d.time.Now() >= d.end }
+func (d stopWritesDeadline) isExpired() bool { return d.time.Now() >= d.end }
 
-// remaining returns the time until the deadline, but at least minTimeout. The minimum lets fast
+// nextCallTimeout returns the time until the deadline, but at least minTimeout. The minimum lets fast
 // calls succeed even if the agent itself was delayed.
-func (d attemptDeadline) remaining() time.Duration { return max(d.end.Sub(d.time.Now()), d.minTimeout) }
+func (d stopWritesDeadline) nextCallTimeout() time.Duration {
+	return max(d.end.Sub(d.time.Now()), d.minTimeout)
+}

@@ -39,8 +39,8 @@ type CommitDelay interface {
 // behind.
 const slowPollInterval = 20 * time.Millisecond
 
-// candidateTracker tracks, on the primary, how far the candidate of a switchover has caught up.
-type candidateTracker struct {
+// catchUpMonitor tracks, on the primary, how far the candidate of a switchover has caught up.
+type catchUpMonitor struct {
 	host    *Host
 	replica ReplicaPositionReader
 	tracker catchup.Tracker
@@ -52,10 +52,10 @@ type candidateTracker struct {
 	readErr, delayErr error
 }
 
-func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candidateTracker {
-	f := &candidateTracker{host: h, replica: h.OpenReplica(n),
-		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, StartedAt: h.Time.Now()}}
-	if slowWriters {
+func (h *Host) newCatchUpMonitor(candidate cluster.NodeName, mayDelayCommits bool) *catchUpMonitor {
+	f := &catchUpMonitor{host: h, replica: h.OpenReplica(candidate),
+		tracker: catchup.Tracker{Candidate: candidate, Settings: h.Settings(), SlowWriters: mayDelayCommits, StartedAt: h.Time.Now()}}
+	if mayDelayCommits {
 		f.tracker.CommitDelay = h.CommitDelay.Current()
 	}
 	return f
@@ -65,13 +65,13 @@ func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candid
 // and no long statement runs on the primary. After a long statement it waits for the candidate
 // again, because the candidate must apply that statement too.
 func (h *Host) awaitCandidateCatchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	f := h.newCandidateTracker(s.Node, s.On)
+	f := h.newCatchUpMonitor(s.Node, s.On)
 	defer f.replica.Close()
 	for {
 		refusal, err := f.awaitNearlyCaughtUp(ctx, true)
 		waited := false
 		if err == nil && refusal == "" {
-			waited, refusal, err = f.awaitLongStatementsOrTimeout(ctx)
+			waited, refusal, err = f.awaitLongStatementsOrRefuse(ctx)
 		}
 		if err != nil {
 			return node.StepResult{}, err
@@ -82,10 +82,10 @@ func (h *Host) awaitCandidateCatchUp(ctx context.Context, s reconcile.Step) (nod
 	}
 }
 
-// awaitLongStatementsOrTimeout waits until no long statement runs on the primary. After
+// awaitLongStatementsOrRefuse waits until no long statement runs on the primary. After
 // timing.catch_up, it returns a reason to refuse the switchover. It releases the database session
 // between polls, because the primary's other steps need it.
-func (f *candidateTracker) awaitLongStatementsOrTimeout(ctx context.Context) (waited bool, refusal string, err error) {
+func (f *catchUpMonitor) awaitLongStatementsOrRefuse(ctx context.Context) (waited bool, refusal string, err error) {
 	h, limit := f.host, f.tracker.Settings.CatchUpTimeout()
 	for ; ; waited = true {
 		var running string
@@ -116,9 +116,9 @@ func (f *candidateTracker) awaitLongStatementsOrTimeout(ctx context.Context) (wa
 // candidate has applied it. It returns when a round takes only a small part of timing.max_block,
 // because the final round, with clients blocked, will take about as long. If mayRefuse is set and
 // the candidate cannot catch up, it returns the reason to refuse the switchover.
-func (f *candidateTracker) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bool) (refusal string, err error) {
+func (f *catchUpMonitor) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bool) (refusal string, err error) {
 	h, settings := f.host, f.tracker.Settings
-	short := newClientBlockTimeBudget(settings).maxCatchUpRound
+	short := newSwitchoverTimeBudget(settings).maxCatchUpRound
 	f.readCandidatePosition(ctx, settings.GracePeriod()) // the first query opens the connection, so it is not timed as a catch-up round
 	var primary, target gtid.Set
 	var began cluster.Instant
@@ -139,7 +139,7 @@ func (f *candidateTracker) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bo
 			primary, _ = f.readPrimaryPosition(ctx, primary)
 			f.samplePositions(ctx, primary)
 			if why := f.tracker.RefusalReason(); why != "" && mayRefuse && ctx.Err() == nil {
-				return why + f.errorSuffix(), nil
+				return why + f.describeLastErrors(), nil
 			}
 		}
 		pause := fastPollInterval
@@ -155,7 +155,7 @@ func (f *candidateTracker) awaitNearlyCaughtUp(ctx context.Context, mayRefuse bo
 
 // readPrimaryPosition returns the executed GTID set of this server, which is the primary. If the
 // query fails, it returns the argument last and false.
-func (f *candidateTracker) readPrimaryPosition(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
+func (f *catchUpMonitor) readPrimaryPosition(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
 	server, err := f.host.Observe(ctx)
 	if err != nil {
 		f.readErr = fmt.Errorf("read the GTID position of node %s: %w", f.host.Self, err)
@@ -166,14 +166,14 @@ func (f *candidateTracker) readPrimaryPosition(ctx context.Context, last gtid.Se
 
 // hasApplied reports whether the switchover candidate has applied the GTID set target. It queries
 // the candidate's server if necessary.
-func (f *candidateTracker) hasApplied(ctx context.Context, target gtid.Set, timeout time.Duration) bool {
+func (f *catchUpMonitor) hasApplied(ctx context.Context, target gtid.Set, timeout time.Duration) bool {
 	if !f.executed.Contains(target) {
 		f.readCandidatePosition(ctx, timeout)
 	}
 	return f.executed.Contains(target)
 }
 
-func (f *candidateTracker) readCandidatePosition(ctx context.Context, timeout time.Duration) {
+func (f *catchUpMonitor) readCandidatePosition(ctx context.Context, timeout time.Duration) {
 	name := f.tracker.Candidate
 	call, cancel := f.host.Time.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -191,21 +191,21 @@ func (f *candidateTracker) readCandidatePosition(ctx context.Context, timeout ti
 
 // samplePositions records the positions of the primary and the candidate, adjusts the commit delay and
 // reports the progress.
-func (f *candidateTracker) samplePositions(ctx context.Context, primary gtid.Set) {
+func (f *catchUpMonitor) samplePositions(ctx context.Context, primary gtid.Set) {
 	_, facts := f.host.ClusterState()
 	f.tracker.Add(catchup.Sample{At: f.host.Time.Now(), Primary: primary, Candidate: f.executed,
 		InLongTransaction: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
-	f.delayCommits(ctx, f.tracker.CommitDelay)
-	f.host.ReportProgress(f.tracker.DescribeProgress() + f.errorSuffix())
+	f.setCommitDelay(ctx, f.tracker.CommitDelay)
+	f.host.ReportProgress(f.tracker.DescribeProgress() + f.describeLastErrors())
 }
 
-func (f *candidateTracker) delayCommits(ctx context.Context, d time.Duration) {
+func (f *catchUpMonitor) setCommitDelay(ctx context.Context, d time.Duration) {
 	if f.tracker.SlowWriters && f.host.CommitDelay.Current() != d {
 		f.delayErr = f.host.CommitDelay.Set(ctx, d)
 	}
 }
 
-func (f *candidateTracker) errorSuffix() (text string) {
+func (f *catchUpMonitor) describeLastErrors() (text string) {
 	for _, err := range []error{f.readErr, f.delayErr} {
 		if err != nil {
 			text += fmt.Sprintf(" (failed to %v)", err)
@@ -218,8 +218,8 @@ func (f *candidateTracker) errorSuffix() (text string) {
 // just before the group of transactions that is now delayed commits. Without this, enabling
 // read_only would wait for a full delay while all clients are blocked. A short delay remains,
 // because no delay would allow a burst of writes.
-func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
-	clock, delay, short := f.host.Time, f.tracker.CommitDelay, newClientBlockTimeBudget(f.tracker.Settings).maxCatchUpRound/2
+func (f *catchUpMonitor) shortenCommitDelay(ctx context.Context) {
+	clock, delay, short := f.host.Time, f.tracker.CommitDelay, newSwitchoverTimeBudget(f.tracker.Settings).maxCatchUpRound/2
 	if delay <= short {
 		return
 	}
@@ -231,17 +231,17 @@ func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
 
 	end = clock.Now().Add(delay - short) // a group commit has just finished
 	clock.Sleep(ctx, (delay-short)/2)    // after this sleep, the next group commit has begun its delay
-	f.delayCommits(ctx, short)
+	f.setCommitDelay(ctx, short)
 	clock.Sleep(ctx, max(end.Sub(clock.Now()), 0))
 }
 
 // awaitFinalPosition waits, while clients are blocked, until the candidate has applied the old
 // primary's final GTID position.
-func (f *candidateTracker) awaitFinalPosition(ctx context.Context, final gtid.Set, d attemptDeadline) error {
-	for !f.hasApplied(ctx, final, d.remaining()) && !f.isPositionDenied {
+func (f *catchUpMonitor) awaitFinalPosition(ctx context.Context, final gtid.Set, d stopWritesDeadline) error {
+	for !f.hasApplied(ctx, final, d.nextCallTimeout()) && !f.isPositionDenied {
 		if d.isExpired() {
 			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errSwitchoverTooSlow, f.tracker.Candidate,
-				final.CountMissingFrom(f.executed), f.errorSuffix())
+				final.CountMissingFrom(f.executed), f.describeLastErrors())
 		}
 		if f.host.Time.Sleep(ctx, fastPollInterval/2); ctx.Err() != nil {
 			return ctx.Err()

@@ -20,13 +20,13 @@ import (
 // position.
 func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
-	if err := h.awaitTransactions(ctx, session); err != nil {
+	if err := h.awaitLongTransactions(ctx, session); err != nil {
 		return none, err
 	}
 	record, _ := h.ClusterState()
-	candidate := h.newCandidateTracker(record.Candidate, s.On)
+	candidate := h.newCatchUpMonitor(record.Candidate, s.On)
 	defer candidate.replica.Close()
-	undoable, err := h.isServing(ctx)
+	undoable, err := h.acceptsClientWrites(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -48,14 +48,14 @@ func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile
 		// The attempt to stop writes has failed after blocking the clients. Let the clients write
 		// for much longer than they were blocked before trying again. Attempts can continue until
 		// the switchover is rolled back.
-		pause, again := schedule.next(err, h.Settings())
+		pause, again := schedule.nextRetry(err, h.Settings())
 		if a.isFirst = false; errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("read_only is blocked by a lock: %w", err)
 		}
 		if !again {
 			h.Log.WarnContext(ctx, "client writes have resumed, and the switchover makes no further attempt", "err", err)
 			h.ReportProgress(err.Error() + "; no further attempt is made")
-			candidate.delayCommits(ctx, 0)
+			candidate.setCommitDelay(ctx, 0)
 			for ctx.Err() == nil { // do not return before cancellation, because the step would be started again
 				h.Time.Sleep(ctx, initialAttemptBackoff)
 			}
@@ -63,7 +63,7 @@ func (h *Host) drainPrimary(ctx context.Context, session db.Session, s reconcile
 		}
 		h.Log.WarnContext(ctx, "switchover attempt failed; writes resume until the next attempt", "after", pause, "err", err)
 		h.ReportProgress(err.Error())
-		candidate.delayCommits(ctx, candidate.tracker.CommitDelay)
+		candidate.setCommitDelay(ctx, candidate.tracker.CommitDelay)
 		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
 			return none, ctx.Err()
 		}
@@ -80,21 +80,21 @@ type drainRetrySchedule struct {
 	sawHeldLock bool
 }
 
-// next returns how long to wait after a failed attempt to stop writes, and whether to try again. If
+// nextRetry returns how long to wait after a failed attempt to stop writes, and whether to try again. If
 // a session's lock caused the failure, one retry is allowed, because only a retry shows whether the
 // lock was released. Further retries are not made, because every attempt blocks clients.
-func (r *drainRetrySchedule) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
+func (r *drainRetrySchedule) nextRetry(err error, s cluster.Settings) (pause time.Duration, shouldRetry bool) {
 	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
 		return r.pause, true
 	}
-	again, r.sawHeldLock = !r.sawHeldLock, true
-	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), again
+	shouldRetry, r.sawHeldLock = !r.sawHeldLock, true
+	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), shouldRetry
 }
 
-// isServing reports whether clients can write to this server. If they can, no agent has published a
+// acceptsClientWrites reports whether clients can write to this server. If they can, no agent has published a
 // final GTID position for this epoch, not even before an agent restart.
-func (h *Host) isServing(ctx context.Context) (bool, error) {
+func (h *Host) acceptsClientWrites(ctx context.Context) (bool, error) {
 	gate, err := h.readGateState(ctx)
 	if err != nil {
 		return false, err
@@ -185,9 +185,9 @@ func statementVerb(query string) string {
 	return strings.ToUpper(word[0])
 }
 
-// awaitTransactions returns once no long write transaction is open, or when the drain timeout has
+// awaitLongTransactions returns once no long write transaction is open, or when the drain timeout has
 // passed.
-func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error {
+func (h *Host) awaitLongTransactions(ctx context.Context, session db.Session) error {
 	var seen openTransactionTracker
 	for deadline := h.Time.Now().Add(h.Settings().DrainTimeout); h.Time.Now() < deadline; {
 		open, err := session.OpenTransactions(ctx)

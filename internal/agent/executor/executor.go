@@ -116,7 +116,7 @@ func (h *Host) performStep(ctx context.Context, s reconcile.Step) (node.StepResu
 		return h.resultWithGateState(ctx, err)
 
 	case reconcile.StepProbeAddresses:
-		return h.probeVIPs(ctx)
+		return h.probeForOtherVIPOwner(ctx)
 	case reconcile.StepBindAddresses:
 		return h.bindVIPs(ctx, s.Epoch)
 	case reconcile.StepSilenceARP:

@@ -14,7 +14,7 @@ import (
 
 // The node can undo the cut of a replica only if it knows about the cut, so a failed step must
 // still report it.
-func TestPerform_FailedStepReportsFirewallGateState(t *testing.T) {
+func TestExecuteStep_FailedStepReportsFirewallState(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{"observe": true}}
 	cut := []cluster.NodeName{"db2"}
 	got, err := s.host().ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepBlockReplication, Nodes: cut})

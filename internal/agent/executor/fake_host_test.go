@@ -114,7 +114,7 @@ func (s fakeSockets) DestroyClients(context.Context) (int, error) {
 	return 0, s.record("reset the clients")
 }
 
-func (s fakeSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
+func (s fakeSockets) CountConnsWithUnreadData(context.Context) (int, error) { return 0, nil }
 
 type fakePendingConns struct{ *fakeHost }
 

@@ -107,7 +107,7 @@ func TestFence_HandlesFailureOfEachOperation(t *testing.T) {
 
 // With a dead server behind a closed gate no client can write, so the other nodes need not wait for
 // the rest of the fence.
-func TestFence_DeadServerIsReportedFencedEarly(t *testing.T) {
+func TestFence_ReportsDeadServerAsFencedBeforeResettingClients(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{}}
 	if _, err := s.host().ExecuteStep(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ type acceptingSession struct{ db.Session }
 func (acceptingSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 
 // Creating the schema waits for an acknowledgement, which may never arrive.
-func TestWriteEpochMarker_DoesNotBlockOtherSteps(t *testing.T) {
+func TestFirstTransactionOfNewPrimary_DoesNotBlockSettingReadOnly(t *testing.T) {
 	f := &firstEpochServer{waits: make(chan struct{}), acked: make(chan struct{})}
 	h := (&fakeHost{}).host()
 	h.Database = f
@@ -194,7 +194,7 @@ func TestWriteEpochMarker_DoesNotBlockOtherSteps(t *testing.T) {
 
 // Resets cannot be sent after the VIPs are removed. The step reports the clients as reset only if
 // that succeeded, because the next primary relies on it.
-func TestVIPRemoval_ResetsClientsFirst(t *testing.T) {
+func TestVIPRemoval_ResetsClientConnectionsFirst(t *testing.T) {
 	for name, tt := range map[string]struct {
 		step    reconcile.StepKind
 		refused string

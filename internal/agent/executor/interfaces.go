@@ -26,7 +26,7 @@ type Gate interface {
 	// allowResponses is true, the server's responses still pass. ResumeClientTraffic lets clients
 	// continue. Both methods take effect only while the firewall admits clients under the primary's
 	// lease.
-	PauseClientTraffic(ctx context.Context, answers bool) error
+	PauseClientTraffic(ctx context.Context, allowResponses bool) error
 	ResumeClientTraffic(ctx context.Context) error
 	BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
 	UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
@@ -56,8 +56,8 @@ type Lease interface {
 // ClientSockets destroys client connections to the database port.
 type ClientSockets interface {
 	DestroyClients(ctx context.Context) (int, error)
-	// CountUnreadConns counts the client connections with data that the server has not read.
-	CountUnreadConns(ctx context.Context) (int, error)
+	// CountConnsWithUnreadData counts the client connections with data that the server has not read.
+	CountConnsWithUnreadData(ctx context.Context) (int, error)
 }
 
 // PendingConns controls the clients that connect to the VIPs during a switchover.
@@ -66,7 +66,7 @@ type PendingConns interface {
 	Pause(ctx context.Context) error
 	// CountAwaitingLogin counts the connections younger than the given age on which the client has
 	// sent nothing yet.
-	CountAwaitingLogin(ctx context.Context, younger time.Duration) (int, error)
+	CountAwaitingLogin(ctx context.Context, maxAge time.Duration) (int, error)
 	// Resume forwards the paused connections to the host that has the VIPs now, and returns their
 	// number.
 	Resume(ctx context.Context) (int, error)

@@ -18,7 +18,7 @@ const (
 // pauseNewConnsAndAwaitLogins pauses new connections and gives logins in progress time to finish,
 // because a client gets an error if its login is interrupted. Connected clients keep writing in the
 // meantime. hasPendingLogins is true if logins were still in progress after limit.
-func (h *Host) pauseNewConnsAndAwaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
+func (h *Host) pauseNewConnsAndAwaitLogins(ctx context.Context, session db.Session, limit time.Duration) (hasPendingLogins bool, err error) {
 	if err := h.PendingConns.Pause(ctx); err != nil {
 		return false, err
 	}
@@ -32,14 +32,14 @@ func (h *Host) pauseNewConnsAndAwaitLogins(ctx context.Context, session db.Sessi
 		if err != nil {
 			return false, err
 		}
-		if pending = silent+logins > 0; pending {
+		if hasPendingLogins = silent+logins > 0; hasPendingLogins {
 			busy = h.Time.Now()
 		}
 		if h.Time.Sleep(ctx, fastPollInterval); ctx.Err() != nil {
 			return false, ctx.Err()
 		}
 	}
-	return pending, nil
+	return hasPendingLogins, nil
 }
 
 // resumeNewConns resumes the connections that pauseNewConnsAndAwaitLogins paused.

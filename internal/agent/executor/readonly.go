@@ -34,7 +34,7 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	stuck := h.IsServerHung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
 	if !h.Process.IsSuspended() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
-		if failure = h.awaitReadOnly(ctx); failure == nil {
+		if failure = h.setReadOnlyWaitingIfBusy(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}
 		// The main loop cancels the fence step as soon as no client can write to this server. That
@@ -86,17 +86,17 @@ func (h *Host) killReason() string {
 // read-only.
 var errStillBusy = errors.New("the server is still busy")
 
-// awaitReadOnly makes the server read-only with SQL. Work such as a rollback or a large commit can
+// setReadOnlyWaitingIfBusy makes the server read-only with SQL. Work such as a rollback or a large commit can
 // block read_only. If a failure would get the server killed, awaitReadOnly retries for as long as
 // that work makes progress. Meanwhile the firewall also blocks the other nodes' hosts, and the
 // pending statement blocks local writers. On a host without the firewall, awaitReadOnly does not
 // wait.
-func (h *Host) awaitReadOnly(ctx context.Context) error {
+func (h *Host) setReadOnlyWaitingIfBusy(ctx context.Context) error {
 	if h.Progress == nil {
-		return h.forceReadOnly(ctx)
+		return h.setReadOnlyWithRetry(ctx)
 	}
 	defer h.Progress.Watch()()
-	err := h.forceReadOnly(ctx)
+	err := h.setReadOnlyWithRetry(ctx)
 	mayWait := func() bool {
 		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoResponse)
 		return blocked && !h.Process.IsSuspended() && h.killReason() != "" && !h.Progress.IsStalled()
@@ -115,7 +115,7 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 		if !h.Process.Alive() {
 			break
 		}
-		err = h.setReadOnly(ctx, true)
+		err = h.setReadOnlyInNewSession(ctx, true)
 	}
 	return err
 }
@@ -129,28 +129,28 @@ func (h *Host) otherNodes() (names []cluster.NodeName) {
 	return names
 }
 
-// forceReadOnly makes the server read-only with SQL. It retries once if the database session broke
+// setReadOnlyWithRetry makes the server read-only with SQL. It retries once if the database session broke
 // or a lock blocked read_only. After a lock wait, it kills the client sessions before the retry.
-func (h *Host) forceReadOnly(ctx context.Context) error {
-	err := h.setReadOnly(ctx, false)
+func (h *Host) setReadOnlyWithRetry(ctx context.Context) error {
+	err := h.setReadOnlyInNewSession(ctx, false)
 	locked := errors.Is(err, db.ErrLockWait)
 	broken := errors.Is(err, db.ErrSessionBroken) && !errors.Is(err, errNoResponse)
 	if ctx.Err() != nil || !locked && !broken {
 		return err
 	}
 	h.Log.Warn("failed to enable read_only during fencing; retrying", "err", err)
-	return h.setReadOnly(ctx, locked)
+	return h.setReadOnlyInNewSession(ctx, locked)
 }
 
 var errNoResponse = errors.New("the server did not respond in time")
 
-// setReadOnly makes one attempt to enable read_only in a new session. Opening the new session ends
+// setReadOnlyInNewSession makes one attempt to enable read_only in a new session. Opening the new session ends
 // the previous session, whose last statement might otherwise make the server writable.
 //
 // setReadOnly also kills the commits that wait for a semi-sync acknowledgement. It must run after
 // the firewall is closed and the client sockets are destroyed, so that no client receives an OK for
 // those commits.
-func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
+func (h *Host) setReadOnlyInNewSession(ctx context.Context, killClientSessions bool) (err error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()
 	defer func() {
@@ -170,7 +170,7 @@ func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 	} else if n > 0 {
 		h.Log.Info("killed sessions that waited for an acknowledgement", "count", n)
 	}
-	if endClients {
+	if killClientSessions {
 		n, err := session.KillClientSessions(ctx)
 		if err != nil {
 			return err

@@ -85,7 +85,7 @@ func TestFence_KillsOnlyFormerPrimaryThatStaysWritable(t *testing.T) {
 }
 
 // A step that a fence has cancelled returns after the fence has opened its own session.
-func TestCancelledStep_DoesNotCloseDBSessionOfFenceStep(t *testing.T) {
+func TestCancelledStep_DoesNotCloseDBSessionUsedForFencing(t *testing.T) {
 	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
 	ctx, cancel := context.WithCancel(t.Context())

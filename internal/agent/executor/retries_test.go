@@ -32,7 +32,7 @@ func TestDrainRetry_RetriesOnceIfSessionHoldsLock(t *testing.T) {
 			var schedule drainRetrySchedule
 			var pauses []time.Duration
 			for range 3 {
-				if pause, again := schedule.next(err, cluster.Settings{DrainTimeout: 10 * sec, HandoffTimeout: 20 * sec}); again {
+				if pause, again := schedule.nextRetry(err, cluster.Settings{DrainTimeout: 10 * sec, HandoffTimeout: 20 * sec}); again {
 					pauses = append(pauses, pause)
 				}
 			}

@@ -40,7 +40,7 @@ func (h *Host) performStepInSession(ctx context.Context, session db.Session, s r
 	var none node.StepResult
 	switch s.StepKind {
 	case reconcile.StepElectionPromise:
-		return h.makeElectionPromise(ctx, session, s.Epoch)
+		return h.castElectionVote(ctx, session, s.Epoch)
 	case reconcile.StepStopReplication:
 		_, err := session.StopReceiver(ctx)
 		return none, err
@@ -86,11 +86,11 @@ func (h *Host) performStepInSession(ctx context.Context, session db.Session, s r
 	return none, fmt.Errorf("unknown step kind %q", s.StepKind)
 }
 
-// makeElectionPromise creates this node's vote (cluster.Promise) in the election of a new primary.
+// castElectionVote creates this node's vote (cluster.Promise) in the election of a new primary.
 // It first blocks the traffic to all other servers, because stopping a replication receiver that is
 // connected to a frozen source takes seconds. It then stops the receiver, and returns the vote with
 // the GTID position read after the stop.
-func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
+func (h *Host) castElectionVote(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
 	err := h.withTimelineEvent(timeline.StepBlockReplication, func() error { return h.Gate.BlockReplicationSources(ctx, others...) })
@@ -256,7 +256,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 // wrong, because no other server has those commits. They come from clients that the firewall
 // admits, such as a proxy on another node's host, with accounts that can write despite read_only.
 // So on a former primary, those clients' sessions are killed first.
-func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extra int) error {
+func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extraAcks int) error {
 	if record, _ := h.ClusterState(); !on && record.Primary != h.Self {
 		n, err := session.KillAckWaiters(ctx)
 		if err != nil {
@@ -269,7 +269,7 @@ func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on boo
 			return fmt.Errorf("end the sessions of other hosts: %w", err)
 		}
 	}
-	return session.SetSourceSemiSync(ctx, on, h.Settings().Acks+extra)
+	return session.SetSourceSemiSync(ctx, on, h.Settings().Acks+extraAcks)
 }
 
 // epochMarkerTimeout is the time limit for one attempt to write the epoch marker, the first

@@ -137,7 +137,7 @@ func TestServiceDrain_DoesNotCompleteUnlessClientsAreBlocked(t *testing.T) {
 	}
 }
 
-func TestServiceSteps_RefuseDatabaseSteps(t *testing.T) {
+func TestServiceCluster_RefusesDatabaseSteps(t *testing.T) {
 	for _, kind := range []reconcile.StepKind{reconcile.StepGateReadOnly, reconcile.StepStartServer, reconcile.StepSetWritable,
 		reconcile.StepReplicate, reconcile.StepWriteEpochMarker, reconcile.StepCatchUp, reconcile.StepReclone, reconcile.StepBackfill} {
 		s, h := newServiceHost()

@@ -18,7 +18,7 @@ import (
 // timing.max_block.
 type stopWritesAttempt struct {
 	epoch     cluster.Epoch
-	candidate *candidateTracker
+	candidate *catchUpMonitor
 	// canUndo means that no final GTID position of this epoch has been published, so this server
 	// may accept writes again without a change of the cluster record.
 	canUndo bool
@@ -37,8 +37,8 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return final, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
-	budget := newClientBlockTimeBudget(h.Settings())
-	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attemptTimeout), minTimeout: budget.maxCatchUpRound}
+	budget := newSwitchoverTimeBudget(h.Settings())
+	limit := stopWritesDeadline{time: h.Time, end: h.Time.Now().Add(budget.attemptTimeout), minTimeout: budget.maxCatchUpRound}
 	if pending, err := h.pauseNewConnsAndAwaitLogins(ctx, session, budget.loginWait); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
 	} else if pending && a.isFirst && a.canUndo { // unfinished logins abort only the first attempt
@@ -59,7 +59,7 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 		return final, err
 	}
 	idle := h.awaitInFlightRequests(ctx, session)
-	err = h.withTimelineEvent(timeline.StepSetReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
+	err = h.withTimelineEvent(timeline.StepSetReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.nextCallTimeout()) })
 	if err != nil {
 		if idle && a.canUndo && errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("%w: %w", errLockHeld, err)
@@ -89,8 +89,8 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 
 // readFinalPosition reads the GTID position of a read-only server while the firewall gate pauses
 // its clients.
-func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stopWritesAttempt, limit attemptDeadline) (final gtid.Set, err error) {
-	timeout := limit.remaining()
+func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stopWritesAttempt, limit stopWritesDeadline) (final gtid.Set, err error) {
+	timeout := limit.nextCallTimeout()
 	if !a.canUndo {
 		timeout = time.Second
 	}
@@ -144,7 +144,7 @@ const (
 // awaitInFlightRequests gives the clients' last statements a short time to complete, because a
 // client without a response does not know whether its write succeeded. It reports whether all of
 // them completed.
-func (h *Host) awaitInFlightRequests(ctx context.Context, session db.Session) (answered bool) {
+func (h *Host) awaitInFlightRequests(ctx context.Context, session db.Session) (allCompleted bool) {
 	for end := h.Time.Now().Add(inFlightGracePeriod); h.Time.Now() < end; {
 		running, unread, err := h.listInFlightRequests(ctx, session)
 		running = slices.DeleteFunc(running, func(s db.Statement) bool {
@@ -185,7 +185,7 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 // listInFlightRequests returns the running statements of network clients, and the number of connections with
 // requests that the server has not read.
 func (h *Host) listInFlightRequests(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
-	unread, err := h.Sockets.CountUnreadConns(ctx) // count before listing, or a request that the server reads in between would be missed
+	unread, err := h.Sockets.CountConnsWithUnreadData(ctx) // count before listing, or a request that the server reads in between would be missed
 	if err != nil {
 		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
 	}
