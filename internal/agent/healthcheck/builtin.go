@@ -26,7 +26,7 @@ var builtinChecks = []struct {
 	{name: "disk_latency", measure: measurementRound.diskLatency},
 	{name: "latency", primaryOnly: true, measure: measurementRound.writeLatency},
 	{name: "connections", primaryOnly: true, measure: measurementRound.connectionPercent},
-	{name: "locks", primaryOnly: true, measure: measurementRound.lockWaiters},
+	{name: "locks", primaryOnly: true, measure: measurementRound.lockWaiterCount},
 	{name: "errors", primaryOnly: true, measure: measurementRound.connectionErrorRate},
 }
 
@@ -118,7 +118,7 @@ func (r measurementRound) connectionPercent() (float64, error) {
 	return float64(load.Connections) * 100 / float64(load.MaxConnections), nil
 }
 
-func (r measurementRound) lockWaiters() (float64, error) {
+func (r measurementRound) lockWaiterCount() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil {
 		return 0, errNoValue

@@ -54,7 +54,7 @@ func Run(ctx context.Context, o Options) {
 		health, passwords := o.Config()
 		next.Reset(health.Every)
 		c.passwords = passwords
-		breaches := c.measure(ctx, health, o.Host.IsPrimary())
+		breaches := c.runAllChecks(ctx, health, o.Host.IsPrimary())
 		if ctx.Err() != nil {
 			return
 		}
@@ -62,7 +62,7 @@ func Run(ctx context.Context, o Options) {
 			o.Log.Info("resource check results changed", "strains", breaches)
 			logged = breaches
 		}
-		o.Report(breaches, c.failedChecks())
+		o.Report(breaches, c.describeUnmeasuredChecks())
 	}
 }
 
@@ -82,9 +82,9 @@ func newChecker(self cluster.NodeName, host Host) *checker {
 	return &checker{self: self, host: host, readDiskStats: hoststat.ReadDiskStats, gauges: map[string]detect.ThresholdTracker{}}
 }
 
-// measure runs every health check once. It returns the checks whose limit has been exceeded for
+// runAllChecks runs every health check once. It returns the checks whose limit has been exceeded for
 // long enough.
-func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) []cluster.CheckBreach {
+func (c *checker) runAllChecks(ctx context.Context, h config.Health, isPrimary bool) []cluster.CheckBreach {
 	c.measureErrors = map[string]string{}
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
 	defer cancel()
@@ -125,8 +125,8 @@ func (c *checker) recordMeasurement(t detect.Threshold, value float64, err error
 	}
 }
 
-// failedChecks describes the checks that could not be measured in the last round.
-func (c *checker) failedChecks() string {
+// describeUnmeasuredChecks describes the checks that could not be measured in the last round.
+func (c *checker) describeUnmeasuredChecks() string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(c.measureErrors)) {
 		parts = append(parts, name+": "+c.measureErrors[name])

@@ -37,7 +37,7 @@ func (h *fakeHost) ServerLoad(context.Context) (db.Load, error) {
 }
 
 // A check that is missing from the table could be configured but would never run.
-func TestBuiltinChecks_MatchConfiguration(t *testing.T) {
+func TestBuiltinChecks_MatchChecksDefinedInConfigPackage(t *testing.T) {
 	var configured, measured []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[config.Health]()) {
 		if field.Type == reflect.TypeFor[config.ResourceCheck]() {
@@ -57,7 +57,7 @@ func TestBuiltinChecks_MatchConfiguration(t *testing.T) {
 func TestHealthChecks_QueryOnlyPrimaryOncePerRound(t *testing.T) {
 	for isPrimary, want := range map[bool]int{true: 1, false: 0} {
 		host := &fakeHost{}
-		newChecker("db1", host).measure(t.Context(), config.Health{}, isPrimary)
+		newChecker("db1", host).runAllChecks(t.Context(), config.Health{}, isPrimary)
 		if host.loadQueries != want {
 			t.Errorf("primary %t: %d queries, want %d", isPrimary, host.loadQueries, want)
 		}
@@ -93,7 +93,7 @@ func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 	expect := func(isPrimary bool, want ...string) {
 		t.Helper()
 		var got []string
-		for _, f := range s.measure(t.Context(), settings, isPrimary) {
+		for _, f := range s.runAllChecks(t.Context(), settings, isPrimary) {
 			got = append(got, f.Detail)
 		}
 		if g, w := strings.Join(got, "\n"), strings.Join(want, "\n"); g != w {
@@ -111,13 +111,13 @@ func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 
 	expect(true, connections, disk, latency, load, locks)
 	expect(false, disk, load) // primary-only checks do not apply to a replica
-	if s.failedChecks() != "" {
-		t.Errorf("all checks ran, but some are reported as failed: %s", s.failedChecks())
+	if s.describeUnmeasuredChecks() != "" {
+		t.Errorf("all checks ran, but some are reported as failed: %s", s.describeUnmeasuredChecks())
 	}
 	value = "" // Prometheus fails, so the check keeps its state
 	expect(false, disk, load)
-	if !strings.HasPrefix(s.failedChecks(), "load: ") {
-		t.Errorf("Prometheus failed, but the failed checks are %q", s.failedChecks())
+	if !strings.HasPrefix(s.describeUnmeasuredChecks(), "load: ") {
+		t.Errorf("Prometheus failed, but the failed checks are %q", s.describeUnmeasuredChecks())
 	}
 	value = "2"
 	expect(false, disk)
@@ -138,11 +138,11 @@ func TestResourceChecks_MeasureDiskLatency(t *testing.T) {
 	expect := func(what, want, unknown string) {
 		t.Helper()
 		got := ""
-		for _, f := range s.measure(t.Context(), settings, false) {
+		for _, f := range s.runAllChecks(t.Context(), settings, false) {
 			got += f.Detail
 		}
-		if got != want || s.failedChecks() != unknown {
-			t.Errorf("%s: got breaches %q and failed checks %q; want %q and %q", what, got, s.failedChecks(), want, unknown)
+		if got != want || s.describeUnmeasuredChecks() != unknown {
+			t.Errorf("%s: got breaches %q and failed checks %q; want %q and %q", what, got, s.describeUnmeasuredChecks(), want, unknown)
 		}
 	}
 
@@ -167,7 +167,7 @@ func TestResourceChecks_MeasureConnectionErrorRate(t *testing.T) {
 	s := newChecker("db1", host)
 	expect := func(what string, want bool) {
 		t.Helper()
-		found := s.measure(t.Context(), config.Health{Errors: config.ResourceCheck{Above: 10}}, true)
+		found := s.runAllChecks(t.Context(), config.Health{Errors: config.ResourceCheck{Above: 10}}, true)
 		if got := len(found) == 1 && found[0].Check == "errors"; got != want || len(found) > 1 {
 			t.Errorf("%s: found %v", what, found)
 		}
