@@ -152,7 +152,7 @@ func (l *mainLoop) tick(ctx context.Context) time.Duration {
 	l.clusterState.set(l.Cache.Record, result.Input.Peers) // steps must see the cluster record that caused them, so set it first
 	l.runComponents(ctx, beforeSteps, result)
 	if l.Mode == cluster.ModeActive {
-		l.hooks.StartPreSwitchover(result.World, now)
+		l.hooks.StartPreSwitchoverHooks(result.World, now)
 		l.swapper.startCompareAndSwap(ctx, result.Outcome, result.World)
 		l.renewer.setDesiredEpoch(result.Plan.Lease, &l.Cache)
 		if at := l.stepQueues.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
@@ -263,7 +263,7 @@ func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	if l.preheater != nil {
 		l.preheater.OnRecord(r)
 	}
-	l.hooks.OnRecord(before, r)
+	l.hooks.OnClusterRecordChange(before, r)
 	if l.clientLedger != nil {
 		l.clientLedger.OnClusterRecord(r)
 	}

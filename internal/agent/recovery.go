@@ -125,7 +125,7 @@ func (a *Agent) onNewerEpochInEndpoint(endpoint string, epoch cluster.Epoch) {
 // superseded.json.
 func (l *mainLoop) onSuperseded(before cluster.Record) {
 	l.voter.update(l.Cache.Record, l.Cache.Lease)
-	l.hooks.OnRecord(before, l.Cache.Record)
+	l.hooks.OnClusterRecordChange(before, l.Cache.Record)
 	l.observeNow()
 }
 

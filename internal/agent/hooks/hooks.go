@@ -86,8 +86,8 @@ func (s *Set) Run(ctx context.Context, spawn func(func())) {
 	}
 }
 
-// OnRecord queues the hooks that a change of the cluster record triggers.
-func (s *Set) OnRecord(before, now cluster.Record) {
+// OnClusterRecordChange queues the hooks that a change of the cluster record triggers.
+func (s *Set) OnClusterRecordChange(before, now cluster.Record) {
 	if before.Epoch == 0 || before.Phase == now.Phase && before.Epoch == now.Epoch {
 		return
 	}
@@ -117,8 +117,8 @@ func (s *Set) enqueue(h hook, m hookEvent) {
 	}
 }
 
-// StartPreSwitchover starts the hooks that a switchover waits for, once per request.
-func (s *Set) StartPreSwitchover(w decide.World, now cluster.Instant) {
+// StartPreSwitchoverHooks starts the hooks that a switchover waits for, once per request.
+func (s *Set) StartPreSwitchoverHooks(w decide.World, now cluster.Instant) {
 	maps.DeleteFunc(s.startedRequests, func(id string, _ bool) bool {
 		return !slices.ContainsFunc(w.Requests, func(q decide.ObservedValue[cluster.Request]) bool { return q.Value.ID == id })
 	})

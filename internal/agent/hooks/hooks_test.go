@@ -85,7 +85,7 @@ func (h *hookFixture) start(t *testing.T) {
 
 func everyPhase() []string { return []string{"steady", "handoff", "fencing", "electing", "promoting"} }
 
-func TestHooks_QueuedAtPhaseChanges(t *testing.T) {
+func TestHooks_AreQueuedWhenClusterPhaseChanges(t *testing.T) {
 	planned := []cluster.Record{
 		{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		{Epoch: 6, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"},
@@ -133,7 +133,7 @@ func TestHooks_QueuedAtPhaseChanges(t *testing.T) {
 			h := newHookFixture(tt.node, tt.hooks...)
 			before := cluster.Record{}
 			for _, r := range tt.records {
-				h.OnRecord(before, r)
+				h.OnClusterRecordChange(before, r)
 				before = r
 			}
 			if diff := cmp.Diff(tt.want, h.drainQueues()); diff != "" {
@@ -265,7 +265,7 @@ func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 func TestHookQueue_IsBounded(t *testing.T) {
 	h := newHookFixture("db1", config.Hook{Name: "x", On: config.HookOnEveryNode, Before: []string{"electing"}})
 	for epoch := range cluster.Epoch(100) {
-		h.OnRecord(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
+		h.OnClusterRecordChange(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
 			cluster.Record{Epoch: epoch + 2, Phase: cluster.PhaseElecting})
 	}
 	if n := len(h.configuredHooks[0].queue); n != maxQueuedRuns || !strings.Contains(h.log.String(), "skipping a hook") {
