@@ -319,7 +319,7 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.pollStoreStatus(work) })
 	a.startGoroutine(func() { a.runStoreMaintenance(work) })
 	a.startGoroutine(func() { membership.SyncAccounts(work, a.Config, a.UpdateAccounts, a.Log) })
-	a.startGoroutine(func() { a.membership.WatchOwnRemoval(work) })
+	a.startGoroutine(func() { a.membership.WatchForOwnRemoval(work) })
 	a.host.stopAgent = fail
 	a.host.startWorkers(work, a)
 	if a.notifier != nil {

@@ -90,8 +90,8 @@ func (n sharedKVStore) DeleteDocument(ctx context.Context, kind, name string) er
 // apiStoreTimeout is how long an API request waits for the store to respond.
 const apiStoreTimeout = 3 * time.Second
 
-// Submit writes a request, such as one for a switchover, to the store. It implements server.Agent.
-func (a *Agent) Submit(ctx context.Context, request cluster.Request) error {
+// SubmitRequest writes a request, such as one for a switchover, to the store. It implements server.Agent.
+func (a *Agent) SubmitRequest(ctx context.Context, request cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in observe mode and does not submit requests: use another node")
 	}

@@ -43,7 +43,7 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 
 		case s.request != nil:
 			call, cancel := context.WithTimeout(ctx, a.settings.GracePeriod())
-			err := a.Submit(call, *s.request)
+			err := a.SubmitRequest(call, *s.request)
 			cancel()
 			if err != nil {
 				a.Log.Warn("failed to request a switchover", "err", err)

@@ -27,7 +27,7 @@ func (a *Agent) listenForPeers(ctx context.Context) (*peer.Link, error) {
 		return nil, err
 	}
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c, c.Nodes), LostNodes: peerAddresses(c, c.LostNodes), Server: id.ServerTLS(), Log: a.Log,
-		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasPendingJoins,
+		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasOpenInvitations,
 		RenewalServerTLS: id.RenewalServerTLS(), RenewalClientTLS: func(n cluster.NodeName) *tls.Config { return id.RenewalClientTLS(string(n)) },
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // AccountUpdater creates the database accounts with which all nodes connect to this host's server,
 // and drops the accounts of addresses that no longer belong to a node. It connects as the server's
 // administrator.
-type AccountUpdater func(ctx context.Context, gone []netip.Addr) error
+type AccountUpdater func(ctx context.Context, removedAddresses []netip.Addr) error
 
 // accountRetryInterval is the delay before a failed account update is retried.
 const accountRetryInterval = 10 * time.Second

@@ -25,7 +25,7 @@ import (
 // Nodes lists the cluster's nodes, including invited, joining and lost ones. It implements
 // server.Agent.
 func (m *Manager) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
-	open, err := m.invitations(ctx)
+	open, err := m.listOpenInvitations(ctx)
 	if err != nil {
 		return nil, api.NewStoreUnavailableError(err)
 	}
@@ -105,7 +105,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	if err := m.putInvitation(ctx, i); err != nil {
 		return result, api.NewStoreUnavailableError(err)
 	}
-	token := join.InvitationToken{Secret: secret, CAFingerprint: m.identity.Fingerprint(), Agents: m.joinAddresses(c, n.Role)}
+	token := join.InvitationToken{Secret: secret, CAFingerprint: m.identity.Fingerprint(), Agents: m.admittingAgentAddresses(c, n.Role)}
 	result.Invitation, result.Expires = token.String(), i.Expires
 	if request.File {
 		bundle.Token = result.Invitation
@@ -124,10 +124,10 @@ func formatFindings(found config.Findings) string {
 	return strings.Join(all, "\n  ")
 }
 
-// joinAddresses returns the addresses of the agents that can admit a new node, this agent first. If
+// admittingAgentAddresses returns the addresses of the agents that can admit a new node, this agent first. If
 // the new node is a data node, other agents are included only if they run on data nodes, because
 // those have the database passwords.
-func (m *Manager) joinAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
+func (m *Manager) admittingAgentAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
 	all := []netip.AddrPort{c.PeerLinkAddress(c.Self())}
 	for _, n := range c.Nodes {
 		if n.Name != c.Node && (role == cluster.WitnessRole || n.Role == cluster.DataRole) && len(all) < 5 {
@@ -151,7 +151,7 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
 	all := []string{decide.DescribeFaultTolerance(s)}
 	_, current := config.Load(c.File)
-	all = append(all, newFindings(current, found)...)
+	all = append(all, describeNewFindings(current, found)...)
 	if why := checkNewHostPort(ctx, c.PeerLinkAddress(n)); why != "" {
 		all = append(all, why)
 	}
@@ -164,10 +164,10 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	return slices.Concat(all, b.Notes, join.ManualSteps(c, n))
 }
 
-// newFindings describes the configuration problems that appear only when the new node is added. It
+// describeNewFindings describes the configuration problems that appear only when the new node is added. It
 // omits the warning about an even number of voters, which decide.DescribeFaultTolerance already
 // gives.
-func newFindings(before, after config.Findings) (texts []string) {
+func describeNewFindings(before, after config.Findings) (texts []string) {
 	for _, f := range after {
 		known := slices.ContainsFunc(before, func(o config.Finding) bool { return o.Problem == f.Problem })
 		if !known && f.Kind != config.EvenVoterCount {

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestAddNodeWarnings_OmitKnownProblemsAndEvenVoterCount(t *testing.T) {
+func TestAddNodeWarnings_OmitExistingProblemsAndEvenVoterWarning(t *testing.T) {
 	findings := func(nodes int) config.Findings {
 		text := "node: db1\ncluster: shop\nserver: {user: baton, replication: {user: r, password_file: r}, probe: {user: p, password_file: p}}\nnodes:\n"
 		for i := 1; i <= nodes; i++ {
@@ -24,10 +24,10 @@ func TestAddNodeWarnings_OmitKnownProblemsAndEvenVoterCount(t *testing.T) {
 	if len(four) != len(three)+1 {
 		t.Fatalf("a fourth node must add one warning: %v, then %v", three, four)
 	}
-	if got := newFindings(three, four); len(got) != 0 {
+	if got := describeNewFindings(three, four); len(got) != 0 {
 		t.Errorf("a fourth node: got %q, want nothing", got)
 	}
-	if got := newFindings(findings(8), findings(9)); len(got) != 1 || !strings.Contains(got[0], "with 9 voters") {
+	if got := describeNewFindings(findings(8), findings(9)); len(got) != 1 || !strings.Contains(got[0], "with 9 voters") {
 		t.Errorf("a ninth node: got %q, want the warning about the number of voters", got)
 	}
 }

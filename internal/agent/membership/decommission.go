@@ -42,7 +42,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 	if !ok || snap.World == nil {
 		return state, api.NewStoreUnavailableError(errors.New("the agent has only just started and has not read the store yet"))
 	}
-	plan := decide.PlanRemoval(*snap.World, n, m.storeVoters(ctx, s, n), snap.WorldAt)
+	plan := decide.PlanRemoval(*snap.World, n, m.countStoreVoters(ctx, s, n), snap.WorldAt)
 	state.Consequences, state.Objections = plan.Effects, plan.Objections
 	switch {
 	case plan.Refused != "":
@@ -53,7 +53,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 		return state, newAPIError(http.StatusConflict, "fix that first, or override it with --force", "%s", plan.Objections[0])
 	}
 
-	if state.WaitingFor = m.pendingSettingsRollout(ctx); state.WaitingFor != "" {
+	if state.WaitingFor = m.describePendingRollout(ctx); state.WaitingFor != "" {
 		return state, nil
 	}
 	for _, step := range []func(context.Context, api.Snapshot, cluster.NodeName, bool) (string, error){
@@ -81,7 +81,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 // removeUnlistedNode handles the removal of a node that is not in the configuration, because it was
 // already removed or has not joined yet.
 func (m *Manager) removeUnlistedNode(ctx context.Context, s Store, state api.RemovalStatus, opts api.RemoveNodeOptions) (api.RemovalStatus, error) {
-	open, err := m.invitations(ctx)
+	open, err := m.listOpenInvitations(ctx)
 	if err != nil {
 		return state, api.NewStoreUnavailableError(err)
 	}
@@ -96,16 +96,16 @@ func (m *Manager) removeUnlistedNode(ctx context.Context, s Store, state api.Rem
 		state.Removed = true
 		return state, nil
 	}
-	if state.WaitingFor = m.pendingSettingsRollout(ctx); state.WaitingFor != "" {
+	if state.WaitingFor = m.describePendingRollout(ctx); state.WaitingFor != "" {
 		return state, nil
 	}
 	state.Removed = true
 	return state, nil
 }
 
-// storeVoters counts the voting members of the embedded store, and reports the state of node n's
+// countStoreVoters counts the voting members of the embedded store, and reports the state of node n's
 // member.
-func (m *Manager) storeVoters(ctx context.Context, s Store, n cluster.NodeName) decide.StoreMembers {
+func (m *Manager) countStoreVoters(ctx context.Context, s Store, n cluster.NodeName) decide.StoreMembers {
 	var v decide.StoreMembers
 	if s.EmbeddedMember() == nil {
 		return v
@@ -154,7 +154,7 @@ func (m *Manager) stopNodeReplication(ctx context.Context, snap api.Snapshot, n 
 		return "", nil
 	}
 	if snap.Record.MaintenanceOf(n) == nil { // outside maintenance mode, the node's agent would restart replication
-		return "putting the node in maintenance mode", m.submitMaintenance(ctx, cluster.RequestMaintenance, n, "it is being removed")
+		return "putting the node in maintenance mode", m.submitMaintenanceRequest(ctx, cluster.RequestMaintenance, n, "it is being removed")
 	}
 	return m.sendRemovalRequest(ctx, n, stopReplicationPath, "stopping replication on the node", force), nil
 }
@@ -164,13 +164,13 @@ func (m *Manager) endMaintenance(ctx context.Context, snap api.Snapshot, n clust
 	if snap.Record.MaintenanceOf(n) == nil {
 		return "", nil
 	}
-	return "ending the node's maintenance mode", m.submitMaintenance(ctx, cluster.RequestMaintenanceEnd, n, "it is removed")
+	return "ending the node's maintenance mode", m.submitMaintenanceRequest(ctx, cluster.RequestMaintenanceEnd, n, "it is removed")
 }
 
-func (m *Manager) submitMaintenance(ctx context.Context, kind cluster.RequestKind, n cluster.NodeName, why string) error {
+func (m *Manager) submitMaintenanceRequest(ctx context.Context, kind cluster.RequestKind, n cluster.NodeName, why string) error {
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: string(kind) + "-" + strings.ToLower(rand.Text()[:10]), Kind: kind, Node: n,
 		By: auth.PrincipalFromContext(ctx).Name, Why: why, At: m.opts.Wall().UTC().Format(time.RFC3339Nano)}
-	if err := m.opts.Agent.Submit(ctx, q); err != nil {
+	if err := m.opts.Agent.SubmitRequest(ctx, q); err != nil {
 		return api.NewStoreUnavailableError(err)
 	}
 	clock.Sleep(ctx, requestSettleDelay)

@@ -18,10 +18,10 @@ import (
 // node name.
 const invitationsKind = "invitations"
 
-// pendingJoins caches whether any invitation for a new node is still valid. While one is, a host
+// openInvitationCache caches whether any invitation for a new node is still valid. While one is, a host
 // may connect without a certificate. The store is queried at most once per second, however many
 // hosts connect.
-type pendingJoins struct {
+type openInvitationCache struct {
 	mu                sync.Mutex
 	checkedAt         cluster.Instant
 	hasOpenInvitation bool
@@ -29,13 +29,13 @@ type pendingJoins struct {
 
 const pendingJoinsCacheTTL = time.Second
 
-// HasPendingJoins reports whether any invitation for a new node is still valid.
-func (m *Manager) HasPendingJoins(ctx context.Context) bool {
+// HasOpenInvitations reports whether any invitation for a new node is still valid.
+func (m *Manager) HasOpenInvitations(ctx context.Context) bool {
 	cache := &m.pendingJoins
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if now := clock.Now(); cache.checkedAt == 0 || now.Sub(cache.checkedAt) >= pendingJoinsCacheTTL {
-		all, err := m.invitations(ctx)
+		all, err := m.listOpenInvitations(ctx)
 		if err != nil {
 			return true // allow the connection: the agent may be starting, and the joining host gets the error later
 		}
@@ -44,9 +44,9 @@ func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 	return cache.hasOpenInvitation
 }
 
-// invitations returns the invitations for new nodes that are neither expired nor used up, keyed by
+// listOpenInvitations returns the invitations for new nodes that are neither expired nor used up, keyed by
 // node name.
-func (m *Manager) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
+func (m *Manager) listOpenInvitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
 	all, err := m.opts.Notes.ListDocuments(ctx, invitationsKind)
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (m *Manager) putInvitation(ctx context.Context, i join.Invitation) error {
 // claimInvitation returns the invitation whose secret a joining host has sent. After its first use,
 // an invitation is valid only for the host that used it.
 func (m *Manager) claimInvitation(ctx context.Context, q join.Request) (join.Invitation, error) {
-	all, err := m.invitations(ctx)
+	all, err := m.listOpenInvitations(ctx)
 	if err != nil {
 		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrRetryLater, err)
 	}

@@ -58,7 +58,7 @@ func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.Bundle
 func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progress, error) {
 	n := i.Node.Name
 	e := join.Progress{Node: n, State: join.StateInformingNodes}
-	if e.Waits = m.pendingSettingsRollout(ctx); e.Waits != "" {
+	if e.Waits = m.describePendingRollout(ctx); e.Waits != "" {
 		return e, nil
 	}
 	if _, in := m.opts.ActiveConfig().NodeByName(n); !in {
@@ -73,11 +73,11 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 			e.Waits = apiErr.Message // the store is unavailable, or the settings changed concurrently
 			return e, nil
 		}
-		m.recordAction(ctx, action, err)
+		m.writeAuditLogEntry(ctx, action, err)
 		return e, err
 	}
 
-	if err := m.inviteMember(ctx, n); err != nil {
+	if err := m.ensureStoreMemberInvited(ctx, n); err != nil {
 		e.Waits = err.Error() // etcd accepts a new member only after all members have been up for a while
 		return e, nil
 	}
@@ -85,8 +85,8 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 	return e, nil
 }
 
-// recordAction writes a change of the node list and its result to the audit log.
-func (m *Manager) recordAction(ctx context.Context, action auth.Action, result error) {
+// writeAuditLogEntry writes a change of the node list and its result to the audit log.
+func (m *Manager) writeAuditLogEntry(ctx context.Context, action auth.Action, result error) {
 	action.At, action.Node, action.Result = auth.FormatTimestamp(m.opts.Wall()), string(m.opts.Config.Node), string(api.Done)
 	if result != nil {
 		action.Result, action.Detail = string(api.Refused), result.Error()
@@ -96,9 +96,9 @@ func (m *Manager) recordAction(ctx context.Context, action auth.Action, result e
 	}
 }
 
-// inviteMember adds a new member for the node to the embedded store, unless the node already has
+// ensureStoreMemberInvited adds a new member for the node to the embedded store, unless the node already has
 // one that responds.
-func (m *Manager) inviteMember(ctx context.Context, n cluster.NodeName) error {
+func (m *Manager) ensureStoreMemberInvited(ctx context.Context, n cluster.NodeName) error {
 	s, err := m.opts.JoinedStore()
 	if err != nil || s.EmbeddedMember() == nil {
 		return err

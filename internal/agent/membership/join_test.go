@@ -69,7 +69,7 @@ func newManagerWithInvitation(t *testing.T) (*Manager, *fakeCluster, string) {
 	return m, c, secret
 }
 
-func TestAdmitNode_ChangesNodesOnceAndWaitsForRollout(t *testing.T) {
+func TestAdmitNode_AddsNodeOnceAndWaitsUntilAllNodesHaveNewSettings(t *testing.T) {
 	m, c, secret := newManagerWithInvitation(t)
 	i, err := m.claimInvitation(t.Context(), join.Request{Secret: secret, Host: "first"})
 	if err != nil {
@@ -94,7 +94,7 @@ func TestAdmitNode_ChangesNodesOnceAndWaitsForRollout(t *testing.T) {
 
 func TestRemoveNode_RevokesInvitation(t *testing.T) {
 	m, _, secret := newManagerWithInvitation(t)
-	if !m.HasPendingJoins(t.Context()) {
+	if !m.HasOpenInvitations(t.Context()) {
 		t.Error("the invited host may not connect")
 	}
 	if status, err := m.RemoveNode(t.Context(), "db4", api.RemoveNodeOptions{}); err != nil || !status.Removed {

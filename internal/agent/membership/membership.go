@@ -49,8 +49,8 @@ type Settings interface {
 
 // Agent holds the methods of the local agent that are needed to remove a node.
 type Agent interface {
-	// Submit writes a request, such as one for maintenance mode, to the store.
-	Submit(ctx context.Context, q cluster.Request) error
+	// SubmitRequest writes a request, such as one for maintenance mode, to the store.
+	SubmitRequest(ctx context.Context, q cluster.Request) error
 	// Primary returns the primary according to the cluster record that the agent currently acts on.
 	Primary(ctx context.Context) (cluster.NodeName, error)
 	IsStoreUnreachable(ctx context.Context) (bool, error)
@@ -92,7 +92,7 @@ type Manager struct {
 	opts         Options
 	link         PeerLink      // connection to the other agents; nil without certificates
 	identity     *pki.Identity // this node's TLS identity towards the other agents
-	pendingJoins pendingJoins
+	pendingJoins openInvitationCache
 }
 
 // New returns a Manager that has no link to the other agents yet.
@@ -103,7 +103,7 @@ func New(o Options) *Manager { return &Manager{opts: o} }
 func (m *Manager) AttachPeerLink(link PeerLink, identity *pki.Identity) {
 	m.link, m.identity = link, identity
 	m.registerJoinHandlers(link)
-	m.registerResetHandler(link)
+	m.registerStoreConnResetHandler(link)
 	m.registerRemovalHandlers(link)
 }
 

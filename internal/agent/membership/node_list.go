@@ -31,9 +31,9 @@ func (m *Manager) unresponsiveNodes() (names []cluster.NodeName) {
 	return names
 }
 
-// pendingSettingsRollout describes which nodes do not use the latest cluster settings yet. It
+// describePendingRollout describes which nodes do not use the latest cluster settings yet. It
 // returns "" if all reachable nodes use them. The nodes in ignored are not checked.
-func (m *Manager) pendingSettingsRollout(ctx context.Context, ignored ...cluster.NodeName) string {
+func (m *Manager) describePendingRollout(ctx context.Context, ignored ...cluster.NodeName) string {
 	snap, ok := m.opts.Snapshot()
 	if !ok {
 		return fmt.Sprintf("the agent of %s is still starting", m.opts.Config.Node)

@@ -89,10 +89,10 @@ const removalExitDelay = 100 * time.Millisecond
 // nodes still accept it as a member.
 const removalCheckInterval = time.Minute
 
-// WatchOwnRemoval detects that this node was removed while its host was down, and logs that as the
+// WatchForOwnRemoval detects that this node was removed while its host was down, and logs that as the
 // reason why the store is unreachable. The evidence is that most other nodes reject this node's
 // certificate. This node's server stays closed to clients.
-func (m *Manager) WatchOwnRemoval(ctx context.Context) {
+func (m *Manager) WatchForOwnRemoval(ctx context.Context) {
 	if m.link == nil {
 		return
 	}

@@ -14,9 +14,9 @@ import (
 
 // LostNodes contacts the nodes that `baton recover` has declared lost.
 type LostNodes interface {
-	// NotifyLostNode tells the lost node n that the cluster was recovered without it. It reports
+	// SendRecoveryNotice tells the lost node n that the cluster was recovered without it. It reports
 	// whether n has fenced itself and waits to be readmitted.
-	NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error)
+	SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (isNodeFenced bool, err error)
 	// SendSettings makes the fenced node n restart with the active cluster settings.
 	SendSettings(ctx context.Context, n cluster.NodeName) error
 }
@@ -36,7 +36,7 @@ func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Read
 			"node %s has not declared node %s lost", c.Node, n)
 	}
 
-	isFenced, err := m.opts.LostNodes.NotifyLostNode(ctx, n)
+	isFenced, err := m.opts.LostNodes.SendRecoveryNotice(ctx, n)
 	switch {
 	case isLost && errors.Is(err, peer.ErrNotMember):
 		return state, newAPIError(http.StatusConflict, "run this command on a node that belonged to the cluster before the recovery", "node %s does not know node %s", n, c.Node)
@@ -53,14 +53,14 @@ func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Read
 		return state, nil
 	}
 
-	if state.WaitingFor = m.pendingSettingsRollout(ctx, n); state.WaitingFor != "" {
+	if state.WaitingFor = m.describePendingRollout(ctx, n); state.WaitingFor != "" {
 		return state, nil
 	}
 	if isLost {
 		state.WaitingFor = "notifying the other nodes"
 		return state, m.addLostNodeToSettings(ctx, lost)
 	}
-	if err := m.inviteMember(ctx, n); err != nil {
+	if err := m.ensureStoreMemberInvited(ctx, n); err != nil {
 		state.WaitingFor = err.Error()
 		return state, nil
 	}
@@ -75,7 +75,7 @@ func (m *Manager) ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Read
 func (m *Manager) addLostNodeToSettings(ctx context.Context, n config.Node) error {
 	who := auth.PrincipalFromContext(ctx)
 	err := m.changeNodes(ctx, who.Name, string(n.Name)+" is readmitted", nil, func(nodes []config.Node) []config.Node { return append(nodes, n) })
-	m.recordAction(ctx, auth.Action{ID: "readmit-" + string(n.Name), Who: who, What: "readmit the node " + string(n.Name)}, err)
+	m.writeAuditLogEntry(ctx, auth.Action{ID: "readmit-" + string(n.Name), Who: who, What: "readmit the node " + string(n.Name)}, err)
 	return err
 }
 
@@ -86,7 +86,7 @@ func (m *Manager) removeLostNode(ctx context.Context, state api.RemovalStatus, o
 	if opts.DryRun {
 		return state, nil
 	}
-	if state.WaitingFor = m.pendingSettingsRollout(ctx); state.WaitingFor != "" {
+	if state.WaitingFor = m.describePendingRollout(ctx); state.WaitingFor != "" {
 		return state, nil
 	}
 	state.WaitingFor = "notifying the other nodes"

@@ -14,7 +14,7 @@ import (
 // connections to a lost host.
 const resetStoreConnsPath = "let-go"
 
-func (m *Manager) registerResetHandler(link PeerLink) {
+func (m *Manager) registerStoreConnResetHandler(link PeerLink) {
 	link.Handle(resetStoreConnsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, n cluster.NodeName) (int, error) {
 		return m.resetStoreConns(ctx, n)
 	}))

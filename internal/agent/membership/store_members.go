@@ -82,7 +82,7 @@ func (m *Manager) InviteStoreMember(ctx context.Context, n cluster.NodeName) (ap
 	}
 	id, err := own.Invite(ctx, n)
 	if err != nil {
-		return api.StoreMember{}, m.memberError(err)
+		return api.StoreMember{}, m.memberErrorToAPIError(err)
 	}
 	return m.describeNewMember(ctx, n, id), nil
 }
@@ -113,7 +113,7 @@ func (m *Manager) AdmitStoreMember(ctx context.Context, n cluster.NodeName, id s
 	case ctx.Err() != nil && !errors.Is(err, embed.ErrNotInvited):
 		return m.describeNewMember(context.WithoutCancel(ctx), n, number), nil
 	}
-	return api.StoreMember{}, m.memberError(err)
+	return api.StoreMember{}, m.memberErrorToAPIError(err)
 }
 
 // describeNewMember returns the current state of a new, non-voting store member.
@@ -142,9 +142,9 @@ func (m *Manager) localStoreMember() (StoreMember, error) {
 	return s.EmbeddedMember(), nil
 }
 
-// memberError converts a membership error to an API error. It distinguishes operator mistakes from
+// memberErrorToAPIError converts a membership error to an API error. It distinguishes operator mistakes from
 // an unavailable store.
-func (m *Manager) memberError(err error) error {
+func (m *Manager) memberErrorToAPIError(err error) error {
 	switch {
 	case errors.Is(err, embed.ErrNoSuchNode):
 		var names []string

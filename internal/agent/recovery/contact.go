@@ -61,7 +61,7 @@ func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
 			// Send nothing: no primary serves here yet, and the recovery may still be abandoned or
 			// cancelled.
 		case superseded.Generation == 0 && isLost:
-			_, _ = m.NotifyLostNode(ctx, n) // after an error, the message is sent again in the next heartbeat interval
+			_, _ = m.SendRecoveryNotice(ctx, n) // after an error, the message is sent again in the next heartbeat interval
 		case superseded.Generation > forwarded && !slices.Contains(superseded.Members, n):
 			if _, err := m.sendNotice(ctx, n, superseded); err == nil {
 				forwarded = superseded.Generation
@@ -77,10 +77,10 @@ func (m *Manager) sendNotice(ctx context.Context, to cluster.NodeName, n notice)
 	return response, err
 }
 
-// NotifyLostNode tells the lost node n that the cluster was recovered without it. It reports
+// SendRecoveryNotice tells the lost node n that the cluster was recovered without it. It reports
 // whether n has fenced itself and waits to be readmitted. If n knows of a later recovery (a higher
 // generation), this node fences itself instead.
-func (m *Manager) NotifyLostNode(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
+func (m *Manager) SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
 	own := m.ownNotice()
 	response, err := m.sendNotice(ctx, n, own)
 	state := contactNone

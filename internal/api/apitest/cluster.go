@@ -211,9 +211,9 @@ func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	}, nil
 }
 
-// Submit simulates the processing of a request by publishing the cluster records that a real
+// SubmitRequest simulates the processing of a request by publishing the cluster records that a real
 // cluster would write.
-func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
+func (c *Cluster) SubmitRequest(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.behaviour == StoreUnavailable {

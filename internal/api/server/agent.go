@@ -14,9 +14,9 @@ import (
 // Agent is the part of the node's agent that the server calls. Its methods report operator mistakes
 // as an *Error.
 type Agent interface {
-	// Submit writes a request to the store. It returns when the request is visible to every node,
+	// SubmitRequest writes a request to the store. It returns when the request is visible to every node,
 	// not when it has been executed.
-	Submit(ctx context.Context, q cluster.Request) error
+	SubmitRequest(ctx context.Context, q cluster.Request) error
 	// RefuseRequest marks the operator request q as refused in the store, with the reason that q
 	// contains. It fails if the request is no longer in the store.
 	RefuseRequest(ctx context.Context, q cluster.Request) error

@@ -57,7 +57,7 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 		return writeJSON(w, http.StatusAccepted, state)
 	}
 	s.trackPendingAction(q.ID, a)
-	if err := s.Agent.Submit(r.Context(), q); err != nil {
+	if err := s.Agent.SubmitRequest(r.Context(), q); err != nil {
 		err = &api.Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("write request %s into the store: %v", q.ID, err),
 			Hint:    "the request was not submitted; see `baton status` on another node"}
