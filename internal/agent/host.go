@@ -222,7 +222,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	}
 	if !h.observeOnly {
 		a.startGoroutine(func() {
-			netcheck.Run(ctx, netcheck.NetworkTrackerOptions{Config: a.activeConfigWithoutPasswords, Log: a.Log,
+			netcheck.TrackClientNetworks(ctx, netcheck.NetworkTrackerOptions{Config: a.activeConfigWithoutPasswords, Log: a.Log,
 				Report: func(v cluster.HealthResult) { a.postEvent(func(l *mainLoop) { l.Network = v }) }})
 		})
 	}

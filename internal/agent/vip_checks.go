@@ -136,7 +136,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *mainLoop) {
 			o.Others = append(o.Others, n.Name)
 		}
 	}
-	h.vipVerifier = netcheck.New(o)
+	h.vipVerifier = netcheck.NewVIPVerifier(o)
 }
 
 // startVIPChecks starts the goroutines that check the VIPs.

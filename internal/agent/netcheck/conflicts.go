@@ -23,8 +23,8 @@ type vipOwnershipClaim struct {
 	virtualMAC bool
 }
 
-// reason returns the reason code of the condition that reports this conflict.
-func (c vipOwnershipClaim) reason() cluster.Reason {
+// conditionReason returns the reason code of the condition that reports this conflict.
+func (c vipOwnershipClaim) conditionReason() cluster.Reason {
 	if c.node == "" && !c.virtualMAC {
 		return cluster.AddressOnUnmanagedHost
 	}
@@ -85,8 +85,8 @@ func (c *VIPConflictHandler) Run(ctx context.Context) {
 				c.OnLost(ctx, e.Address.String(), ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()))
 			case vip.DuplicateSeen:
 				if other, ours := c.handleClaim(ctx, e); ours {
-					last[other.reason()] = clock.Now()
-					c.SetCondition(other.reason(), other.String())
+					last[other.conditionReason()] = clock.Now()
+					c.SetCondition(other.conditionReason(), other.String())
 				}
 			}
 

@@ -55,8 +55,8 @@ func TestVIPConflictMessage_NamesNodeOrUnmanagedHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := vipOwnershipClaim{address: "10.0.0.9", mac: hw, node: cluster.NodesByMAC(peers)[mac]}
-		if c.node != want.node || c.reason() != want.reason || c.String() != want.text {
-			t.Errorf("%s: %s, %q", c.reason(), c.node, c)
+		if c.node != want.node || c.conditionReason() != want.reason || c.String() != want.text {
+			t.Errorf("%s: %s, %q", c.conditionReason(), c.node, c)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func TestVIPConflictMessage_NamesNodeOrUnmanagedHost(t *testing.T) {
 func TestVIPConflictMessage_NamesNoNodeIfMACIsVirtual(t *testing.T) {
 	hw := net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	c := vipOwnershipClaim{address: "10.0.0.9", mac: hw, virtualMAC: true}
-	if c.reason() != cluster.AddressDuplicate ||
+	if c.conditionReason() != cluster.AddressDuplicate ||
 		c.String() != "10.0.0.9 is also claimed by another host, with the VIP's virtual MAC address (02:00:00:00:00:09)" {
-		t.Errorf("%s: %s", c.reason(), c)
+		t.Errorf("%s: %s", c.conditionReason(), c)
 	}
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// nodeReport is the result of another node's check of this node's VIPs.
-type nodeReport struct {
+// vipCheckReport is the result of another node's check of this node's VIPs.
+type vipCheckReport struct {
 	CheckResponse
 	node        cluster.NodeName
 	echoArrived map[netip.Addr]bool // addresses on this host that the other node's pings reached
 	err         error               // set if the node did not respond
 }
 
-// vipEvaluator evaluates the other nodes' reports about the VIPs. It holds what the primary itself
+// vipReportEvaluator evaluates the other nodes' reports about the VIPs. It holds what the primary itself
 // knows about its VIPs and the other nodes.
-type vipEvaluator struct {
+type vipReportEvaluator struct {
 	self          cluster.NodeName
 	hostAddr      netip.Addr
 	vipPlacements map[netip.Addr]vip.BoundLocation
@@ -34,17 +34,17 @@ type vipEvaluator struct {
 
 // vipProblems holds the problems that other nodes observe with the VIPs.
 type vipProblems struct {
-	byReason    map[cluster.Reason][]finding
+	byReason    map[cluster.Reason][]vipFinding
 	affectedIPs []netip.Addr // VIPs that some nodes do not find on this host, or also find on another host
 }
 
-// finding is one problem with a VIP, together with the nodes that observe it.
-type finding struct {
+// vipFinding is one problem with a VIP, together with the nodes that observe it.
+type vipFinding struct {
 	text   string
 	seenBy []string
 }
 
-func (r finding) String() string {
+func (r vipFinding) String() string {
 	if len(r.seenBy) == 0 {
 		return r.text
 	}
@@ -53,27 +53,27 @@ func (r finding) String() string {
 
 // add records a problem with a VIP that the node seenBy has observed. seenBy is empty if a node
 // reports a problem about itself.
-func (m *vipProblems) add(ip netip.Addr, why cluster.Reason, by cluster.NodeName, format string, args ...any) {
+func (m *vipProblems) add(ip netip.Addr, reason cluster.Reason, seenBy cluster.NodeName, format string, args ...any) {
 	if !slices.Contains(m.affectedIPs, ip) {
 		m.affectedIPs = append(m.affectedIPs, ip)
 	}
 	if m.byReason == nil {
-		m.byReason = map[cluster.Reason][]finding{}
+		m.byReason = map[cluster.Reason][]vipFinding{}
 	}
 	text := fmt.Sprintf(format, args...)
-	i := slices.IndexFunc(m.byReason[why], func(r finding) bool { return r.text == text })
+	i := slices.IndexFunc(m.byReason[reason], func(r vipFinding) bool { return r.text == text })
 	if i < 0 {
-		i = len(m.byReason[why])
-		m.byReason[why] = append(m.byReason[why], finding{text: text})
+		i = len(m.byReason[reason])
+		m.byReason[reason] = append(m.byReason[reason], vipFinding{text: text})
 	}
-	if r := &m.byReason[why][i]; by != "" && !slices.Contains(r.seenBy, string(by)) {
-		r.seenBy = append(r.seenBy, string(by))
+	if r := &m.byReason[reason][i]; seenBy != "" && !slices.Contains(r.seenBy, string(seenBy)) {
+		r.seenBy = append(r.seenBy, string(seenBy))
 	}
 }
 
 // evaluate returns the problems in the other nodes' reports. It is not a problem if a node did not
 // respond or is in another network.
-func (m vipEvaluator) evaluate(reports []nodeReport) (found vipProblems) {
+func (m vipReportEvaluator) evaluate(reports []vipCheckReport) (found vipProblems) {
 	for _, l := range reports {
 		for _, s := range l.Lookups {
 			m.evaluateLookup(l, s, &found)
@@ -82,7 +82,7 @@ func (m vipEvaluator) evaluate(reports []nodeReport) (found vipProblems) {
 	return found
 }
 
-func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipProblems) {
+func (m vipReportEvaluator) evaluateLookup(l vipCheckReport, s vip.LookupResult, found *vipProblems) {
 	by := l.node
 	if len(s.LocalCopies) > 0 {
 		found.add(s.IP, cluster.AddressDuplicate, "", "%s also has %s", by, strings.Join(s.LocalCopies, " and "))
@@ -133,7 +133,7 @@ func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vi
 }
 
 // describeMAC returns a MAC address with the name of its node, if known.
-func (m vipEvaluator) describeMAC(mac string) string {
+func (m vipReportEvaluator) describeMAC(mac string) string {
 	if n := m.nodesByMAC[mac]; n != "" {
 		return fmt.Sprintf("%s (%s)", mac, n)
 	}
@@ -153,7 +153,7 @@ func persistentProblems(before, now vipProblems) map[cluster.Reason]string {
 	return all
 }
 
-func joinFindings(all []finding) string {
+func joinFindings(all []vipFinding) string {
 	var text []string
 	for _, r := range all {
 		text = append(text, r.String())
@@ -163,15 +163,15 @@ func joinFindings(all []finding) string {
 
 // String returns all problems as text for the log.
 func (m vipProblems) String() string {
-	var all []finding
+	var all []vipFinding
 	for _, why := range slices.Sorted(maps.Keys(m.byReason)) {
 		all = append(all, m.byReason[why]...)
 	}
 	return joinFindings(all)
 }
 
-// timelineResult returns the outcome and text of one node's report for the timeline.
-func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
+// describeReportForTimeline returns the outcome and text of one node's report for the timeline.
+func (m vipReportEvaluator) describeReportForTimeline(l vipCheckReport) (timeline.Outcome, string) {
 	if l.err != nil {
 		return timeline.OutcomeFailed, l.err.Error()
 	}
@@ -195,7 +195,7 @@ func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 }
 
 // describeLookupResult returns the result of one VIP lookup as text.
-func (m vipEvaluator) describeLookupResult(l nodeReport, s vip.LookupResult) string {
+func (m vipReportEvaluator) describeLookupResult(l vipCheckReport, s vip.LookupResult) string {
 	var text string
 	switch {
 	case s.Error != "":
@@ -230,7 +230,7 @@ func (m vipEvaluator) describeLookupResult(l nodeReport, s vip.LookupResult) str
 }
 
 // describePingResult returns the result of an echo request as text.
-func (m vipEvaluator) describePingResult(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
+func (m vipReportEvaluator) describePingResult(l vipCheckReport, ip netip.Addr, r vip.EchoResult) string {
 	switch {
 	case l.echoArrived[ip] && r.Answered:
 		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.Latency))

@@ -19,11 +19,11 @@ const (
 )
 
 // newPrimaryView returns the local view of db2, which has the VIP, and that VIP.
-func newPrimaryView() (vipEvaluator, netip.Addr) {
+func newPrimaryView() (vipReportEvaluator, netip.Addr) {
 	ip := netip.MustParseAddr("10.77.0.10")
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
-	return vipEvaluator{self: "db2", vipPlacements: map[netip.Addr]vip.BoundLocation{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
+	return vipReportEvaluator{self: "db2", vipPlacements: map[netip.Addr]vip.BoundLocation{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
 		nodesByMAC: cluster.NodesByMAC(facts)}, ip
 }
 
@@ -35,7 +35,7 @@ func repliesFrom(macs ...string) []vip.NeighbourReply {
 	return all
 }
 
-func TestVIPCheck_FindsProblemsInNeighbourLookups(t *testing.T) {
+func TestVIPCheck_FindsProblemsInARPAndNDPLookups(t *testing.T) {
 	for name, tt := range map[string]struct {
 		lookup       vip.LookupResult
 		wantProblems map[cluster.Reason]string
@@ -79,8 +79,8 @@ func TestVIPCheck_FindsProblemsInNeighbourLookups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m, ip := newPrimaryView()
 			tt.lookup.IP = ip
-			report := nodeReport{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{tt.lookup}}}
-			now := m.evaluate([]nodeReport{report})
+			report := vipCheckReport{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{tt.lookup}}}
+			now := m.evaluate([]vipCheckReport{report})
 
 			// A problem is reported only if it is found twice in a row.
 			if got := persistentProblems(vipProblems{}, now); len(got) > 0 {
@@ -96,7 +96,7 @@ func TestVIPCheck_FindsProblemsInNeighbourLookups(t *testing.T) {
 			if (len(now.affectedIPs) > 0) != (len(tt.wantProblems) > 0) {
 				t.Errorf("announced again: %v", now.affectedIPs)
 			}
-			outcome, text := m.timelineResult(report)
+			outcome, text := m.describeReportForTimeline(report)
 			if text != tt.wantText || (outcome == timeline.OutcomeFailed) != (len(tt.wantProblems) > 0) {
 				t.Errorf("on the timeline: %s, %q, want %q", outcome, text, tt.wantText)
 			}
@@ -130,7 +130,7 @@ func TestVIPCheck_TimelineShowsLoginThroughVIP(t *testing.T) {
 			m.nodesByID = nodesByServerID(map[cluster.NodeName]cluster.Fact{
 				"db1": {Server: cluster.ServerFact{ID: 11}}, "db2": {Server: cluster.ServerFact{ID: 12}}, "w1": {}})
 			tt.IP = ip
-			if outcome, text := m.timelineResult(nodeReport{node: "db3", CheckResponse: CheckResponse{Logins: []LoginResult{tt.LoginResult}}}); outcome != tt.outcome ||
+			if outcome, text := m.describeReportForTimeline(vipCheckReport{node: "db3", CheckResponse: CheckResponse{Logins: []LoginResult{tt.LoginResult}}}); outcome != tt.outcome ||
 				text != tt.wantText {
 				t.Errorf("%s: %q, want %s: %q", outcome, text, tt.outcome, tt.wantText)
 			}
@@ -141,7 +141,7 @@ func TestVIPCheck_TimelineShowsLoginThroughVIP(t *testing.T) {
 func TestVIPCheck_MergesIdenticalFindings(t *testing.T) {
 	m, ip := newPrimaryView()
 	lookup := CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0", Answers: repliesFrom(macDB2, macForeign)}}}
-	all := m.evaluate([]nodeReport{{node: "db1", CheckResponse: lookup}, {node: "db3", CheckResponse: lookup}, {node: "w1", err: errors.New("it is gone")}})
+	all := m.evaluate([]vipCheckReport{{node: "db1", CheckResponse: lookup}, {node: "db3", CheckResponse: lookup}, {node: "w1", err: errors.New("it is gone")}})
 	if got := all.String(); got != "00:50:56:00:00:99 also answers for 10.77.0.10: it is not a node of this cluster (seen from db1, db3)" {
 		t.Errorf("got %q", got)
 	}
@@ -151,7 +151,7 @@ func TestVIPCheck_MergesIdenticalFindings(t *testing.T) {
 func TestVIPCheck_IgnoresVIPWithoutLocalMAC(t *testing.T) {
 	m, ip := newPrimaryView()
 	m.vipPlacements[ip] = vip.BoundLocation{OtherMACs: []string{macDB2}}
-	if got := m.evaluate([]nodeReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0"}}}}}); len(
+	if got := m.evaluate([]vipCheckReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0"}}}}}); len(
 		got.byReason) > 0 {
 		t.Errorf("%v", got)
 	}

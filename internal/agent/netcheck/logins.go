@@ -54,7 +54,7 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 
 // describeLogin returns the result of a test login as text. ok is false if the login could not
 // connect or reached a server other than the primary.
-func (m vipEvaluator) describeLogin(l LoginResult) (text string, ok bool) {
+func (m vipReportEvaluator) describeLogin(l LoginResult) (text string, ok bool) {
 	switch n := m.nodesByID[l.Server]; {
 	case l.Port != 0 && l.Failure != "":
 		return fmt.Sprintf("a connection to %s fails: %s", netip.AddrPortFrom(l.IP, l.Port), l.Failure), false

@@ -51,7 +51,7 @@ func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool 
 
 // findOtherPrimary returns the current primary and its epoch. The last result is false if this host may
 // have the VIPs.
-func (s *StrayVIPRemover) findOtherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
+func (s *StrayVIPRemover) findOtherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, mustRelease bool) {
 	record, _ := s.ClusterState()
 	held := s.HeldLease()
 	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, clock.Now()))

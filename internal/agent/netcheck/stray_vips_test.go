@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 )
 
-func TestMustReleaseVIPs_OnlyIfAnotherNodeIsPrimary(t *testing.T) {
+func TestMustReleaseVIPs_IsTrueOnlyIfAnotherNodeIsPrimary(t *testing.T) {
 	for name, tt := range map[string]struct {
 		record cluster.Record
 		leased bool

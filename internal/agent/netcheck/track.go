@@ -16,13 +16,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// linkState derives the health of one client network interface from successive checks. The link
+// linkHealthTracker derives the health of one client network interface from successive checks. The link
 // counts as lost only when it has failed for both a minimum time and the configured number of
 // checks, so a brief outage causes no failover.
 //
 // After recovery, the link stays suspect for the same minimum time. If the gateway itself was down,
 // one node sees it return before the others, and that node must not count as healthier meanwhile.
-type linkState struct {
+type linkHealthTracker struct {
 	streakStart  cluster.Instant // start of the current series of successes or failures
 	failureCount int             // consecutive failed checks
 	successCount int
@@ -31,7 +31,7 @@ type linkState struct {
 }
 
 // state returns the current state of the link.
-func (t *linkState) state() cluster.HealthState {
+func (t *linkHealthTracker) state() cluster.HealthState {
 	switch {
 	case t.isLost:
 		return cluster.HealthDown
@@ -41,16 +41,16 @@ func (t *linkState) state() cluster.HealthState {
 	return cluster.HealthUp
 }
 
-// observe records the result of one check that started at began.
-func (t *linkState) observe(healthy bool, began, now cluster.Instant, limit time.Duration, failures, recover int) {
+// recordCheck records the result of one check that started at began.
+func (t *linkHealthTracker) recordCheck(healthy bool, began, now cluster.Instant, minDuration time.Duration, failuresUntilLost, successesUntilRecovered int) {
 	if healthy {
 		if t.successCount == 0 {
 			t.streakStart = began
 		}
 		t.failureCount, t.successCount = 0, t.successCount+1
-		if t.successCount >= recover {
+		if t.successCount >= successesUntilRecovered {
 			t.isLost = false
-			t.recovering = t.recovering && now.Sub(t.streakStart) < limit
+			t.recovering = t.recovering && now.Sub(t.streakStart) < minDuration
 		}
 		return
 	}
@@ -59,7 +59,7 @@ func (t *linkState) observe(healthy bool, began, now cluster.Instant, limit time
 		t.streakStart = began
 	}
 	t.failureCount, t.successCount = t.failureCount+1, 0
-	if t.failureCount >= failures && now.Sub(t.streakStart) >= limit {
+	if t.failureCount >= failuresUntilLost && now.Sub(t.streakStart) >= minDuration {
 		t.isLost, t.recovering = true, true
 	}
 }
@@ -72,9 +72,9 @@ type NetworkTrackerOptions struct {
 	Report func(cluster.HealthResult)
 }
 
-// Run tracks the configured client networks until ctx is cancelled. Each network has its own
+// TrackClientNetworks tracks the configured client networks until ctx is cancelled. Each network has its own
 // goroutine, so that an unresponsive gateway does not delay the others.
-func Run(ctx context.Context, o NetworkTrackerOptions) {
+func TrackClientNetworks(ctx context.Context, o NetworkTrackerOptions) {
 	c := o.Config()
 	if len(c.Detection.TrackedInterfaces) == 0 {
 		return
@@ -136,14 +136,14 @@ type linkProber interface {
 // trackNetwork checks one network periodically until ctx is cancelled, and reports every change of
 // its state. After a failure, it checks more often.
 func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
-	var track linkState
+	var track linkHealthTracker
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
 		c := o.Config()
 		d, settings := c.Detection, c.Settings()
 		began := clock.Now()
 		checkCtx, cancel := context.WithTimeout(ctx, d.Timeout.Host)
-		problem := checkLink(checkCtx, prober, t)
+		problem := findLinkProblem(checkCtx, prober, t)
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -152,7 +152,7 @@ func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProb
 		// This delay gives every node time to check its own network. If a gateway fails for all
 		// nodes, no node may conclude that it alone is isolated.
 		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
-		track.observe(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
+		track.recordCheck(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
 		v := cluster.HealthResult{State: track.state(), Evidence: problem}
 		if problem == "" && v.State != cluster.HealthUp {
 			v.Evidence = reported.Evidence // keep the last failure until the network has been healthy for long enough
@@ -171,8 +171,8 @@ func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProb
 	}
 }
 
-// checkLink returns the problem with a network, or "" if there is none.
-func checkLink(ctx context.Context, prober linkProber, t config.TrackedInterface) string {
+// findLinkProblem returns the problem with a network, or "" if there is none.
+func findLinkProblem(ctx context.Context, prober linkProber, t config.TrackedInterface) string {
 	carrier, err := prober.HasCarrier(t.Interface)
 	switch {
 	case err != nil:

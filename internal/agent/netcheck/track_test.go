@@ -9,7 +9,7 @@ import (
 
 // A link is lost after 750 ms and 3 failed checks, and recovers after 2 successful checks. Each
 // check takes 10 ms.
-func TestLinkState_DetectsNetworkLossAndRecovery(t *testing.T) {
+func TestLinkHealthTracker_DetectsNetworkLossAndRecovery(t *testing.T) {
 	type check struct {
 		at      int // ms
 		healthy bool
@@ -51,10 +51,10 @@ func TestLinkState_DetectsNetworkLossAndRecovery(t *testing.T) {
 		"the limit counts from the start of the first check": {bad(1, 2, 741), true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var track linkState
+			var track linkHealthTracker
 			for _, l := range tt.checks {
 				began := cluster.Instant(0).Add(time.Duration(l.at+1) * time.Millisecond)
-				track.observe(l.healthy, began, began.Add(10*time.Millisecond), 750*time.Millisecond, 3, 2)
+				track.recordCheck(l.healthy, began, began.Add(10*time.Millisecond), 750*time.Millisecond, 3, 2)
 			}
 			if track.isLost != tt.lost {
 				t.Errorf("lost: %t, want %t", track.isLost, tt.lost)

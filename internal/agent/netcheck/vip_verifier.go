@@ -61,8 +61,10 @@ type VIPVerifier struct {
 	epochs    chan servingEpoch
 }
 
-// New returns an idle VIPVerifier.
-func New(o Options) *VIPVerifier { return &VIPVerifier{Options: o, epochs: make(chan servingEpoch, 1)} }
+// NewVIPVerifier returns an idle VIPVerifier.
+func NewVIPVerifier(o Options) *VIPVerifier {
+	return &VIPVerifier{Options: o, epochs: make(chan servingEpoch, 1)}
+}
 
 // servingEpoch is an epoch in which this node serves clients.
 type servingEpoch struct {
@@ -134,7 +136,7 @@ func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 		}
 
 		now := own.evaluate(reports)
-		o.reannounce(ctx, before, now)
+		o.reannounceAffectedVIPs(ctx, before, now)
 		o.SetConditions(persistentProblems(before, now))
 
 		if (len(now.byReason) > 0) != (len(before.byReason) > 0) {
@@ -147,8 +149,8 @@ func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 	}
 }
 
-// reannounce sends new announcements for the VIPs that some nodes do not find on this host.
-func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
+// reannounceAffectedVIPs sends new announcements for the VIPs that some nodes do not find on this host.
+func (o *VIPVerifier) reannounceAffectedVIPs(ctx context.Context, before, now vipProblems) {
 	if len(now.affectedIPs) == 0 {
 		if len(before.affectedIPs) > 0 {
 			o.Log.InfoContext(ctx, "the other nodes see the VIPs on this host again")
@@ -169,9 +171,9 @@ func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
 
 // collectReports requests a check from all given nodes concurrently.
 func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeName,
-	onTimeline func(cluster.NodeName) bool) (vipEvaluator, []nodeReport) {
+	onTimeline func(cluster.NodeName) bool) (vipReportEvaluator, []vipCheckReport) {
 	_, facts := o.ClusterState()
-	own := vipEvaluator{self: o.Self, hostAddr: o.HostAddr, nodesByMAC: cluster.NodesByMAC(facts), nodesByID: nodesByServerID(facts)}
+	own := vipReportEvaluator{self: o.Self, hostAddr: o.HostAddr, nodesByMAC: cluster.NodesByMAC(facts), nodesByID: nodesByServerID(facts)}
 	var err error
 	if own.vipPlacements, err = o.VIPPlacements(); err != nil {
 		o.Log.WarnContext(ctx, "failed to find the interfaces of the VIPs", "err", err)
@@ -191,7 +193,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 	}
 
 	var all sync.WaitGroup
-	reports := make([]nodeReport, len(nodes))
+	reports := make([]vipCheckReport, len(nodes))
 	for i, n := range nodes {
 		all.Go(func() {
 			var span *timeline.RunningStep
@@ -205,7 +207,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 			q := vip.LookupRequest{IPs: o.IPs, Token: tokens[i], Control: o.HostAddr}
 			l.CheckResponse, l.err = o.RequestCheck(call, n, CheckRequest{q, onTimeline(n)})
 			l.echoArrived = o.vipsReachedByPing(ctx, l.Lookups, listener, tokens[i])
-			span.End(own.timelineResult(*l))
+			span.End(own.describeReportForTimeline(*l))
 		})
 	}
 	all.Wait()

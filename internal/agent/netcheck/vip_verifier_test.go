@@ -70,7 +70,7 @@ func newFakeNetwork() *fakeNetwork {
 	n := &fakeNetwork{lookups: map[cluster.NodeName]vip.LookupResult{}, actions: verifierActions{requests: map[cluster.NodeName]int{}}}
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
-	n.VIPVerifier = New(Options{Others: []cluster.NodeName{"db1", "db3", "w1"}, Log: slog.New(slog.DiscardHandler),
+	n.VIPVerifier = NewVIPVerifier(Options{Others: []cluster.NodeName{"db1", "db3", "w1"}, Log: slog.New(slog.DiscardHandler),
 		Node: Node{Self: "db2", ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 			return cluster.Record{}, facts
 		}},
@@ -134,7 +134,7 @@ func (n *fakeNetwork) events() map[timeline.Step][]string {
 
 // The previous primary is down, db3 has missed the first announcement, and the witness sees no
 // problem.
-func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
+func TestVIPVerifier_ChecksVIPsAfterNodeBecomesPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork()
 		n.setLookup("db3", vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1})
