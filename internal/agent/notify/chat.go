@@ -39,7 +39,7 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 	case "dingtalk", "wecom":
 		body = map[string]any{"msgtype": "text", "text": map[string]string{"content": content}}
 		if h.Secret != "" && h.Kind == "dingtalk" {
-			target = DingTalkURL(target, h.Secret, h.Now())
+			target = SignDingTalkURL(target, h.Secret, h.Now())
 		}
 	case "feishu":
 		message := map[string]any{"msg_type": "text", "content": map[string]string{"text": content}}
@@ -108,28 +108,28 @@ func (h Webhook) checkResponse(body []byte) error {
 	if code == chatLimits[h.Kind].rateLimitCode {
 		return &rateLimitError{err}
 	}
-	return &RefusedError{err}
+	return &MessageRejectedError{err}
 }
 
-// DingTalkURL adds the signature of a DingTalk custom robot ("加签") to its URL. The signature is
+// SignDingTalkURL adds the signature of a DingTalk custom robot ("加签") to its URL. The signature is
 // the base64-encoded HMAC-SHA256 of the time in milliseconds, a line feed and the secret, with the
 // secret as the key.
-func DingTalkURL(robot, secret string, now time.Time) string {
+func SignDingTalkURL(robotURL, secret string, now time.Time) string {
 	at := strconv.FormatInt(now.UnixMilli(), 10)
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(at + "\n" + secret))
 	separator := "&"
-	if !strings.Contains(robot, "?") {
+	if !strings.Contains(robotURL, "?") {
 		separator = "?"
 	}
-	return robot + separator + "timestamp=" + at + "&sign=" +
+	return robotURL + separator + "timestamp=" + at + "&sign=" +
 		url.QueryEscape(base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 }
 
 // FeishuSignature returns the signature of a Feishu custom bot ("签名校验"). It is the
 // base64-encoded HMAC-SHA256 of an empty message. The key is the time in seconds, a line feed and
 // the secret.
-func FeishuSignature(secret, seconds string) string {
-	mac := hmac.New(sha256.New, []byte(seconds+"\n"+secret))
+func FeishuSignature(secret, unixSeconds string) string {
+	mac := hmac.New(sha256.New, []byte(unixSeconds+"\n"+secret))
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }

@@ -31,7 +31,7 @@ func sampleNotice() Notice {
 // this time and these secrets.
 func TestSignatures_MatchVendorSamples(t *testing.T) {
 	const ding = "https://oapi.dingtalk.com/robot/send?access_token=x&timestamp=1795168800000&sign=Zh%2Bgc9B8zTjiMwwdcvC61PGQMs6hGzeFZ1ZeBv44PKk%3D"
-	if got := DingTalkURL("https://oapi.dingtalk.com/robot/send?access_token=x", secret, fixedTime()); got != ding {
+	if got := SignDingTalkURL("https://oapi.dingtalk.com/robot/send?access_token=x", secret, fixedTime()); got != ding {
 		t.Errorf("DingTalk: %s", got)
 	}
 	if got := FeishuSignature("demo", "1795168800"); got != "LoPqqZTT2Oexvp1uylJ7LtldU/8yhHzvkx4h+EQnYds=" {

@@ -47,8 +47,8 @@ func NewDispatcher(log *slog.Logger, receivers ...Receiver) *Dispatcher {
 // full, its oldest notification is dropped.
 func (b *Dispatcher) Enqueue(n Notice) {
 	for _, l := range b.queues {
-		if n.Severity.atLeast(l.MinSeverity) {
-			if dropped := l.put(n); dropped != "" {
+		if n.Severity.isAtLeast(l.MinSeverity) {
+			if dropped := l.enqueue(n); dropped != "" {
 				b.log.Warn("the queue of a notification receiver is full: dropping the oldest notification", "receiver", l.Name,
 					"left_out", dropped, "waiting", maxQueueLength)
 			}
@@ -75,15 +75,15 @@ func SendOnce(ctx context.Context, s Sender, all ...Notice) error {
 // isMessageRejected reports whether a receiver rejected this particular message. Other messages to
 // the same receiver may still succeed.
 func isMessageRejected(err error) bool {
-	var r *RefusedError
+	var r *MessageRejectedError
 	var status *httpclient.StatusError
 	return errors.As(err, &r) || errors.As(err, &status) && slices.Contains([]int{400, 413, 422}, status.Status)
 }
 
-// RefusedError means that a receiver has read a message and rejected it.
-type RefusedError struct{ Err error }
+// MessageRejectedError means that a receiver has read a message and rejected it.
+type MessageRejectedError struct{ Err error }
 
-func (e *RefusedError) Error() string { return e.Err.Error() }
+func (e *MessageRejectedError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the receiver's error.
-func (e *RefusedError) Unwrap() error { return e.Err }
+func (e *MessageRejectedError) Unwrap() error { return e.Err }

@@ -38,7 +38,7 @@ func (m *fakeSender) Send(ctx context.Context, all ...Notice) error {
 		return m.err
 	}
 	if m.rejectID == n.ID {
-		return &RefusedError{errors.New("invalid")}
+		return &MessageRejectedError{errors.New("invalid")}
 	}
 	m.got = append(m.got, n.ID)
 	return nil
@@ -95,7 +95,7 @@ func TestDispatcher_FailingReceiverDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-func TestDispatcher_QueueIsBoundedAndExpires(t *testing.T) {
+func TestDispatcher_LimitsQueueLengthAndDropsExpiredNotifications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gone := &fakeSender{err: errors.New("no")}
 		var log bytes.Buffer

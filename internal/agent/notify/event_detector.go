@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// View is one node's knowledge of the cluster at one moment.
-type View struct {
+// ClusterView is one node's knowledge of the cluster at one moment.
+type ClusterView struct {
 	Now  cluster.Instant
 	Wall time.Time
 	// NotifyingNode is the node that sends the cluster's notifications. IsAlive reports whether a
@@ -56,7 +56,7 @@ type EventDetector struct {
 	record          cluster.Record
 	ongoingChange   *primaryChange
 	completedChange *finishedPrimaryChange
-	standbyNotices  []otherNodeNotice
+	standbyNotices  []standbyNotice
 }
 
 // issue identifies one problem. If the field node is empty, the problem affects the whole cluster.
@@ -86,7 +86,7 @@ type primaryChange struct {
 // yet. The notification waits until the failover history records the duration of the outage.
 type finishedPrimaryChange struct {
 	primaryChange
-	kind   Kind
+	kind   EventKind
 	record cluster.Record
 	took   time.Duration // duration of the failover or switchover, as this node observed it
 	since  cluster.Instant
@@ -96,9 +96,9 @@ type finishedPrimaryChange struct {
 // duration of the write outage.
 const outageWaitTimeout = 10 * time.Second
 
-// otherNodeNotice is a notification that another node is responsible for sending. This node keeps
+// standbyNotice is a notification that another node is responsible for sending. This node keeps
 // it for a while, in case the other node fails.
-type otherNodeNotice struct {
+type standbyNotice struct {
 	Notice
 	by cluster.NodeName
 	at cluster.Instant
@@ -113,7 +113,7 @@ const standbyRetention = 30 * time.Second
 const knownIssueAge = time.Minute
 
 // Update returns the notices that this node must send now.
-func (w *EventDetector) Update(v View) []Notice {
+func (w *EventDetector) Update(v ClusterView) []Notice {
 	if w.issues == nil {
 		w.issues = map[issue]*issueState{}
 	}
@@ -124,21 +124,21 @@ func (w *EventDetector) Update(v View) []Notice {
 			toSend = append(toSend, n)
 			return
 		}
-		w.standbyNotices = append(w.standbyNotices, otherNodeNotice{n, v.NotifyingNode, v.Now})
+		w.standbyNotices = append(w.standbyNotices, standbyNotice{n, v.NotifyingNode, v.Now})
 	}
 
-	w.notifyPrimaryChangeEnd(v, emit)
+	w.emitFinishedPrimaryChange(v, emit)
 	w.detectPrimaryChange(v, emit)
 	w.detectIssues(v, emit)
 	w.initialized = true
-	return append(w.noticesOfFailedSenders(v), toSend...)
+	return append(w.takeOverFromFailedSenders(v), toSend...)
 }
 
-// noticesOfFailedSenders returns the notices that another node should have sent, if that node has
+// takeOverFromFailedSenders returns the notices that another node should have sent, if that node has
 // failed in the meantime.
-func (w *EventDetector) noticesOfFailedSenders(v View) []Notice {
+func (w *EventDetector) takeOverFromFailedSenders(v ClusterView) []Notice {
 	var toSend []Notice
-	w.standbyNotices = slices.DeleteFunc(w.standbyNotices, func(k otherNodeNotice) bool {
+	w.standbyNotices = slices.DeleteFunc(w.standbyNotices, func(k standbyNotice) bool {
 		if v.NotifyingNode == w.Self && !v.StoreUnreachable && (k.by == "" || k.by != w.Self && !v.IsAlive(k.by)) {
 			toSend = append(toSend, k.Notice)
 			return true
@@ -151,7 +151,7 @@ func (w *EventDetector) noticesOfFailedSenders(v View) []Notice {
 // detectPrimaryChange detects from the cluster record that a failover or switchover has started or
 // ended. It emits the notification for a start, and leaves the one for an end to
 // notifyPrimaryChangeEnd.
-func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
+func (w *EventDetector) detectPrimaryChange(v ClusterView, emit func(Notice, bool)) {
 	before, now := w.record, v.Record
 	if now.Epoch == 0 || before.Epoch == now.Epoch && before.Phase == now.Phase {
 		return
@@ -180,10 +180,10 @@ func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	w.completedChange = &finishedPrimaryChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
 }
 
-// notifyPrimaryChangeEnd emits the notification for a finished failover or switchover. It first
+// emitFinishedPrimaryChange emits the notification for a finished failover or switchover. It first
 // waits until the duration of the outage is known, outageWaitTimeout has passed, or the next epoch
 // begins.
-func (w *EventDetector) notifyPrimaryChangeEnd(v View, emit func(Notice, bool)) {
+func (w *EventDetector) emitFinishedPrimaryChange(v ClusterView, emit func(Notice, bool)) {
 	e := w.completedChange
 	if e == nil {
 		return
@@ -199,7 +199,7 @@ func (w *EventDetector) notifyPrimaryChangeEnd(v View, emit func(Notice, bool)) 
 	emit(w.primaryChangeNotice(e.kind, e.primaryChange, e.record, e.took), false)
 }
 
-func (w *EventDetector) primaryChangeNotice(kind Kind, change primaryChange, r cluster.Record, took time.Duration) Notice {
+func (w *EventDetector) primaryChangeNotice(kind EventKind, change primaryChange, r cluster.Record, took time.Duration) Notice {
 	info := w.Explain(r.Reason)
 	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, change.epoch, kind), Kind: kind, Severity: SeverityNotice, Reason: r.Reason,
 		Explanation: info.Explanation, Detail: r.Detail,
@@ -220,7 +220,7 @@ func (w *EventDetector) primaryChangeNotice(kind Kind, change primaryChange, r c
 }
 
 // detectIssues emits notices for problems that have appeared or were resolved.
-func (w *EventDetector) detectIssues(v View, emit func(Notice, bool)) {
+func (w *EventDetector) detectIssues(v ClusterView, emit func(Notice, bool)) {
 	present := w.currentIssues(v)
 	for i, c := range present {
 		s := w.issues[i]
@@ -255,7 +255,7 @@ func (w *EventDetector) detectIssues(v View, emit func(Notice, bool)) {
 
 // currentIssues returns all problems that this node currently knows of. v.InactionReason counts as
 // a problem of the whole cluster or, if the store is unreachable, as a problem of this node.
-func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
+func (w *EventDetector) currentIssues(v ClusterView) map[issue]cluster.Condition {
 	all := map[issue]cluster.Condition{}
 	for node, conditions := range v.Conditions {
 		for _, c := range conditions {
@@ -272,7 +272,7 @@ func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
 	return all
 }
 
-func (w *EventDetector) issueNotice(kind Kind, i issue, s *issueState) Notice {
+func (w *EventDetector) issueNotice(kind EventKind, i issue, s *issueState) Notice {
 	info := w.Explain(i.reason)
 	return Notice{ID: fmt.Sprintf("%s/%s/%s/%s/%s", w.Cluster, i.node, i.reason, s.since, kind), Kind: kind,
 		Severity: info.Severity, Node: i.node,

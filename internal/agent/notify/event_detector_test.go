@@ -12,7 +12,7 @@ import (
 
 // scenario is a cluster of db1, db2 and db3, as one of them sees it.
 type scenario struct {
-	View
+	ClusterView
 	watch EventDetector
 	dead  map[cluster.NodeName]bool
 }
@@ -22,7 +22,7 @@ func newScenario(self cluster.NodeName) *scenario {
 	s.watch = EventDetector{Cluster: "shop", Self: self, MinDuration: 5 * time.Second, Explain: func(r cluster.Reason) ReasonInfo {
 		return ReasonInfo{Severity: Warning, Explanation: "sign of " + string(r), Advice: "fix it"}
 	}}
-	s.View = View{Now: 1_000_000_000, Wall: time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC), NotifyingNode: "db1",
+	s.ClusterView = ClusterView{Now: 1_000_000_000, Wall: time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC), NotifyingNode: "db1",
 		Conditions: map[cluster.NodeName][]cluster.Condition{},
 		IsAlive:    func(n cluster.NodeName) bool { return !s.dead[n] },
 		Record:     cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}}
@@ -32,7 +32,7 @@ func newScenario(self cluster.NodeName) *scenario {
 
 // update returns the titles of the notices that are due now.
 func (s *scenario) update() (titles []string) {
-	for _, n := range s.watch.Update(s.View) {
+	for _, n := range s.watch.Update(s.ClusterView) {
 		titles = append(titles, n.Title())
 	}
 	return titles
@@ -94,7 +94,7 @@ func TestDetector_IgnoresTransientIssue(t *testing.T) {
 	}
 }
 
-func TestDetector_OnlyOneNodeNotifies(t *testing.T) {
+func TestDetector_OnlyOneNodeSendsNotifications(t *testing.T) {
 	for self, notified := range map[cluster.NodeName]int{"db1": 1, "db2": 0, "db3": 0} {
 		s := newScenario(self)
 		s.setConditions("db2", cluster.ReplicaBroken)
@@ -173,7 +173,7 @@ func TestDetector_TakesOverFromFailedNotifyingNode(t *testing.T) {
 	wantTitles(t, s.advance(time.Second))
 }
 
-func TestDetector_IsolatedNodeNotifiesOwnIssues(t *testing.T) {
+func TestDetector_IsolatedNodeReportsItsOwnIssues(t *testing.T) {
 	s := newScenario("db3")
 	s.StoreUnreachable, s.InactionReason, s.InactionDetail = true, cluster.StoreUnavailable, "no majority answers"
 	s.setConditions("db2", cluster.ReplicaBroken)
@@ -188,7 +188,7 @@ func TestDetector_IsolatedNodeNotifiesOwnIssues(t *testing.T) {
 func TestDetector_SkipsOldIssuesAtStartup(t *testing.T) {
 	s := &scenario{dead: map[cluster.NodeName]bool{}}
 	fresh := newScenario("db1")
-	s.View, s.watch = fresh.View, EventDetector{Cluster: "shop", Self: "db1", MinDuration: 5 * time.Second, Explain: fresh.watch.Explain}
+	s.ClusterView, s.watch = fresh.ClusterView, EventDetector{Cluster: "shop", Self: "db1", MinDuration: 5 * time.Second, Explain: fresh.watch.Explain}
 	s.setConditions("db2", cluster.ReplicaBroken)
 	s.setConditions("db3", cluster.ServerDown)
 	s.Conditions["db2"][0].Since = s.Wall.Add(-time.Hour).Format(time.RFC3339)
@@ -204,7 +204,7 @@ func TestNotice_FormatsNotificationText(t *testing.T) {
 	s.setConditions("db2", cluster.ReplicaBroken)
 	s.update()
 	s.Now, s.Wall = s.Now.Add(5*time.Second), s.Wall.Add(5*time.Second)
-	got := s.watch.Update(s.View)[0]
+	got := s.watch.Update(s.ClusterView)[0]
 	const text = "[WARNING] shop/db2: replication-broken\nsign of replication-broken\nObserved: seen\nTo do: fix it\nSent by db1 at 2026-11-20T10:00:05Z"
 	if got.Text() != text || got.ID != "shop/db2/replication-broken/2026-11-20T10:00:00Z/raised" {
 		t.Errorf("%s\n%s", got.ID, got.Text())

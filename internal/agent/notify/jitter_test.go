@@ -10,7 +10,7 @@ import (
 )
 
 // Without jitter, all senders would make their second attempt after exactly minRetryDelay.
-func TestDispatcher_SpreadsRetries(t *testing.T) {
+func TestDispatcher_AddsJitterToRetryDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var receivers []Receiver
 		for i := range 50 {

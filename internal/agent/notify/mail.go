@@ -26,8 +26,8 @@ const (
 	NoTLS       = "none"     // no encryption, for a mail server on this host
 )
 
-// Mail sends notifications by email.
-type Mail struct {
+// MailSender sends notifications by email.
+type MailSender struct {
 	UnbatchedSender
 	Server   string // address of the mail server, as host:port
 	From     string
@@ -40,7 +40,7 @@ type Mail struct {
 }
 
 // Send implements Sender. It returns once the server has accepted the mail.
-func (m Mail) Send(ctx context.Context, all ...Notice) error {
+func (m MailSender) Send(ctx context.Context, all ...Notice) error {
 	host, _, err := net.SplitHostPort(m.Server)
 	if err != nil {
 		return fmt.Errorf("parse the mail server address %q: %w", m.Server, err)
@@ -58,12 +58,12 @@ func (m Mail) Send(ctx context.Context, all ...Notice) error {
 	}
 	redacted := fmt.Errorf("send mail via %s: %s", m.Server, text)
 	if isMessageRejected(err) {
-		return &RefusedError{redacted}
+		return &MessageRejectedError{redacted}
 	}
 	return redacted
 }
 
-func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
+func (m MailSender) deliver(ctx context.Context, host string, n Notice) error {
 	var dialer net.Dialer
 	raw, err := dialer.DialContext(ctx, "tcp", m.Server)
 	if err != nil {
@@ -93,7 +93,7 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	}
 
 	if m.User != "" {
-		if err := c.Auth(m.auth(c, host)); err != nil {
+		if err := c.Auth(m.chooseAuthMechanism(c, host)); err != nil {
 			return fmt.Errorf("log in to the mail server as %s: %w", m.User, err)
 		}
 	}
@@ -111,12 +111,12 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	if err != nil {
 		return err
 	}
-	if _, err := w.Write(m.message(n)); err != nil {
+	if _, err := w.Write(m.buildMessage(n)); err != nil {
 		return err
 	}
 	if err := w.Close(); err != nil {
 		if smtpErr := (*textproto.Error)(nil); errors.As(err, &smtpErr) && smtpErr.Code >= 500 {
-			return &RefusedError{err}
+			return &MessageRejectedError{err}
 		}
 		return err
 	}
@@ -125,7 +125,7 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	return nil
 }
 
-func (m Mail) tlsConfig(host string) *tls.Config {
+func (m MailSender) tlsConfig(host string) *tls.Config {
 	if m.TLS == nil {
 		return &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	}
@@ -136,9 +136,9 @@ func (m Mail) tlsConfig(host string) *tls.Config {
 	return c
 }
 
-// message builds the email (RFC 5322). The same event always has the same Message-ID, so a mail
+// buildMessage builds the email (RFC 5322). The same event always has the same Message-ID, so a mail
 // that is resent after a lost response is shown only once.
-func (m Mail) message(n Notice) []byte {
+func (m MailSender) buildMessage(n Notice) []byte {
 	var b bytes.Buffer
 	id := sha256.Sum256([]byte(n.ID))
 	_, domain, _ := strings.Cut(m.From, "@")
@@ -164,7 +164,7 @@ func (m Mail) message(n Notice) []byte {
 // heloName returns the name that this host sends in its EHLO command. Many servers reject
 // "localhost" or a name without a domain, and some look the name up. If the host has no fully
 // qualified name, the sender's domain is used.
-func (m Mail) heloName(at net.Addr) string {
+func (m MailSender) heloName(at net.Addr) string {
 	if name, err := os.Hostname(); err == nil && isFQDN(name) {
 		return name
 	}
@@ -186,8 +186,8 @@ func isFQDN(name string) bool {
 		!strings.HasSuffix(name, ".localdomain")
 }
 
-// auth selects the authentication mechanism: PLAIN, or LOGIN if the server offers only that.
-func (m Mail) auth(c *smtp.Client, host string) smtp.Auth {
+// chooseAuthMechanism selects the authentication mechanism: PLAIN, or LOGIN if the server offers only that.
+func (m MailSender) chooseAuthMechanism(c *smtp.Client, host string) smtp.Auth {
 	_, mechanisms := c.Extension("AUTH")
 	offered := strings.Fields(strings.ToUpper(mechanisms))
 	if !slices.Contains(offered, "PLAIN") && slices.Contains(offered, "LOGIN") {

@@ -176,8 +176,8 @@ func (p *eximServer) awaitReady(t *testing.T, dead <-chan struct{}) {
 	}
 }
 
-func (p *eximServer) newMail(change ...func(*Mail)) Mail {
-	m := Mail{Server: net.JoinHostPort(p.host, mailPort), From: "baton@example.com",
+func (p *eximServer) newMail(change ...func(*MailSender)) MailSender {
+	m := MailSender{Server: net.JoinHostPort(p.host, mailPort), From: "baton@example.com",
 		To:   []string{"dba@example.com", "oncall@example.com"},
 		User: "baton", Password: "hunter2", Security: StartTLS, TLS: p.tls, Now: fixedTime}
 	for _, c := range change {
@@ -196,11 +196,11 @@ func (p *eximServer) queuedMails(t *testing.T) []string {
 	return bodies
 }
 
-func TestMail_DeliversToRealServer(t *testing.T) {
+func TestMailSender_DeliversToRealServer(t *testing.T) {
 	p := startExim(t, plainAuthConfig)
 	n := sampleNotice()
 	n.Detail = "Größe: 16 MiB\r\nBcc: somebody@example.com\n.\nstill the body"
-	for i, m := range []Mail{p.newMail(), p.newMail(func(m *Mail) {
+	for i, m := range []MailSender{p.newMail(), p.newMail(func(m *MailSender) {
 		m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, implicitPort)
 	})} {
 		if err := m.Send(t.Context(), n); err != nil {
@@ -224,12 +224,12 @@ func TestMail_DeliversToRealServer(t *testing.T) {
 }
 
 // Some servers, such as Exchange Online, offer only the LOGIN mechanism.
-func TestMail_SupportsLOGINAuth(t *testing.T) {
+func TestMailSender_SupportsLOGINAuth(t *testing.T) {
 	p := startExim(t, loginAuthConfig)
 	if err := p.newMail().Send(t.Context(), sampleNotice()); err != nil {
 		t.Error(err)
 	}
-	if err := p.newMail(func(m *Mail) { m.Password = "wr0ng" }).Send(t.Context(), sampleNotice()); err == nil ||
+	if err := p.newMail(func(m *MailSender) { m.Password = "wr0ng" }).Send(t.Context(), sampleNotice()); err == nil ||
 		!strings.Contains(err.Error(), "log in to the mail server as baton: 535") {
 		t.Errorf("a wrong password: %v", err)
 	}
@@ -238,21 +238,21 @@ func TestMail_SupportsLOGINAuth(t *testing.T) {
 	}
 }
 
-func TestMail_ReportsServerErrors(t *testing.T) {
+func TestMailSender_ReportsServerErrors(t *testing.T) {
 	p := startExim(t, plainAuthConfig)
 	for name, tt := range map[string]struct {
-		change  func(*Mail)
+		change  func(*MailSender)
 		wantErr string
 	}{
-		"a wrong password": {func(m *Mail) { m.Password = "wr0ng" },
+		"a wrong password": {func(m *MailSender) { m.Password = "wr0ng" },
 			`log in to the mail server as baton: 535 "Incorrect authentication data"`},
-		"no login": {func(m *Mail) { m.User = "" }, `to dba@example.com: 550 "log in first"`},
-		"an unknown recipient": {func(m *Mail) { m.To = []string{"nobody@example.com"} },
+		"no login": {func(m *MailSender) { m.User = "" }, `to dba@example.com: 550 "log in first"`},
+		"an unknown recipient": {func(m *MailSender) { m.To = []string{"nobody@example.com"} },
 			`to nobody@example.com: 550 "no such user here"`},
-		"an untrusted certificate": {func(m *Mail) { m.TLS = nil }, "certificate"},
-		"implicit TLS on a plain port": {func(m *Mail) { m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, mailPort) },
+		"an untrusted certificate": {func(m *MailSender) { m.TLS = nil }, "certificate"},
+		"implicit TLS on a plain port": {func(m *MailSender) { m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, mailPort) },
 			"tls: first record does not look like a TLS handshake"},
-		"a password without TLS": {func(m *Mail) { m.Security = NoTLS }, "log in to the mail server as baton: unencrypted connection"},
+		"a password without TLS": {func(m *MailSender) { m.Security = NoTLS }, "log in to the mail server as baton: unencrypted connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := p.newMail(tt.change).Send(t.Context(), sampleNotice())
@@ -268,7 +268,7 @@ func TestMail_ReportsServerErrors(t *testing.T) {
 	}
 }
 
-func TestMail_TimesOutOnHangingServer(t *testing.T) {
+func TestMailSender_TimesOutOnHangingServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but no greeting is sent
 	if err != nil {
 		t.Fatal(err)
@@ -276,7 +276,7 @@ func TestMail_TimesOutOnHangingServer(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	m := Mail{Server: l.Addr().String(), From: "a@b", To: []string{"c@d"}, Now: fixedTime}
+	m := MailSender{Server: l.Addr().String(), From: "a@b", To: []string{"c@d"}, Now: fixedTime}
 	// On a busy machine the deadline can pass while connecting, which reports "i/o timeout".
 	if err := m.Send(ctx, sampleNotice()); err == nil ||
 		!strings.Contains(err.Error(), context.DeadlineExceeded.Error()) && !strings.Contains(err.Error(), "i/o timeout") {
@@ -284,10 +284,10 @@ func TestMail_TimesOutOnHangingServer(t *testing.T) {
 	}
 }
 
-func TestMail_HeadersAreValidAndEscaped(t *testing.T) {
+func TestMailSender_HeadersAreValidAndEscaped(t *testing.T) {
 	n := sampleNotice()
 	n.Reason = "größer\r\nBcc: somebody@example.com"
-	text := Mail{From: "baton@example.com", To: []string{"dba@example.com"}, Now: fixedTime}.message(n)
+	text := MailSender{From: "baton@example.com", To: []string{"dba@example.com"}, Now: fixedTime}.buildMessage(n)
 	m, err := mail.ReadMessage(strings.NewReader(string(text)))
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,7 @@ func explainReason(r cluster.Reason, service bool) ReasonInfo {
 // or switchover, or nil if the failover history has not recorded it yet.
 func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
 	outage *time.Duration) {
-	v := View{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
+	v := ClusterView{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
 		Record: w.Record, IsAlive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
 		Conditions: map[cluster.NodeName][]cluster.Condition{w.Self: actionableConditions(own)}}
 	for node, f := range w.Facts {
@@ -99,7 +99,7 @@ func buildReceivers(c *config.Config, secrets []config.NotifySecrets, now func()
 			r.Sender = Webhook{Kind: t.Kind, URL: address, Secret: secrets[i].Secret.Reveal(),
 				Client: httpclient.Client{TLS: tls}, Now: now}
 		} else {
-			r.Sender = Mail{Server: t.Server, From: t.From, To: t.To, User: t.User,
+			r.Sender = MailSender{Server: t.Server, From: t.From, To: t.To, User: t.User,
 				Password: secrets[i].Password.Reveal(), Security: t.Security, TLS: tls, Now: now}
 		}
 		all = append(all, r)
@@ -115,7 +115,7 @@ type TestResult struct {
 
 // SendTest immediately sends a test notification from this host to the target named targetName, or
 // to all targets if targetName is empty.
-func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult, error) {
+func SendTest(ctx context.Context, c *config.Config, targetName string) ([]TestResult, error) {
 	secrets, found := c.NotifySecrets()
 	if err := found.Err(); err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult,
 
 	var all []TestResult
 	for i, r := range receivers {
-		if only != "" && r.Name != only {
+		if targetName != "" && r.Name != targetName {
 			continue
 		}
 		n := Notice{ID: fmt.Sprintf("%s/test/%d", c.Cluster, time.Now().UnixNano()), Kind: Test,

@@ -15,17 +15,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Kind is the type of event that a notice reports.
-type Kind string
+// EventKind is the type of event that a notice reports.
+type EventKind string
 
 // Kinds of notices.
 const (
-	ProblemRaised        Kind = "raised"        // a problem has appeared
-	ProblemResolved      Kind = "resolved"      // the problem has ended
-	PrimaryChangeStarted Kind = "switch-begun"  // the primary is being replaced
-	PrimaryChanged       Kind = "switch-done"   // a new primary serves clients
-	SwitchoverFailed     Kind = "switch-failed" // a switchover was rolled back
-	Test                 Kind = "test"          // a test notification
+	ProblemRaised        EventKind = "raised"        // a problem has appeared
+	ProblemResolved      EventKind = "resolved"      // the problem has ended
+	PrimaryChangeStarted EventKind = "switch-begun"  // the primary is being replaced
+	PrimaryChanged       EventKind = "switch-done"   // a new primary serves clients
+	SwitchoverFailed     EventKind = "switch-failed" // a switchover was rolled back
+	Test                 EventKind = "test"          // a test notification
 )
 
 // Severity indicates how urgently an operator should react.
@@ -38,18 +38,18 @@ const (
 	Critical       Severity = "critical"
 )
 
-// atLeast reports whether s is at least as severe as minimum. An empty severity counts as
+// isAtLeast reports whether s is at least as severe as minimum. An empty severity counts as
 // SeverityNotice.
-func (s Severity) atLeast(least Severity) bool {
+func (s Severity) isAtLeast(minimum Severity) bool {
 	rank := map[Severity]int{Warning: 1, Critical: 2}
-	return rank[s] >= rank[least]
+	return rank[s] >= rank[minimum]
 }
 
 // Notice describes one event that is reported to the operator.
 type Notice struct {
 	// ID is the same for the same event, regardless of which node sends it.
 	ID          string           `json:"id"`
-	Kind        Kind             `json:"kind"`
+	Kind        EventKind        `json:"kind"`
 	Severity    Severity         `json:"severity"`
 	Cluster     string           `json:"cluster"`
 	Service     bool             `json:"service,omitempty"` // true in a service cluster

@@ -30,11 +30,11 @@ type queuedNotice struct {
 	rejections int // how often the receiver rejected this notification
 }
 
-func (l *receiverQueue) put(n Notice) (dropped string) {
+func (l *receiverQueue) enqueue(n Notice) (droppedTitle string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == maxQueueLength {
-		dropped = l.queue[0].Title()
+		droppedTitle = l.queue[0].Title()
 		l.queue = l.queue[1:]
 	}
 	l.queue = append(l.queue, queuedNotice{Notice: n, at: time.Now()})
@@ -42,7 +42,7 @@ func (l *receiverQueue) put(n Notice) (dropped string) {
 	case l.wake <- struct{}{}:
 	default:
 	}
-	return dropped
+	return droppedTitle
 }
 
 // nextBatch returns the notices for the next message. They stay in the queue until they are
