@@ -261,7 +261,7 @@ func (l *mainLoop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	}
 
 	if l.preheater != nil {
-		l.preheater.OnRecord(r)
+		l.preheater.OnClusterRecord(r)
 	}
 	l.hooks.OnClusterRecordChange(before, r)
 	if l.clientLedger != nil {

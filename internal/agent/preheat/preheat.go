@@ -59,8 +59,8 @@ const dumpTimeout = 10 * time.Second
 // buffer pool pages.
 const Path = "pages"
 
-// OnRecord handles a new cluster record, and cancels a buffer pool load that should no longer run.
-func (p *Preheater) OnRecord(r cluster.Record) {
+// OnClusterRecord handles a new cluster record, and cancels a buffer pool load that should no longer run.
+func (p *Preheater) OnClusterRecord(r cluster.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.record = r
@@ -166,7 +166,7 @@ func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName)
 
 // writeDumpFile writes the list of pages to the file that the server loads. The file gets the same
 // owner as its directory.
-func writeDumpFile(file string, used pageSet, names map[uint32]string) (n int, err error) {
+func writeDumpFile(file string, pages pageSet, tablespaceNames map[uint32]string) (n int, err error) {
 	dir, err := os.Stat(filepath.Dir(file))
 	if err != nil {
 		return 0, fmt.Errorf("write the buffer pool dump: %w", err)
@@ -176,7 +176,7 @@ func writeDumpFile(file string, used pageSet, names map[uint32]string) (n int, e
 		owner = &atomicfile.Owner{UID: int(stat.Uid), GID: int(stat.Gid)}
 	}
 	err = atomicfile.WriteFunc(file, 0o640, owner, func(w io.Writer) (err error) {
-		n, err = used.writePoolDump(w, names)
+		n, err = pages.writePoolDump(w, tablespaceNames)
 		return err
 	})
 	if err != nil {

@@ -104,7 +104,7 @@ func steadyRecord(primary cluster.NodeName) cluster.Record {
 func TestPreheat_LoadsBufferPoolPagesOfPrimary(t *testing.T) {
 	server := &fakePool{names: map[uint32]string{8: "shop/orders"}}
 	p, status := newTestPreheater(t, "db2", server)
-	p.OnRecord(steadyRecord("db1"))
+	p.OnClusterRecord(steadyRecord("db1"))
 	p.preheatOnce(t.Context(), time.Minute)
 	if list, err := os.ReadFile(server.file); err != nil || string(list) != "8,1\n8,2\n" {
 		t.Errorf("the dump file contains %q (%v)", list, err)
@@ -117,18 +117,18 @@ func TestPreheat_LoadsBufferPoolPagesOfPrimary(t *testing.T) {
 func TestPreheat_StopsWhenFailoverStarts(t *testing.T) {
 	server := &fakePool{names: map[uint32]string{8: "shop/orders"}, blocks: true}
 	p, status := newTestPreheater(t, "db2", server)
-	p.OnRecord(steadyRecord("db1"))
+	p.OnClusterRecord(steadyRecord("db1"))
 	over := make(chan struct{})
 	go func() { defer close(over); p.preheatOnce(t.Context(), time.Hour) }()
 	<-server.loading
-	p.OnRecord(steadyRecord("db1")) // a record that changes nothing
+	p.OnClusterRecord(steadyRecord("db1")) // a record that changes nothing
 	select {
 	case <-over:
 		t.Fatal("the load was stopped without a reason")
 	default:
 	}
 
-	p.OnRecord(cluster.Record{Epoch: 4, Phase: cluster.PhaseElecting, Previous: "db1"})
+	p.OnClusterRecord(cluster.Record{Epoch: 4, Phase: cluster.PhaseElecting, Previous: "db1"})
 	<-over
 	if *status != "stopped by a failover or switchover" {
 		t.Errorf("the status is %q", *status)
@@ -149,7 +149,7 @@ func TestPreheat_RunsOnlyOnReplicaInNormalOperation(t *testing.T) {
 	} {
 		server := &fakePool{}
 		p, _ := newTestPreheater(t, "db2", server)
-		p.OnRecord(r)
+		p.OnClusterRecord(r)
 		p.RequestPages = func(context.Context, cluster.NodeName) (io.ReadCloser, error) {
 			t.Errorf("%s, but pages were requested from the primary", name)
 			return nil, errors.New("no")
@@ -161,11 +161,11 @@ func TestPreheat_RunsOnlyOnReplicaInNormalOperation(t *testing.T) {
 func TestHotPages_ServedOnlyByPrimary(t *testing.T) {
 	server := &fakePool{names: map[uint32]string{5: "shop/orders"}}
 	p, _ := newTestPreheater(t, "db1", server)
-	p.OnRecord(steadyRecord("db2"))
+	p.OnClusterRecord(steadyRecord("db2"))
 	if used, err := p.hotPages(t.Context()); err == nil {
 		t.Errorf("a replica returned %v", used)
 	}
-	p.OnRecord(steadyRecord("db1"))
+	p.OnClusterRecord(steadyRecord("db1"))
 	for range 2 {
 		if used, err := p.hotPages(t.Context()); err != nil || used.count() != 2 {
 			t.Errorf("the primary returned %v, %v", used, err)
