@@ -33,7 +33,7 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 	if len(c.Readers.Addresses) == 0 {
 		return nil
 	}
-	var local readervip.VIPSet = readervip.NoVIPs{}
+	var local readervip.VIPSet = readervip.EmptyVIPSet{}
 	if len(cfg.Addresses) > 0 {
 		if h.readerVIPs, err = vip.New(cfg, a.Log); err != nil {
 			return err

@@ -176,16 +176,16 @@ func (r *Holder) Run(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, r.wake) {
 		// After releasing a VIP, send the next request at once. It tells the primary that the VIP
 		// can be assigned to another node.
-		for released := r.syncOnce(ctx); released && ctx.Err() == nil; {
-			released = r.syncOnce(ctx)
+		for released := r.renewAssignment(ctx); released && ctx.Err() == nil; {
+			released = r.renewAssignment(ctx)
 		}
 		next.Reset(r.interval)
 	}
 }
 
-// syncOnce asks the primary which reader VIPs this node should have, and binds or releases VIPs
+// renewAssignment asks the primary which reader VIPs this node should have, and binds or releases VIPs
 // accordingly. It reports whether it released a VIP.
-func (r *Holder) syncOnce(ctx context.Context) (released bool) {
+func (r *Holder) renewAssignment(ctx context.Context) (released bool) {
 	r.mu.Lock()
 	view := r.state
 	r.mu.Unlock()
@@ -308,7 +308,7 @@ func (r *Holder) listBoundVIPs(ctx context.Context) (ips []netip.Addr, err error
 
 // releaseVIPs resets the client connections to the given VIPs and removes the VIPs from this host.
 // It returns the VIPs that it could not remove.
-func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
+func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (stillBound []netip.Addr) {
 	if len(ips) == 0 {
 		return nil
 	}
@@ -335,7 +335,7 @@ func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (left []neti
 
 // bindVIPs binds the assigned reader VIPs. If a host outside the cluster uses one of them, it
 // returns a description of that conflict.
-func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
+func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.Instant) (conflictDetail string) {
 	if len(ips) == 0 {
 		return ""
 	}
@@ -353,23 +353,23 @@ func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.I
 		case vip.Bound:
 			r.Log.InfoContext(ctx, "bound a reader VIP", "address", a.IP, "interface", a.Interface)
 		case vip.OwnedOutsideCluster:
-			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
+			conflictDetail = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
 			r.failedVIPs = append(r.failedVIPs, a.IP)
 		case vip.Failed:
 			r.failedVIPs = append(r.failedVIPs, a.IP)
 		}
 	}
-	return foreign
+	return conflictDetail
 }
 
 // publishStatus reports the Status if it has changed.
-func (r *Holder) publishStatus(ctx context.Context, view clusterState, foreign string) {
+func (r *Holder) publishStatus(ctx context.Context, view clusterState, conflictDetail string) {
 	o, err := r.VIPs.Observe(ctx)
 	if err != nil {
 		return // syncOnce logs this error
 	}
 	now := r.now()
-	status := Status{o.BoundIPs(), cmp.Or(foreign, r.describeRecentVIPConflicts(now)), r.describeUnboundVIPs(view, now)}
+	status := Status{o.BoundIPs(), cmp.Or(conflictDetail, r.describeRecentVIPConflicts(now)), r.describeUnboundVIPs(view, now)}
 	if !reflect.DeepEqual(status, r.lastStatus) {
 		r.lastStatus = status
 		r.ReportStatus(status)

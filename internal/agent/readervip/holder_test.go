@@ -110,7 +110,7 @@ func (c *testCluster) advance(t *testing.T, seconds int) {
 			h.state.at = c.now
 			h.mu.Unlock()
 			if !c.down[n] {
-				h.Holder.syncOnce(t.Context())
+				h.Holder.renewAssignment(t.Context())
 				c.owners(t) // check after every node, not only after all of them
 			}
 		}
@@ -246,7 +246,7 @@ func TestReaderVIP_IsAssignedToHealthyReplica(t *testing.T) {
 	c.expect(t, "one replica is healthy", "db2", "db2")
 }
 
-func TestReaderVIP_ExpiresOnIsolatedReplica(t *testing.T) {
+func TestReaderVIP_MovesOnlyAfterAssignmentOfFrozenReplicaExpires(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.down["db3"] = true // frozen: its agent does not run
@@ -259,7 +259,7 @@ func TestReaderVIP_ExpiresOnIsolatedReplica(t *testing.T) {
 	c.expect(t, "db3 has returned", "db3", "db2")
 }
 
-func TestReaderVIP_NewPrimaryAdoptsAssignments(t *testing.T) {
+func TestReaderVIP_NewPrimaryKeepsExistingAssignments(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.down["db1"] = true
@@ -298,7 +298,7 @@ func TestReaderVIP_NewPrimaryWaitsForVIPExpiry(t *testing.T) {
 	c.expect(t, "db2's assignment has expired", "db3", "db3")
 }
 
-func TestReaderVIP_IsReportedIfOnNoHost(t *testing.T) {
+func TestReaderVIP_IsReportedIfNoHostBindsIt(t *testing.T) {
 	c := newTestCluster()
 	for _, h := range c.hosts {
 		h.FallbackToPrimary = false
@@ -323,7 +323,7 @@ func TestReaderVIP_IsReportedIfOnNoHost(t *testing.T) {
 	}
 }
 
-func TestReaderVIP_SkipsNodeThatCannotBindIt(t *testing.T) {
+func TestReaderVIP_IsNotAssignedToNodeThatCannotBindIt(t *testing.T) {
 	c := newTestCluster()
 	c.hosts["db2"].broken = true // a foreign host has the VIPs in db2's network
 	c.advance(t, 2)
