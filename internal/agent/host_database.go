@@ -209,7 +209,7 @@ func (h *databaseHost) attachToLoop(a *Agent, l *mainLoop) {
 	l.stepQueues.performStep = h.steps.performStep
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
-	l.Host.UnfinishedReclone = h.cloner.Resume()
+	l.Host.UnfinishedReclone = h.cloner.RecoverAtStartup()
 	l.Host.CanStartServer = len(a.Config.ServerConfigOf(a.Config.Node).Start) > 0
 }
 

@@ -17,17 +17,17 @@ import (
 // RegisterHandlers registers the handlers that let other agents check this host for a reclone and
 // fetch a copy of its data.
 func (c *Cloner) RegisterHandlers(link *peer.Link) {
-	link.Handle(checkPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheck, error) {
+	link.Handle(checkPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheckResult, error) {
 		return c.checkHost(ctx, q), nil
 	}))
-	link.Handle(statePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRef) (donorData, error) {
+	link.Handle(statePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRequestID) (donorDataInfo, error) {
 		if err := c.authorizeCopy(from, q); err != nil {
-			return donorData{}, err
+			return donorDataInfo{}, err
 		}
 		return c.readDataSizeAndGTIDs(ctx)
 	}))
 
-	link.HandleStream(copyPath, peer.JSONStreamHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRef, w io.Writer) error {
+	link.HandleStream(copyPath, peer.JSONStreamHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRequestID, w io.Writer) error {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 
 // authorizeCopy checks that the node to may copy this server's data. The cluster record must list
 // the rejoin request q for that node, with this node as the donor.
-func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
+func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRequestID) error {
 	if j := c.ClusterRecord().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
 		return fmt.Errorf("the cluster record does not allow node %s to copy the data of node %s", to, c.Self)
 	}
@@ -55,7 +55,7 @@ type gtidStateReader interface {
 
 // readDataSizeAndGTIDs returns the size and GTID state of this server's data. The GTID state is read on a
 // separate connection.
-func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorData, err error) {
+func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorDataInfo, err error) {
 	place, err := c.dataDir(ctx)
 	if err != nil {
 		return s, err
@@ -79,8 +79,8 @@ type checkRequest struct {
 	IsDonor bool `json:"gives"`
 }
 
-// hostCheck is the result of checking one host for a reclone.
-type hostCheck struct {
+// hostCheckResult is the result of checking one host for a reclone.
+type hostCheckResult struct {
 	Dir       string   `json:"dir,omitempty"`
 	Bytes     int64    `json:"bytes"`
 	Redo      int64    `json:"redo,omitempty"`
@@ -90,14 +90,14 @@ type hostCheck struct {
 }
 
 // checkHost checks whether this host is ready for its role in a reclone.
-func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
-	var h hostCheck
+func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheckResult {
+	var h hostCheckResult
 	place, err := c.dataDir(ctx)
 	if err == nil {
 		h.Dir = string(place)
 		var l datadir.Info
 		if q.IsDonor {
-			var d donorData
+			var d donorDataInfo
 			if d, err = measureDonorData(place); err == nil {
 				h.Bytes, h.Redo = d.Bytes, d.Redo
 				err = c.checkTools(ctx, place, true)
@@ -112,8 +112,8 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
 	return h
 }
 
-// CheckResult is the result of checking the recipient and the donor of a reclone.
-type CheckResult struct {
+// PrecheckResult is the result of checking the recipient and the donor of a reclone.
+type PrecheckResult struct {
 	DataDir    string // the recipient's data directory, which is replaced
 	DonorBytes int64  // approximate size of the donor's data
 	FreeBytes  int64  // free bytes on the file system of DataDir
@@ -125,11 +125,11 @@ type CheckResult struct {
 // CheckHosts checks whether the recipient and the donor are ready for a reclone. It changes
 // nothing. own is this host's Cloner, or nil on a witness. link is nil if the cluster has no
 // certificates.
-func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (CheckResult, error) {
+func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (PrecheckResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
-	var result CheckResult
-	at := func(n cluster.NodeName, q checkRequest) (h hostCheck, err error) {
+	var result PrecheckResult
+	at := func(n cluster.NodeName, q checkRequest) (h hostCheckResult, err error) {
 		switch {
 		case own != nil && n == own.Self:
 			h = own.checkHost(ctx, q)
@@ -146,16 +146,16 @@ func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor c
 
 	recipientCheck, err := at(node, checkRequest{})
 	if err != nil {
-		return CheckResult{}, err
+		return PrecheckResult{}, err
 	}
 	donorCheck, err := at(donor, checkRequest{IsDonor: true})
 	if err != nil {
-		return CheckResult{}, err
+		return PrecheckResult{}, err
 	}
 
 	result.DataDir, result.OldBytes, result.FreeBytes, result.DonorBytes = recipientCheck.Dir, recipientCheck.Bytes, recipientCheck.Free, donorCheck.Bytes
 	result.OldPrefix = recipientCheck.OldPrefix
-	if err := (donorData{Bytes: donorCheck.Bytes, Redo: donorCheck.Redo}).checkSpace(recipientCheck.Dir, recipientCheck.Free); err != nil && len(result.Problems) == 0 {
+	if err := (donorDataInfo{Bytes: donorCheck.Bytes, Redo: donorCheck.Redo}).checkSpace(recipientCheck.Dir, recipientCheck.Free); err != nil && len(result.Problems) == 0 {
 		result.Problems = []string{fmt.Sprintf("on %s: %v", node, err)}
 	}
 	return result, nil

@@ -15,30 +15,30 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// cloneFrom makes a local MySQL server clone the donor's data into a directory next to the current
+// fetchMySQLCopy makes a local MySQL server clone the donor's data into a directory next to the current
 // data, which stays unchanged.
-func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.Dir, info datadir.Info) error {
-	donor, err := c.queryDonor(ctx, s, place, info)
+func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir, info datadir.Info) error {
+	donor, err := c.queryDonor(ctx, s, dataDir, info)
 	if err != nil {
 		return err
 	}
-	if err := place.BeginCopy(info, false); err != nil {
+	if err := dataDir.BeginCopy(info, false); err != nil {
 		return err
 	}
-	server, err := c.openCloneServer(ctx, place, info)
+	server, err := c.openCloneServer(ctx, dataDir, info)
 	if err != nil {
 		return err
 	}
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
-		n, _ := datadir.BytesToCopy(place.StagedCopyPath()) // ignore an error: the size is only for the progress report
+		n, _ := datadir.BytesToCopy(dataDir.StagedCopyPath()) // ignore an error: the size is only for the progress report
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
-	err = runWithStallTimeout(ctx, place.RecloneProgressBytes, func(ctx context.Context) error {
-		return server.CloneFrom(ctx, c.Source(s.Node), place.StagedCopyPath(), c.RateLimit())
+	err = runWithStallTimeout(ctx, dataDir.RecloneProgressBytes, func(ctx context.Context) error {
+		return server.CloneFrom(ctx, c.Source(s.Node), dataDir.StagedCopyPath(), c.RateLimit())
 	})
 	stop()
 	if err == nil {
-		err = place.KeepHostFiles(c.hostFiles()) // this must follow the clone, which may add a key to the keyring
+		err = dataDir.KeepHostFiles(c.hostFiles()) // this must follow the clone, which may add a key to the keyring
 	}
 	if err == nil && server.helper != nil {
 		err = server.helper.KeepChangedFiles()

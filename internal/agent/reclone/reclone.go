@@ -124,10 +124,10 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	return c.cleanUpOldData(at), nil
 }
 
-// Resume checks at agent startup whether a reclone was interrupted. If the server's data is
+// RecoverAtStartup checks at agent startup whether a reclone was interrupted. If the server's data is
 // therefore not usable, it returns the reason to keep the node out of service. It also completes an
 // interrupted swap of the data inside a mount point, and removes a copy that was never installed.
-func (c *Cloner) Resume() (unfinished string) {
+func (c *Cloner) RecoverAtStartup() (holdReason string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
 		err = at.Dir.FinishDataSwap(at.ReplacedDataPath())
@@ -184,9 +184,9 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	}()
 
 	if c.Server().Flavor == flavor.MySQL {
-		err = c.cloneFrom(ctx, s, place, info)
+		err = c.fetchMySQLCopy(ctx, s, place, info)
 	} else {
-		at.BinlogState, err = c.copyFrom(ctx, s, place, info)
+		at.BinlogState, err = c.fetchMariaDBCopy(ctx, s, place, info)
 	}
 	if err != nil {
 		return at, err

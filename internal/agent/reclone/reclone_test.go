@@ -126,7 +126,7 @@ func TestReclone_ResumesInterruptedDataDirSwap(t *testing.T) {
 	if err := errors.Join(r.journal().Save(at), r.place.InstallCopy("r1", at.OldDataPath)); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Resume(); !strings.Contains(why, "not finished") {
+	if why := r.RecoverAtStartup(); !strings.Contains(why, "not finished") {
 		t.Errorf("a new agent does not hold the node: %q", why)
 	}
 	detail, err := r.Run(t.Context(), recloneStep)
@@ -136,7 +136,7 @@ func TestReclone_ResumesInterruptedDataDirSwap(t *testing.T) {
 	if got := strings.Join(r.actions, ", "); got != "stop new, start new, holds 0-1-5" || r.held != "" {
 		t.Errorf("actions: %s; held: %q", got, r.held)
 	}
-	if why := r.Resume(); why != "" || at.IsCopyInstalled() {
+	if why := r.RecoverAtStartup(); why != "" || at.IsCopyInstalled() {
 		t.Errorf("it is still unfinished: %q", why)
 	}
 }
@@ -157,7 +157,7 @@ func TestReclone_RestoresOldDataIfStartFails(t *testing.T) {
 	if last := r.actions[len(r.actions)-1]; r.data(t) != "old" || last != "start old" || r.held != "" {
 		t.Errorf("the data is %s, held %q, actions %v", r.data(t), r.held, r.actions)
 	}
-	if why := r.Resume(); why != "" {
+	if why := r.RecoverAtStartup(); why != "" {
 		t.Errorf("still unfinished: %s", why)
 	}
 }
@@ -181,7 +181,7 @@ func TestRecloneResume_RemovesPartialCopy(t *testing.T) {
 	if err := r.journal().Save(at); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Resume(); why != "" || r.data(t) != "old" {
+	if why := r.RecoverAtStartup(); why != "" || r.data(t) != "old" {
 		t.Errorf("held %q, the data is %s", why, r.data(t))
 	}
 	if _, err := os.Stat(r.place.StagedCopyPath()); !errors.Is(err, os.ErrNotExist) {
@@ -197,17 +197,17 @@ func TestAuthorizeCopy_RequiresMatchingClusterRecord(t *testing.T) {
 	donor := func(name cluster.NodeName) *Cloner {
 		return &Cloner{Self: name, ClusterRecord: func() cluster.Record { return record }}
 	}
-	if err := donor("db2").authorizeCopy("db3", rejoinRef{"r1"}); err == nil {
+	if err := donor("db2").authorizeCopy("db3", rejoinRequestID{"r1"}); err == nil {
 		t.Error("a copy was authorized without a record")
 	}
 	record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db3", Donor: "db2", Method: cluster.RejoinReclone}
-	if err := donor("db2").authorizeCopy("db3", rejoinRef{"r1"}); err != nil {
+	if err := donor("db2").authorizeCopy("db3", rejoinRequestID{"r1"}); err != nil {
 		t.Error(err)
 	}
 	for name, err := range map[string]error{
-		"another node":    donor("db2").authorizeCopy("db1", rejoinRef{"r1"}),
-		"another request": donor("db2").authorizeCopy("db3", rejoinRef{"r0"}),
-		"another donor":   donor("db1").authorizeCopy("db3", rejoinRef{"r1"}),
+		"another node":    donor("db2").authorizeCopy("db1", rejoinRequestID{"r1"}),
+		"another request": donor("db2").authorizeCopy("db3", rejoinRequestID{"r0"}),
+		"another donor":   donor("db1").authorizeCopy("db3", rejoinRequestID{"r1"}),
 	} {
 		if err == nil {
 			t.Errorf("%s got the data", name)

@@ -17,7 +17,7 @@ func TestRecloneResume_ReadsJournalOfEarlierVersions(t *testing.T) {
 	if err := r.place.InstallCopy("r1", at.OldDataPath); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Resume(); !strings.Contains(why, "not finished") {
+	if why := r.RecoverAtStartup(); !strings.Contains(why, "not finished") {
 		t.Errorf("the node is not held: %q", why)
 	}
 	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.OldDataPath) {
@@ -42,7 +42,7 @@ func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
 	if err := unix.Unmount(dir, 0); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Resume(); !strings.Contains(why, "is not mounted") {
+	if why := r.RecoverAtStartup(); !strings.Contains(why, "is not mounted") {
 		t.Errorf("without the mount, the node is not held: %q", why)
 	}
 
@@ -51,7 +51,7 @@ func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
 	if err := unix.Rename(r.place.StagedCopyPath(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Resume(); !strings.Contains(why, "not finished") || r.data(t) != "new" {
+	if why := r.RecoverAtStartup(); !strings.Contains(why, "not finished") || r.data(t) != "new" {
 		t.Fatalf("held: %q; the data is %s", why, r.data(t))
 	}
 	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.OldDataPath) {
@@ -59,7 +59,7 @@ func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
 	}
 }
 
-func TestRecloneResume_NodeStaysOnHoldUntilNewCopyIsInstalled(t *testing.T) {
+func TestRecloneResume_NodeStaysOutOfServiceUntilNewCopyIsInstalled(t *testing.T) {
 	r := newRecloneFixture(t)
 	first := r.makeCopy(t)
 	if err := r.installCopy(t.Context(), first); err != nil {
@@ -70,7 +70,7 @@ func TestRecloneResume_NodeStaysOnHoldUntilNewCopyIsInstalled(t *testing.T) {
 	if err := r.journal().Save(second); err != nil {
 		t.Fatal(err)
 	}
-	if r.Resume() == "" {
+	if r.RecoverAtStartup() == "" {
 		t.Error("the node is not held although its data is the unfinished first copy")
 	}
 }
@@ -85,7 +85,7 @@ func TestRestoreOldData_KeepsJournalOnFailure(t *testing.T) {
 	if err := r.restoreOldData(t.Context(), at); err == nil {
 		t.Fatal("restoreOldData succeeded, want an error")
 	}
-	if r.Resume() == "" {
+	if r.RecoverAtStartup() == "" {
 		t.Error("the node is not held although its data is the unfinished copy")
 	}
 }

@@ -14,8 +14,8 @@ const stallTimeout = 5 * time.Minute
 
 // runWithStallTimeout runs step, and cancels it if the result of progressBytes has not grown for
 // stallTimeout. A step that makes progress has no time limit.
-func runWithStallTimeout(ctx context.Context, activity func() uint64, step func(context.Context) error) error {
-	watched, cancel := clock.WithIdleTimeout(ctx, stallTimeout, activity)
+func runWithStallTimeout(ctx context.Context, progressBytes func() uint64, step func(context.Context) error) error {
+	watched, cancel := clock.WithIdleTimeout(ctx, stallTimeout, progressBytes)
 	defer cancel()
 	err := step(watched)
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {

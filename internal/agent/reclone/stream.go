@@ -16,9 +16,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// donorData holds the size and GTID state of a donor's data. The recipient requests it before and
+// donorDataInfo holds the size and GTID state of a donor's data. The recipient requests it before and
 // after the copy.
-type donorData struct {
+type donorDataInfo struct {
 	Bytes  int64  `json:"bytes"`
 	Redo   int64  `json:"redo,omitempty"`   // size of the redo log, which Bytes does not include
 	Logged string `json:"logged,omitempty"` // the donor's gtid_binlog_state; MariaDB only
@@ -27,7 +27,7 @@ type donorData struct {
 }
 
 // measureDonorData returns the sizes of a donor's data.
-func measureDonorData(place datadir.Dir) (d donorData, err error) {
+func measureDonorData(place datadir.Dir) (d donorDataInfo, err error) {
 	if d.Bytes, err = datadir.BytesToCopy(string(place)); err == nil {
 		d.Redo, err = datadir.RedoLogBytes(string(place))
 	}
@@ -36,7 +36,7 @@ func measureDonorData(place datadir.Dir) (d donorData, err error) {
 
 // checkSpace returns an error if the file system has no room for the copy, a margin of 10 %, and a
 // redo log.
-func (d donorData) checkSpace(dir string, free int64) error {
+func (d donorDataInfo) checkSpace(dir string, free int64) error {
 	if need := d.Bytes + d.Bytes/10 + d.Redo; need > free {
 		return fmt.Errorf("the copy needs about %d MiB on the file system of %s, but only %d MiB are free: free up disk space",
 			need>>20, dir, free>>20)
@@ -44,8 +44,8 @@ func (d donorData) checkSpace(dir string, free int64) error {
 	return nil
 }
 
-// rejoinRef identifies the rejoin operation for which a recipient asks the donor for data.
-type rejoinRef struct {
+// rejoinRequestID identifies the rejoin operation for which a recipient asks the donor for data.
+type rejoinRequestID struct {
 	ID string `json:"id"`
 }
 
@@ -56,13 +56,13 @@ const donorReadyTimeout = time.Minute
 // queryDonor requests the size of the donor's data, waiting for its server if necessary, and checks
 // that there is enough disk space.
 func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Dir,
-	info datadir.Info) (d donorData, err error) {
+	info datadir.Info) (d donorDataInfo, err error) {
 	link := c.Link()
 	if link == nil {
 		return d, errors.New("there is no direct link to the other agents: configure tls")
 	}
 	for until := time.Now().Add(donorReadyTimeout); ; clock.Sleep(ctx, time.Second) {
-		err = link.Call(ctx, s.Node, statePath, rejoinRef{s.RequestID}, &d)
+		err = link.Call(ctx, s.Node, statePath, rejoinRequestID{s.RequestID}, &d)
 		if err == nil {
 			break
 		}
@@ -75,22 +75,22 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 	return d, d.checkSpace(string(place), info.FreeBytes)
 }
 
-// copyFrom streams a copy of a MariaDB server and prepares it. It returns the GTID state that must
+// fetchMariaDBCopy streams a copy of a MariaDB server and prepares it. It returns the GTID state that must
 // be set on the copy.
-func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.Dir,
-	info datadir.Info) (logged string, err error) {
+func (c *Cloner) fetchMariaDBCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir,
+	info datadir.Info) (binlogState string, err error) {
 	tool, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)
 	if err != nil {
 		return "", err
 	}
-	before, err := c.queryDonor(ctx, s, place, info)
+	before, err := c.queryDonor(ctx, s, dataDir, info)
 	if err != nil {
 		return "", err
 	}
-	if err := place.BeginCopy(info, true); err != nil {
+	if err := dataDir.BeginCopy(info, true); err != nil {
 		return "", err
 	}
-	stream, err := c.Link().Stream(ctx, s.Node, copyPath, rejoinRef{s.RequestID})
+	stream, err := c.Link().Stream(ctx, s.Node, copyPath, rejoinRequestID{s.RequestID})
 	if err != nil {
 		return "", err
 	}
@@ -98,30 +98,30 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.D
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
 		c.ReportProgress(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
-	err = errors.Join(tool.Receive(ctx, counted, place.StagedCopyPath()), stream.Close())
+	err = errors.Join(tool.Receive(ctx, counted, dataDir.StagedCopyPath()), stream.Close())
 	stop()
 	if err != nil {
 		return "", fmt.Errorf("copy the data of node %s: %w", s.Node, err)
 	}
-	if err := place.KeepHostFiles(c.hostFiles()); err != nil { // preparing an encrypted copy needs the key file
+	if err := dataDir.KeepHostFiles(c.hostFiles()); err != nil { // preparing an encrypted copy needs the key file
 		return "", err
 	}
 	c.ReportProgress("preparing the copy of " + string(s.Node))
 	var position string
-	err = runWithStallTimeout(ctx, place.RecloneProgressBytes, func(ctx context.Context) (err error) {
-		position, err = tool.Prepare(ctx, place.StagedCopyPath())
+	err = runWithStallTimeout(ctx, dataDir.RecloneProgressBytes, func(ctx context.Context) (err error) {
+		position, err = tool.Prepare(ctx, dataDir.StagedCopyPath())
 		return err
 	})
 	if err != nil {
 		return "", err
 	}
-	var after donorData
-	if err := c.Link().Call(ctx, s.Node, statePath, rejoinRef{s.RequestID}, &after); err != nil {
+	var after donorDataInfo
+	if err := c.Link().Call(ctx, s.Node, statePath, rejoinRequestID{s.RequestID}, &after); err != nil {
 		return "", err
 	}
 	// Use the upgrade information from before the copy. If the donor was upgraded during the copy,
 	// the older version number makes the recipient run the upgrade too.
-	if err := place.StageUpgradeInfo(before.UpgradeInfo); err != nil {
+	if err := dataDir.StageUpgradeInfo(before.UpgradeInfo); err != nil {
 		return "", err
 	}
 	return gtid.BinlogStateAt(before.Logged, after.Logged, position)
