@@ -59,7 +59,7 @@ func (a recoveryAgentAdapter) CheckRestart(ctx context.Context, next *config.Con
 	return errors.Join(a.Successor.Check(ctx), preflight.CheckStart(ctx, next).Err())
 }
 
-func (a recoveryAgentAdapter) Restart() {
+func (a recoveryAgentAdapter) RestartInPlace() {
 	err := errors.New("this agent does not know the path of its own executable")
 	if a.Successor != nil {
 		err = a.Successor.Exec()
@@ -85,7 +85,7 @@ func (a recoveryAgentAdapter) ApplyRelayLog(ctx context.Context, received gtid.S
 	return h.executor.WithDBSession(ctx, func(s db.Session) error { return s.WaitApplied(ctx, received, nil) })
 }
 
-func (a recoveryAgentAdapter) SetErrant(errant gtid.Set) {
+func (a recoveryAgentAdapter) ReportErrantTransactions(errant gtid.Set) {
 	a.tryPostEvent(func(l *mainLoop) { l.Divergence.Errant = errant })
 }
 

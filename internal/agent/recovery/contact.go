@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// contact is the state of a lost node, as shown by its response to the latest message about the
+// lostNodeStatus is the state of a lost node, as shown by its response to the latest message about the
 // recovery.
-type contact string
+type lostNodeStatus string
 
 const (
-	contactNone   contact = "does not respond"
-	contactFenced contact = "has returned and is fenced"
-	contactRival  contact = "was recovered separately and is fenced now; compare the data before you readmit it"
-	contactOld    contact = "runs an agent that is too old to be fenced: stop or upgrade it"
+	contactNone   lostNodeStatus = "does not respond"
+	contactFenced lostNodeStatus = "has returned and is fenced"
+	contactRival  lostNodeStatus = "was recovered separately and is fenced now; compare the data before you readmit it"
+	contactOld    lostNodeStatus = "runs an agent that is too old to be fenced: stop or upgrade it"
 )
 
 // Run tells other nodes about a recovery until ctx is cancelled. If this node is a survivor, it
@@ -38,18 +38,18 @@ func (m *Manager) Run(ctx context.Context) {
 	defer all.Wait()
 	for _, n := range c.AllNodes() {
 		if n.Name != c.Node {
-			all.Go(func() { m.sendNotices(ctx, n.Name) })
+			all.Go(func() { m.sendRecoveryNotices(ctx, n.Name) })
 		}
 	}
 	if c.Shared.Recovery.Generation != 0 {
-		all.Go(func() { m.watchIncompleteCluster(ctx) })
+		all.Go(func() { m.watchPostRecoveryState(ctx) })
 	}
 }
 
-// sendNotices tells node n, once per heartbeat interval, that the cluster was recovered without n.
+// sendRecoveryNotices tells node n, once per heartbeat interval, that the cluster was recovered without n.
 // A survivor keeps telling a lost node. A node that was itself left out of the recovery forwards
 // the message until n has received it.
-func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
+func (m *Manager) sendRecoveryNotices(ctx context.Context, n cluster.NodeName) {
 	var forwarded cluster.Generation
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
 		m.mu.Lock()
@@ -63,14 +63,14 @@ func (m *Manager) sendNotices(ctx context.Context, n cluster.NodeName) {
 		case superseded.Generation == 0 && isLost:
 			_, _ = m.SendRecoveryNotice(ctx, n) // after an error, the message is sent again in the next heartbeat interval
 		case superseded.Generation > forwarded && !slices.Contains(superseded.Members, n):
-			if _, err := m.sendNotice(ctx, n, superseded); err == nil {
+			if _, err := m.sendRecoveryNotice(ctx, n, superseded); err == nil {
 				forwarded = superseded.Generation
 			}
 		}
 	})
 }
 
-func (m *Manager) sendNotice(ctx context.Context, to cluster.NodeName, n notice) (response noticeResponse, err error) {
+func (m *Manager) sendRecoveryNotice(ctx context.Context, to cluster.NodeName, n generationNotice) (response generationNoticeResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.Config.Timing.Beat)
 	defer cancel()
 	err = m.link.Call(ctx, to, noticePath, n, &response)
@@ -81,18 +81,18 @@ func (m *Manager) sendNotice(ctx context.Context, to cluster.NodeName, n notice)
 // whether n has fenced itself and waits to be readmitted. If n knows of a later recovery (a higher
 // generation), this node fences itself instead.
 func (m *Manager) SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
-	own := m.ownNotice()
-	response, err := m.sendNotice(ctx, n, own)
+	own := m.noticeOfOwnGeneration()
+	response, err := m.sendRecoveryNotice(ctx, n, own)
 	state := contactNone
 	switch {
 	case errors.Is(err, peer.ErrUnknownRequest):
 		state = contactOld
-		m.dismissOldAgent(ctx, n)
+		m.stopOutdatedAgent(ctx, n)
 	case err != nil:
 	case response.SupersededBy > own.Generation:
-		err = m.supersede(notice{Generation: response.SupersededBy}, string(n))
+		err = m.fenceAndSaveNotice(generationNotice{Generation: response.SupersededBy}, string(n))
 	case response.SupersededBy == 0 && response.Own.supersedes(own, m.opts.Config.Node):
-		err = m.supersede(response.Own, string(n))
+		err = m.fenceAndSaveNotice(response.Own, string(n))
 	case response.SupersededBy != 0 && response.Own.Generation != 0 && !slices.Contains(response.Own.Members, m.opts.Config.Node):
 		state = contactRival
 	case response.SupersededBy != 0:
@@ -107,10 +107,10 @@ func (m *Manager) SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (i
 	return state == contactFenced || state == contactRival, err
 }
 
-// dismissOldAgent stops the agent of a lost node if its version is too old to understand a
+// stopOutdatedAgent stops the agent of a lost node if its version is too old to understand a
 // recovery. It sends the same request as `baton node remove`. A primary refuses that request, but
 // can no longer renew its lease once the other lost nodes' agents have exited.
-func (m *Manager) dismissOldAgent(ctx context.Context, n cluster.NodeName) {
+func (m *Manager) stopOutdatedAgent(ctx context.Context, n cluster.NodeName) {
 	var done bool
 	if err := m.link.Call(ctx, n, "dismiss", "baton recover", &done); err != nil {
 		m.opts.Log.Debug("failed to stop the old agent of a lost node", "lost", n, "err", err)
@@ -129,10 +129,10 @@ func (m *Manager) SendSettings(ctx context.Context, n cluster.NodeName) error {
 // recovery has relaxed.
 const restoreRetryInterval = 10 * time.Second
 
-// watchIncompleteCluster runs after a recovery. On the primary, it reports the nodes that are still
+// watchPostRecoveryState runs after a recovery. On the primary, it reports the nodes that are still
 // lost and the settings that the recovery has relaxed. It restores those settings once no node is
 // lost and all replicas replicate from the primary.
-func (m *Manager) watchIncompleteCluster(ctx context.Context) {
+func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 	var reported string
 	var restoreErr error
 	var retryAt cluster.Instant
@@ -149,7 +149,7 @@ func (m *Manager) watchIncompleteCluster(ctx context.Context) {
 				_, restoreErr = m.opts.Settings.ChangeSettings(ctx, "baton", api.SettingsChangeRequest{Set: originals, Why: "all lost nodes are back"})
 				retryAt = clock.Now().Add(restoreRetryInterval)
 			}
-			detail = m.describeIncompleteCluster(restoreErr)
+			detail = m.describePostRecoveryState(restoreErr)
 		}
 		if detail != reported {
 			reported = detail
@@ -164,9 +164,9 @@ func areAllReplicasReceiving(st api.Status) bool {
 	})
 }
 
-// describeIncompleteCluster describes the nodes that are still lost and the settings that are still
+// describePostRecoveryState describes the nodes that are still lost and the settings that are still
 // relaxed after a recovery. It returns "" if there are none.
-func (m *Manager) describeIncompleteCluster(restoreErr error) string {
+func (m *Manager) describePostRecoveryState(restoreErr error) string {
 	c := m.opts.ActiveConfig()
 	var parts []string
 	m.mu.Lock()

@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// inspection is the result of the checks that one surviving node performs before a recovery.
-type inspection struct {
+// survivorReport is the result of the checks that one surviving node performs before a recovery.
+type survivorReport struct {
 	Refusals []string `json:"refusals,omitempty"`
 	// Silence is the time since this node last heard from a lost node, or since its agent started.
 	Silence time.Duration `json:"silence"`
@@ -41,25 +41,25 @@ const (
 )
 
 // inspectSurvivors inspects all surviving nodes concurrently.
-func (m *Manager) inspectSurvivors(ctx context.Context, next config.Shared, survivors []cluster.NodeName) map[cluster.NodeName]inspection {
+func (m *Manager) inspectSurvivors(ctx context.Context, next config.Shared, survivors []cluster.NodeName) map[cluster.NodeName]survivorReport {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
-	found := make([]inspection, len(survivors))
+	found := make([]survivorReport, len(survivors))
 	var all sync.WaitGroup
 	for i, n := range survivors {
 		all.Go(func() { found[i] = m.inspectNode(ctx, n, next) })
 	}
 	all.Wait()
-	byNode := map[cluster.NodeName]inspection{}
+	byNode := map[cluster.NodeName]survivorReport{}
 	for i, n := range survivors {
 		byNode[n] = found[i]
 	}
 	return byNode
 }
 
-func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next config.Shared) (found inspection) {
+func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next config.Shared) (found survivorReport) {
 	if n == m.opts.Config.Node {
-		return m.inspect(ctx, next)
+		return m.inspectLocalNode(ctx, next)
 	}
 	switch err := m.link.Call(ctx, n, inspectPath, next, &found); {
 	case errors.Is(err, peer.ErrUnknownRequest):
@@ -70,11 +70,11 @@ func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next conf
 	return found
 }
 
-// inspect checks whether this node can take part in a recovery that results in the given settings.
+// inspectLocalNode checks whether this node can take part in a recovery that results in the given settings.
 // It changes nothing.
-func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspection) {
+func (m *Manager) inspectLocalNode(ctx context.Context, newSettings config.Shared) (found survivorReport) {
 	c := m.opts.ActiveConfig()
-	refuse := func(format string, args ...any) inspection {
+	refuse := func(format string, args ...any) survivorReport {
 		found.Refusals = append(found.Refusals, fmt.Sprintf(format, args...))
 		return found
 	}
@@ -89,11 +89,11 @@ func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspec
 		return refuse("%s runs in observe mode and changes nothing: set mode: active", c.Node)
 	}
 
-	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n config.Node) bool { return !next.Recovery.IsLost(n.Name) })
+	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n config.Node) bool { return !newSettings.Recovery.IsLost(n.Name) })
 	checks := []func() []string{
-		func() []string { return findSignsOfLife(ctx, c, lost) },
+		func() []string { return findRespondingAddresses(ctx, c, lost) },
 		func() []string { return checkStore(ctx, c, s) },
-		func() []string { return m.checkSettings(ctx, c, next) },
+		func() []string { return m.checkSettings(ctx, c, newSettings) },
 	}
 	results := make([][]string, len(checks))
 	var all sync.WaitGroup
@@ -123,7 +123,7 @@ func (m *Manager) inspect(ctx context.Context, next config.Shared) (found inspec
 	if snap.Rev == 0 {
 		found.Record = stored // this agent started after the store had lost its quorum
 	}
-	for found.FreeVersion = c.Shared.Version + 1; archive.HasDocument(m.opts.Settings.DocumentOf(found.FreeVersion)); {
+	for found.FreeVersion = c.Shared.Version + 1; archive.HasDocument(m.opts.Settings.StoreKeyOfVersion(found.FreeVersion)); {
 		found.FreeVersion++
 	}
 	return found
@@ -177,8 +177,8 @@ type portProbe struct {
 	host cluster.NodeName
 }
 
-// findSignsOfLife connects to the lost nodes and the VIPs, and describes everything that responds.
-func findSignsOfLife(ctx context.Context, c *config.Config, lost []config.Node) []string {
+// findRespondingAddresses connects to the lost nodes and the VIPs, and describes everything that responds.
+func findRespondingAddresses(ctx context.Context, c *config.Config, lost []config.Node) []string {
 	var probes []portProbe
 	addClientPorts := func(n cluster.NodeName, addr netip.Addr, what string) {
 		for _, port := range c.ClientPorts(n) {

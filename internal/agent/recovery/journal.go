@@ -19,8 +19,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// order is the request that tells a surviving node to begin its part of a recovery.
-type order struct {
+// beginRequest is the request that tells a surviving node to begin its part of a recovery.
+type beginRequest struct {
 	Settings config.Shared `json:"settings"`
 	Action   auth.Action   `json:"action"` // the entry for the audit log of the new store
 }
@@ -29,7 +29,7 @@ type order struct {
 // journal is valid only once the settings in it have been saved. An agent that starts with other
 // settings ignores the journal.
 type journal struct {
-	order
+	beginRequest
 	// IsReadmission is true if this lost node joins the store of a recovered cluster.
 	IsReadmission bool `json:"readmission,omitempty"`
 	// Archive is the content of the old embedded store that is copied into the new store.
@@ -73,10 +73,10 @@ func isSameRecovery(a, b config.Recovery) bool {
 	return a.Generation == b.Generation && slices.Equal(a.Lost, b.Lost)
 }
 
-// handleBegin starts this node's part of a recovery, unless that part has started already. It
+// handleBeginRequest starts this node's part of a recovery, unless that part has started already. It
 // reports whether this node has left the old store. The new store can be created only after that.
-func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) (hasLeftOldStore bool, err error) {
-	c, wanted, generation := m.opts.ActiveConfig(), o.Settings.Recovery, m.generation()
+func (m *Manager) handleBeginRequest(ctx context.Context, _ cluster.NodeName, o beginRequest) (hasLeftOldStore bool, err error) {
+	c, wanted, generation := m.opts.ActiveConfig(), o.Settings.Recovery, m.currentGeneration()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch j := m.journal; {
@@ -87,7 +87,7 @@ func (m *Manager) handleBegin(ctx context.Context, _ cluster.NodeName, o order) 
 	case j != nil, m.superseded.Generation != 0, generation >= wanted.Generation, wanted.IsLost(c.Node):
 		return false, newConflictError("see `baton status` there", "node %s takes part in another recovery", c.Node)
 	}
-	j := &journal{order: o}
+	j := &journal{beginRequest: o}
 	if !c.Store.IsExternal() {
 		s, err := m.opts.JoinedStore()
 		if err != nil {
@@ -123,7 +123,7 @@ func (m *Manager) commitAndRestart(j *journal) error {
 	m.opts.Failpoint("recovery settings saved")
 	m.journal, m.isRestarting = j, true
 	m.opts.Log.Warn("restarting the agent in a new generation of the cluster", "generation", j.Settings.Recovery.Generation, "lost", j.Settings.Recovery.Lost)
-	time.AfterFunc(restartDelay, m.opts.Agent.Restart)
+	time.AfterFunc(restartDelay, m.opts.Agent.RestartInPlace)
 	return nil
 }
 
@@ -151,7 +151,7 @@ func (m *Manager) LeaveOldStore(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := os.Remove(m.supersededFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(m.supersededStateFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		m.opts.Failpoint("recovery store moved")
@@ -166,14 +166,14 @@ func (m *Manager) LeaveOldStore(ctx context.Context) error {
 	if j.IsReadmission {
 		return nil
 	}
-	return m.retry(ctx, func(ctx context.Context) error {
+	return m.retryUntilSuccess(ctx, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range c.Nodes {
 			var hasLeft bool
 			if n.Name == c.Node {
 				continue
 			}
-			if err := m.link.Call(ctx, n.Name, beginPath, j.order, &hasLeft); err != nil {
+			if err := m.link.Call(ctx, n.Name, beginPath, j.beginRequest, &hasLeft); err != nil {
 				errs = append(errs, fmt.Errorf("waiting for the agent of %s: %w", n.Name, err))
 			} else if !hasLeft {
 				errs = append(errs, fmt.Errorf("restarting the agent of %s", n.Name))
@@ -192,7 +192,7 @@ func (m *Manager) EnterNewStore(ctx context.Context, s Store) error {
 	}
 	if !j.IsReadmission {
 		m.opts.Failpoint("recovery store started")
-		if err := m.retry(ctx, func(ctx context.Context) error { return m.beginGeneration(ctx, s, j) }); err != nil {
+		if err := m.retryUntilSuccess(ctx, func(ctx context.Context) error { return m.beginGeneration(ctx, s, j) }); err != nil {
 			return err
 		}
 		m.opts.Failpoint("recovery store filled")
@@ -213,7 +213,7 @@ func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error
 	if err != nil {
 		return err
 	}
-	kind, name := m.opts.Settings.DocumentOf(j.Settings.Version)
+	kind, name := m.opts.Settings.StoreKeyOfVersion(j.Settings.Version)
 	if err := s.BeginGeneration(ctx, j.Archive, kind, name, settings); err != nil && !errors.Is(err, store.ErrConflict) {
 		return err
 	}
@@ -222,15 +222,15 @@ func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error
 		return err
 	}
 	if stored, _ := config.DecodeSharedSettings(versions[name]); !isSameRecovery(stored.Recovery, j.Settings.Recovery) {
-		return m.abandon()
+		return m.abandonRecovery()
 	}
 	return auth.RecordAction(ctx, s, j.Action)
 }
 
-// abandon gives up the recovery and restores the previous settings. It is called if other nodes
+// abandonRecovery gives up the recovery and restores the previous settings. It is called if other nodes
 // have changed the settings in the external store since the recovery's checks, which shows that
 // those nodes are not lost.
-func (m *Manager) abandon() error {
+func (m *Manager) abandonRecovery() error {
 	c := m.opts.Config
 	m.opts.Log.Error("abandoning the recovery: other nodes have changed the cluster settings in the store")
 	var before config.StoredSettings
@@ -240,12 +240,12 @@ func (m *Manager) abandon() error {
 	if err := atomicfile.WriteJSON(c.StoredSettingsFile(), before); err != nil {
 		return err
 	}
-	m.opts.Agent.Restart()
+	m.opts.Agent.RestartInPlace()
 	return errors.New("the recovery was abandoned")
 }
 
-// retry repeats a step until it succeeds or ctx is cancelled. The operator sees its latest error.
-func (m *Manager) retry(ctx context.Context, step func(context.Context) error) error {
+// retryUntilSuccess repeats a step until it succeeds or ctx is cancelled. The operator sees its latest error.
+func (m *Manager) retryUntilSuccess(ctx context.Context, step func(context.Context) error) error {
 	for {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		err := step(call)

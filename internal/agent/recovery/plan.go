@@ -45,44 +45,44 @@ func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.N
 	return slices.Compact(lost), nil
 }
 
-// minimumSilence returns how long the lost nodes must have been silent before a recovery. The
+// requiredSilenceDuration returns how long the lost nodes must have been silent before a recovery. The
 // time is long enough for three things (docs/dev/safety.md, rule 5):
 //   - A short network outage is not mistaken for the loss of the nodes.
 //   - The lost nodes' last evidence that no recovery has happened has expired (the restart rule).
 //   - A primary that still reaches its lease voters, but not an external store, has stopped.
-func minimumSilence(s cluster.Settings) time.Duration {
+func requiredSilenceDuration(s cluster.Settings) time.Duration {
 	return max(min(15*s.GracePeriod(), time.Minute), node.MinSilenceBeforeRecovery, 3*s.Lease)
 }
 
-// situation holds all the input from which a recovery is planned.
-type situation struct {
+// planInput holds all the input from which a recovery is planned.
+type planInput struct {
 	settings        cluster.Settings // the current settings, still including the nodes about to be declared lost
 	self            cluster.NodeName
 	lost, survivors []cluster.NodeName
-	inspections     map[cluster.NodeName]inspection
+	inspections     map[cluster.NodeName]survivorReport
 	next            config.Shared
 	primaryPosition gtid.Set // the last known position of the old primary
 	now             time.Time
 }
 
 // plan returns what a recovery would do, or why it is refused.
-func (s situation) plan() api.Recovery {
+func (s planInput) plan() api.Recovery {
 	p := api.Recovery{State: api.RecoveryPlanned, Lost: s.lost, Survivors: s.survivors, Generation: s.next.Recovery.Generation,
-		SilenceMS: s.silence().Milliseconds(), Refusals: s.refusals(), Consequences: s.consequences()}
+		SilenceMS: s.timeSinceLastContact().Milliseconds(), Refusals: s.refusalReasons(), Consequences: s.describeConsequences()}
 	if len(p.Refusals) > 0 {
 		p.State = api.RecoveryRefused
 	}
 	if !s.settings.Service && s.isInspectionComplete() {
-		p.Data = s.assessData()
+		p.Data = s.assessDataLoss()
 	}
 	return p
 }
 
-func (s situation) isInspectionComplete() bool {
+func (s planInput) isInspectionComplete() bool {
 	return !slices.ContainsFunc(s.survivors, func(n cluster.NodeName) bool { return s.inspections[n].Fact.Node == "" })
 }
 
-func (s situation) silence() time.Duration {
+func (s planInput) timeSinceLastContact() time.Duration {
 	silence := s.inspections[s.self].Silence
 	for _, found := range s.inspections {
 		if found.Fact.Node != "" {
@@ -92,12 +92,12 @@ func (s situation) silence() time.Duration {
 	return silence
 }
 
-func (s situation) survivingDataNodes() []cluster.NodeName {
+func (s planInput) survivingDataNodes() []cluster.NodeName {
 	return slices.DeleteFunc(s.settings.DataNodes(), func(n cluster.NodeName) bool { return slices.Contains(s.lost, n) })
 }
 
-// refusals returns all reasons why the recovery must not start.
-func (s situation) refusals() (all []string) {
+// refusalReasons returns all reasons why the recovery must not start.
+func (s planInput) refusalReasons() (all []string) {
 	refuse := func(format string, args ...any) { all = append(all, s.settings.Terminology().Sprintf(format, args...)) }
 	if len(s.survivors) >= s.settings.Majority() {
 		refuse("%s are a majority of the nodes, so the cluster needs no recovery: see `baton explain`, and use `baton node remove` for a node that will not return",
@@ -113,7 +113,7 @@ func (s situation) refusals() (all []string) {
 	if !s.isInspectionComplete() {
 		return all
 	}
-	if silence, needed := s.silence(), minimumSilence(s.settings); silence < needed {
+	if silence, needed := s.timeSinceLastContact(), requiredSilenceDuration(s.settings); silence < needed {
 		refuse("the lost nodes have been silent for only %s, and a recovery needs %s: try again in %s",
 			silence.Truncate(time.Second), needed, (needed-silence).Truncate(time.Second)+time.Second)
 	}
@@ -145,8 +145,8 @@ func (s situation) refusals() (all []string) {
 	return all
 }
 
-// consequences describes for the operator how the cluster will differ after the recovery.
-func (s situation) consequences() []string {
+// describeConsequences describes for the operator how the cluster will differ after the recovery.
+func (s planInput) describeConsequences() []string {
 	all := []string{fmt.Sprintf("the cluster continues with %s as generation %d; settings, tokens and history are kept",
 		api.JoinNames(s.survivors), s.next.Recovery.Generation)}
 	for _, r := range s.next.Recovery.Relaxed {
@@ -164,8 +164,8 @@ func (s situation) consequences() []string {
 	return all
 }
 
-// assessData returns what is known about writes that the surviving nodes lack.
-func (s situation) assessData() *api.RecoveryData {
+// assessDataLoss returns what is known about writes that the surviving nodes lack.
+func (s planInput) assessDataLoss() *api.RecoveryData {
 	var position gtid.Set
 	var record cluster.Record
 	data := s.survivingDataNodes()
@@ -178,7 +178,7 @@ func (s situation) assessData() *api.RecoveryData {
 	}
 	d := &api.RecoveryData{Position: position.String()}
 	add := func(format string, args ...any) { d.Findings = append(d.Findings, fmt.Sprintf(format, args...)) }
-	lastContact := s.now.Add(-s.silence()).UTC().Format(time.RFC3339)
+	lastContact := s.now.Add(-s.timeSinceLastContact()).UTC().Format(time.RFC3339)
 
 	why := s.whyWritesMayBeMissing(record)
 	if d.HasAcknowledgedWrites = why == ""; d.HasAcknowledgedWrites {
@@ -190,7 +190,7 @@ func (s situation) assessData() *api.RecoveryData {
 		d.Missing = missing.String()
 		add("the old primary had also logged %s, which no surviving node has received", missing)
 	}
-	if d.HasAcknowledgedWrites && s.settings.IsStrictAcrossSites() && s.areLostDataNodesInOneSite() {
+	if d.HasAcknowledgedWrites && s.settings.IsStrictAcrossSites() && s.hasLostDataNodesInOnlyOneSite() {
 		add("with across_sites: strict, the lost nodes can acknowledge no later write, unless someone has changed that setting there")
 	} else {
 		add("if the lost nodes kept running after the last contact, their later commits exist only there")
@@ -201,7 +201,7 @@ func (s situation) assessData() *api.RecoveryData {
 // whyWritesMayBeMissing returns why the surviving nodes may lack acknowledged writes. It returns ""
 // if an ordinary election among them would find every write that was acknowledged under the given
 // cluster record.
-func (s situation) whyWritesMayBeMissing(r cluster.Record) string {
+func (s planInput) whyWritesMayBeMissing(r cluster.Record) string {
 	if s.settings.Durability != cluster.Lossless {
 		return "replication is asynchronous (durability.mode)"
 	}
@@ -232,7 +232,7 @@ func (s situation) whyWritesMayBeMissing(r cluster.Record) string {
 	return ""
 }
 
-func (s situation) areLostDataNodesInOneSite() bool {
+func (s planInput) hasLostDataNodesInOnlyOneSite() bool {
 	sites := map[string]bool{}
 	for _, n := range s.settings.Nodes {
 		if n.Role == cluster.DataRole && slices.Contains(s.lost, n.Name) {

@@ -17,16 +17,16 @@ import (
 
 // lostFirstSite returns a situation that permits a recovery: the primary a1, a2 and the witness w1 are
 // lost, and b1 and b2 have acknowledged every commit.
-func lostFirstSite() situation {
-	s := situation{self: "b1", lost: []cluster.NodeName{"a1", "a2", "w1"}, survivors: []cluster.NodeName{"b1", "b2"},
-		inspections: map[cluster.NodeName]inspection{},
+func lostFirstSite() planInput {
+	s := planInput{self: "b1", lost: []cluster.NodeName{"a1", "a2", "w1"}, survivors: []cluster.NodeName{"b1", "b2"},
+		inspections: map[cluster.NodeName]survivorReport{},
 		settings: cluster.Settings{Lease: time.Second, Grace: 2 * time.Second, Durability: cluster.Lossless, AcrossSites: true, Nodes: []cluster.Node{
 			{Name: "a1", Role: cluster.DataRole, Site: "a"}, {Name: "a2", Role: cluster.DataRole, Site: "a"},
 			{Name: "b1", Role: cluster.DataRole, Site: "b"}, {Name: "b2", Role: cluster.DataRole, Site: "b"},
 			{Name: "w1", Role: cluster.WitnessRole, Site: "a"},
 		}}}
 	for _, n := range s.survivors {
-		s.inspections[n] = inspection{Silence: time.Minute,
+		s.inspections[n] = survivorReport{Silence: time.Minute,
 			Fact: cluster.Fact{Node: n, Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, Incarnation: "boot-1", Executed: gtid.MustParse("0-11-100")}},
 			Record: cluster.Record{Epoch: 3, Primary: "a1", Quorums: []cluster.AckQuorum{
 				{Epoch: 3, Primary: "a1", Members: []cluster.NodeName{"b1", "b2"}, K: 1, BootIDs: map[cluster.NodeName]string{"b1": "boot", "b2": "boot"}},
@@ -35,8 +35,8 @@ func lostFirstSite() situation {
 	return s
 }
 
-func editInspection(n cluster.NodeName, edit func(*inspection)) func(*situation) {
-	return func(s *situation) {
+func editInspection(n cluster.NodeName, edit func(*survivorReport)) func(*planInput) {
+	return func(s *planInput) {
 		found := s.inspections[n]
 		edit(&found)
 		s.inspections[n] = found
@@ -45,34 +45,34 @@ func editInspection(n cluster.NodeName, edit func(*inspection)) func(*situation)
 
 func TestPlan_RefusesUnsafeRecovery(t *testing.T) {
 	for name, tc := range map[string]struct {
-		edit func(*situation)
+		edit func(*planInput)
 		want []string // a part of each refusal
 	}{
-		"nothing is wrong": {func(*situation) {}, nil},
-		"survivors are a majority": {func(s *situation) {
+		"nothing is wrong": {func(*planInput) {}, nil},
+		"survivors are a majority": {func(s *planInput) {
 			s.lost, s.survivors = s.lost[:2], append(s.survivors, "w1")
-			s.inspections["w1"] = inspection{Silence: time.Minute, Fact: cluster.Fact{Node: "w1"}}
+			s.inspections["w1"] = survivorReport{Silence: time.Minute, Fact: cluster.Fact{Node: "w1"}}
 		}, []string{"are a majority of the nodes"}},
-		"only another survivor reaches a lost node": {editInspection("b2", func(i *inspection) { i.Refusals = []string{"a1 still answers"} }),
+		"only another survivor reaches a lost node": {editInspection("b2", func(i *survivorReport) { i.Refusals = []string{"a1 still answers"} }),
 			[]string{"a1 still answers"}},
-		"another survivor heard from a lost node before the restart rule applies": {editInspection("b2", func(i *inspection) { i.Silence = 31 * time.Second }),
+		"another survivor heard from a lost node before the restart rule applies": {editInspection("b2", func(i *survivorReport) { i.Silence = 31 * time.Second }),
 			[]string{"silent for only 31s, and a recovery needs 35s"}},
-		"slow profile": {func(s *situation) {
+		"slow profile": {func(s *planInput) {
 			s.settings.Grace = 10 * time.Second
-			editInspection("b1", func(i *inspection) { i.Silence = 59 * time.Second })(s)
+			editInspection("b1", func(i *survivorReport) { i.Silence = 59 * time.Second })(s)
 		}, []string{"a recovery needs 1m0s"}},
-		"long lease":                      {func(s *situation) { s.settings.Lease = 30 * time.Second }, []string{"a recovery needs 1m30s"}},
-		"survivor serves as primary":      {editInspection("b2", func(i *inspection) { i.Fact.ServingEpoch = 3 }), []string{"b2 is the primary"}},
-		"survivor was made writable":      {editInspection("b2", func(i *inspection) { i.Fact.Server.ReadOnly = false }), []string{"the server of b2 is writable"}},
-		"survivor is on hold":             {editInspection("b2", func(i *inspection) { i.Fact.HoldReason = "it diverged" }), []string{"b2 is on hold"}},
-		"survivor has newer settings":     {editInspection("b2", func(i *inspection) { i.Fact.SettingsVersion = 2 }), []string{"run the command on b2"}},
-		"no survivor may become primary":  {func(s *situation) { s.settings.Nodes[2].NeverPromote, s.settings.Nodes[3].NeverPromote = true, true }, []string{"no surviving node can"}},
-		"one survivor may become primary": {func(s *situation) { s.settings.Nodes[3].NeverPromote = true }, nil},
-		"service has no database to check": {func(s *situation) {
+		"long lease":                      {func(s *planInput) { s.settings.Lease = 30 * time.Second }, []string{"a recovery needs 1m30s"}},
+		"survivor serves as primary":      {editInspection("b2", func(i *survivorReport) { i.Fact.ServingEpoch = 3 }), []string{"b2 is the primary"}},
+		"survivor was made writable":      {editInspection("b2", func(i *survivorReport) { i.Fact.Server.ReadOnly = false }), []string{"the server of b2 is writable"}},
+		"survivor is on hold":             {editInspection("b2", func(i *survivorReport) { i.Fact.HoldReason = "it diverged" }), []string{"b2 is on hold"}},
+		"survivor has newer settings":     {editInspection("b2", func(i *survivorReport) { i.Fact.SettingsVersion = 2 }), []string{"run the command on b2"}},
+		"no survivor may become primary":  {func(s *planInput) { s.settings.Nodes[2].NeverPromote, s.settings.Nodes[3].NeverPromote = true, true }, []string{"no surviving node can"}},
+		"one survivor may become primary": {func(s *planInput) { s.settings.Nodes[3].NeverPromote = true }, nil},
+		"service has no database to check": {func(s *planInput) {
 			s.settings.Service = true
-			s.inspections["b2"] = inspection{Silence: time.Hour, Fact: cluster.Fact{Node: "b2"}}
+			s.inspections["b2"] = survivorReport{Silence: time.Hour, Fact: cluster.Fact{Node: "b2"}}
 		}, nil},
-		"all causes are reported at once": {editInspection("b2", func(i *inspection) { i.Silence, i.Fact.Server = time.Second, cluster.ServerFact{} }),
+		"all causes are reported at once": {editInspection("b2", func(i *survivorReport) { i.Silence, i.Fact.Server = time.Second, cluster.ServerFact{} }),
 			[]string{"silent for only 1s", "the server of b2 does not respond"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -86,26 +86,26 @@ func TestPlan_RefusesUnsafeRecovery(t *testing.T) {
 	}
 }
 
-func TestPlan_ReportsPossibleLoss(t *testing.T) {
-	ackSet := func(members ...cluster.NodeName) func(*situation) {
-		return editInspection("b1", func(i *inspection) { i.Record.Quorums[0].Members = members })
+func TestPlan_ReportsPossibleDataLoss(t *testing.T) {
+	ackSet := func(members ...cluster.NodeName) func(*planInput) {
+		return editInspection("b1", func(i *survivorReport) { i.Record.Quorums[0].Members = members })
 	}
 	for name, tc := range map[string]struct {
-		edit       func(*situation)
+		edit       func(*planInput)
 		isComplete bool
 		want       string
 	}{
-		"survivors acknowledged": {func(*situation) {}, true, "their later commits exist only there"},
-		"strict":                 {func(s *situation) { s.settings.StrictAcrossSites = true }, true, "can acknowledge no later write"},
-		"strict with lost nodes in two sites": {func(s *situation) { s.settings.StrictAcrossSites, s.settings.Nodes[1].Site = true, "c" },
+		"survivors acknowledged": {func(*planInput) {}, true, "their later commits exist only there"},
+		"strict":                 {func(s *planInput) { s.settings.StrictAcrossSites = true }, true, "can acknowledge no later write"},
+		"strict with lost nodes in two sites": {func(s *planInput) { s.settings.StrictAcrossSites, s.settings.Nodes[1].Site = true, "c" },
 			true, "their later commits exist only there"},
-		"old primary logged more":   {func(s *situation) { s.primaryPosition = gtid.MustParse("0-11-102") }, true, "which no surviving node has received"},
-		"asynchronous":              {func(s *situation) { s.settings.Durability = cluster.Async }, false, "replication is asynchronous"},
+		"old primary logged more":   {func(s *planInput) { s.primaryPosition = gtid.MustParse("0-11-102") }, true, "which no surviving node has received"},
+		"asynchronous":              {func(s *planInput) { s.settings.Durability = cluster.Async }, false, "replication is asynchronous"},
 		"lost replica acknowledged": {ackSet("a2", "b1"), false, "acknowledged only by a2"},
 		"empty ack set":             {ackSet(), false, "a1 confirmed commits without any replica"},
-		"survivor rebooted":         {editInspection("b2", func(i *inspection) { i.Fact.Server.Incarnation = "other-1" }), false, "b2 rebooted"},
-		"no cluster record":         {func(s *situation) { editInspection("b1", func(i *inspection) { i.Record.Quorums = nil })(s) }, false, "have no record"},
-		"another survivor knows a later epoch": {editInspection("b2", func(i *inspection) {
+		"survivor rebooted":         {editInspection("b2", func(i *survivorReport) { i.Fact.Server.Incarnation = "other-1" }), false, "b2 rebooted"},
+		"no cluster record":         {func(s *planInput) { editInspection("b1", func(i *survivorReport) { i.Record.Quorums = nil })(s) }, false, "have no record"},
+		"another survivor knows a later epoch": {editInspection("b2", func(i *survivorReport) {
 			i.Record = cluster.Record{Epoch: 4, Quorums: []cluster.AckQuorum{{Epoch: 4, Primary: "a2", K: 1}}}
 		}), false, "a2 confirmed commits without any replica"},
 	} {

@@ -22,7 +22,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 	if err != nil {
 		return api.Recovery{}, err
 	}
-	if progress, started := m.progressOf(declared); started {
+	if progress, started := m.recoveryProgress(declared); started {
 		return progress, nil
 	}
 	if m.link == nil {
@@ -30,7 +30,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 			"the agents have no certificates (tls), so they could not fence the lost nodes")
 	}
 
-	s := situation{settings: c.Settings(), self: c.Node}
+	s := planInput{settings: c.Settings(), self: c.Node}
 	for _, n := range s.settings.NodeNames() {
 		if slices.Contains(declared, n) {
 			s.lost = append(s.lost, n)
@@ -38,7 +38,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 			s.survivors = append(s.survivors, n)
 		}
 	}
-	if s.next, err = c.SettingsWithout(s.lost, s.settings.NextGeneration(m.generation(), s.survivors)); err != nil {
+	if s.next, err = c.SettingsWithout(s.lost, s.settings.NextGeneration(m.currentGeneration(), s.survivors)); err != nil {
 		return api.Recovery{}, err
 	}
 	s.inspections, s.now = m.inspectSurvivors(ctx, s.next, s.survivors), m.opts.Wall()
@@ -63,16 +63,16 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 		s.next.Version = max(s.next.Version, found.FreeVersion)
 	}
 	m.opts.Log.Warn("recovering without a majority of the nodes", "lost", s.lost, "generation", plan.Generation, "by", who.Name, "why", q.Why, "data", action.Detail)
-	if _, err := m.handleBegin(ctx, c.Node, order{Settings: s.next, Action: action}); err != nil {
+	if _, err := m.handleBeginRequest(ctx, c.Node, beginRequest{Settings: s.next, Action: action}); err != nil {
 		return plan, err
 	}
 	plan.State, plan.WaitingFor = api.RecoveryRunning, "restarting the agents"
 	return plan, nil
 }
 
-// progressOf returns the progress of the recovery that has declared the given nodes lost, and false
+// recoveryProgress returns the progress of the recovery that has declared the given nodes lost, and false
 // if there is no such recovery.
-func (m *Manager) progressOf(declared []cluster.NodeName) (api.Recovery, bool) {
+func (m *Manager) recoveryProgress(lostNodes []cluster.NodeName) (api.Recovery, bool) {
 	c := m.opts.ActiveConfig()
 	m.mu.Lock()
 	r, waitingFor, unfinished := c.Shared.Recovery, m.waitingFor, m.journal != nil
@@ -80,7 +80,7 @@ func (m *Manager) progressOf(declared []cluster.NodeName) (api.Recovery, bool) {
 		r = m.journal.Settings.Recovery
 	}
 	m.mu.Unlock()
-	if m.SupersededBy() != 0 || slices.ContainsFunc(declared, func(n cluster.NodeName) bool { return !r.IsLost(n) }) {
+	if m.SupersededBy() != 0 || slices.ContainsFunc(lostNodes, func(n cluster.NodeName) bool { return !r.IsLost(n) }) {
 		return api.Recovery{}, false
 	}
 

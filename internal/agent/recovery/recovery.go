@@ -46,9 +46,9 @@ type Agent interface {
 	// CheckRestart returns an error if the agent could not restart in place with the configuration
 	// next.
 	CheckRestart(ctx context.Context, next *config.Config) error
-	// Restart replaces the agent's process with a new agent, whatever the state of the cluster. It
+	// RestartInPlace replaces the agent's process with a new agent, whatever the state of the cluster. It
 	// does not return.
-	Restart()
+	RestartInPlace()
 	// Supersede makes the node fence itself, because the cluster was recovered without it. g is the
 	// generation number of the recovered cluster.
 	Supersede(g cluster.Generation)
@@ -57,9 +57,9 @@ type Agent interface {
 	// ApplyRelayLog starts the applier of the local server, and waits until the server has applied
 	// the GTID set received.
 	ApplyRelayLog(ctx context.Context, received gtid.Set) error
-	// SetErrant reports the transactions that this lost node's server has and the recovered cluster
+	// ReportErrantTransactions reports the transactions that this lost node's server has and the recovered cluster
 	// lacks.
-	SetErrant(errant gtid.Set)
+	ReportErrantTransactions(errant gtid.Set)
 	// ReportLostNodes shows a warning that nodes are still lost, or settings still relaxed, after a
 	// recovery. An empty detail clears the warning.
 	ReportLostNodes(detail string)
@@ -68,9 +68,9 @@ type Agent interface {
 // Settings gives access to the cluster settings.
 type Settings interface {
 	ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error)
-	// DocumentOf returns the kind and the name of the store entry that holds a version of the
+	// StoreKeyOfVersion returns the kind and the name of the store entry that holds a version of the
 	// settings.
-	DocumentOf(version int) (kind, name string)
+	StoreKeyOfVersion(version int) (kind, name string)
 }
 
 // PeerLink is the authenticated connection to the other agents, including those of lost nodes.
@@ -107,23 +107,23 @@ type Manager struct {
 	lastHeartbeat sync.Map // maps a node name to the cluster.Instant of its latest heartbeat
 
 	mu            sync.Mutex
-	journal       *journal // nil unless this node's part of a recovery is unfinished
-	isRestarting  bool     // the agent is about to restart; the new agent completes the journal
-	waitingFor    string   // what the unfinished recovery is waiting for
-	superseded    notice   // announces the recovery that left this node out; zero if none
-	isUnsaved     bool     // the field superseded has not been saved to disk yet
-	lastErrant    gtid.Set // the errant transactions found by the previous comparison
-	applyFailedOn string   // ID of the server run whose relay log could not be applied
-	contacts      map[cluster.NodeName]contact
+	journal       *journal         // nil unless this node's part of a recovery is unfinished
+	isRestarting  bool             // the agent is about to restart; the new agent completes the journal
+	waitingFor    string           // what the unfinished recovery is waiting for
+	superseded    generationNotice // announces the recovery that left this node out; zero if none
+	isUnsaved     bool             // the field superseded has not been saved to disk yet
+	lastErrant    gtid.Set         // the errant transactions found by the previous comparison
+	applyFailedOn string           // ID of the server run whose relay log could not be applied
+	contacts      map[cluster.NodeName]lostNodeStatus
 }
 
 // New returns a Manager, and loads the recovery state that was saved on this node's disk.
 func New(o Options) (*Manager, error) {
-	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]contact{}}
+	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]lostNodeStatus{}}
 	if err := m.loadJournal(); err != nil {
 		return nil, err
 	}
-	return m, m.loadSuperseded()
+	return m, m.loadSupersededState()
 }
 
 // The agent-to-agent request paths of a recovery.
@@ -138,14 +138,14 @@ const (
 // those agents. Call it before the agent starts to serve requests on link or on the API.
 func (m *Manager) AttachPeerLink(link PeerLink) {
 	m.link = link
-	link.Handle(inspectPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (inspection, error) {
-		return m.inspect(ctx, s), nil
+	link.Handle(inspectPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (survivorReport, error) {
+		return m.inspectLocalNode(ctx, s), nil
 	}))
-	link.Handle(beginPath, peer.JSONHandler(m.handleBegin))
+	link.Handle(beginPath, peer.JSONHandler(m.handleBeginRequest))
 	// Accept these requests from lost nodes too: if two parts of a cluster were recovered
 	// separately, each part lists the other as lost.
 	link.HandleIncludingLostNodes(readmitPath, peer.JSONHandler(m.handleReadmit))
-	link.HandleIncludingLostNodes(noticePath, peer.JSONHandler(m.handleNotice))
+	link.HandleIncludingLostNodes(noticePath, peer.JSONHandler(m.handleRecoveryNotice))
 }
 
 // RecordHeartbeat records that another node's agent was alive at the given instant.
@@ -153,9 +153,9 @@ func (m *Manager) RecordHeartbeat(from cluster.NodeName, at cluster.Instant) {
 	m.lastHeartbeat.Store(from, at)
 }
 
-// generation returns this node's generation number, which each recovery increases. A node that
+// currentGeneration returns this node's generation number, which each recovery increases. A node that
 // joined a recovered cluster may know the number only from the cluster record.
-func (m *Manager) generation() cluster.Generation {
+func (m *Manager) currentGeneration() cluster.Generation {
 	g := max(m.opts.ActiveConfig().Shared.Recovery.Generation, m.opts.SavedEpoch.Generation())
 	if snap, _ := m.opts.Snapshot(); snap.Record.Reason != cluster.Superseded && !m.opts.Config.Store.IsExternal() {
 		g = max(g, snap.Record.Epoch.Generation()) // not with an external store, where even a lost node can read the new record

@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// notice is the message that announces a recovery and the cluster's new generation number.
+// generationNotice is the message that announces a recovery and the cluster's new generation number.
 // Surviving nodes send it to the lost nodes, and a lost node forwards it to the other lost nodes.
-type notice struct {
+type generationNotice struct {
 	Generation cluster.Generation `json:"generation"`
 	// Members are the nodes of the recovered cluster, sorted. The list is empty if the sender
 	// learned of the recovery only from an endpoint or from an external store.
@@ -28,10 +28,10 @@ type notice struct {
 	IsForwarded bool `json:"forwarded,omitempty"`
 }
 
-// noticeResponse is a node's answer to the announcement of a recovery. It describes the node's
+// generationNoticeResponse is a node's answer to the announcement of a recovery. It describes the node's
 // state after the announcement.
-type noticeResponse struct {
-	Own          notice             `json:"own"` // the generation to which the node belongs
+type generationNoticeResponse struct {
+	Own          generationNotice   `json:"own"` // the generation to which the node belongs
 	SupersededBy cluster.Generation `json:"superseded_by,omitempty"`
 }
 
@@ -39,7 +39,7 @@ type noticeResponse struct {
 // which must then fence itself. own describes the cluster of self. The higher generation number
 // wins. Two sides that were recovered independently can have equal numbers only after repeated
 // recoveries. The side whose member list sorts last then wins.
-func (n notice) supersedes(own notice, self cluster.NodeName) bool {
+func (n generationNotice) supersedes(own generationNotice, self cluster.NodeName) bool {
 	if slices.Contains(n.Members, self) {
 		return false
 	}
@@ -48,15 +48,15 @@ func (n notice) supersedes(own notice, self cluster.NodeName) bool {
 	return n.Generation > own.Generation || isRival && slices.Compare(n.Members, own.Members) > 0
 }
 
-func (m *Manager) supersededFile() string {
+func (m *Manager) supersededStateFile() string {
 	return filepath.Join(m.opts.Config.StateDir(), "superseded.json")
 }
 
-func (m *Manager) loadSuperseded() error {
+func (m *Manager) loadSupersededState() error {
 	if m.journal != nil && m.journal.IsReadmission {
 		return nil
 	}
-	if err := atomicfile.ReadJSON(m.supersededFile(), &m.superseded); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.ReadJSON(m.supersededStateFile(), &m.superseded); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("check whether this node was declared lost: %w", err)
 	}
 	return nil
@@ -70,11 +70,11 @@ func (m *Manager) SupersededBy() cluster.Generation {
 	return m.superseded.Generation
 }
 
-// ownNotice returns the message that announces this node's own generation number and cluster
+// noticeOfOwnGeneration returns the message that announces this node's own generation number and cluster
 // members.
-func (m *Manager) ownNotice() notice {
+func (m *Manager) noticeOfOwnGeneration() generationNotice {
 	c := m.opts.ActiveConfig()
-	own := notice{Generation: m.generation(), Members: c.Settings().NodeNames()}
+	own := generationNotice{Generation: m.currentGeneration(), Members: c.Settings().NodeNames()}
 	if snap, _ := m.opts.Snapshot(); snap.Facts[c.Node].Value.ServingEpoch != 0 {
 		own.Position = snap.Facts[c.Node].Value.Server.Executed
 	}
@@ -84,14 +84,14 @@ func (m *Manager) ownNotice() notice {
 // Supersede fences this node permanently, because the cluster was recovered without it. g is the
 // new generation number, and source says where this node found that number.
 func (m *Manager) Supersede(g cluster.Generation, source string) {
-	if err := m.supersede(notice{Generation: g}, source); err != nil {
+	if err := m.fenceAndSaveNotice(generationNotice{Generation: g}, source); err != nil {
 		m.opts.Log.Error("failed to record on disk that this node was declared lost", "err", err)
 	}
 }
 
-// supersede fences this node and saves the announcement n on disk, so that the node stays fenced
+// fenceAndSaveNotice fences this node and saves the announcement n on disk, so that the node stays fenced
 // after a restart.
-func (m *Manager) supersede(n notice, source string) error {
+func (m *Manager) fenceAndSaveNotice(n generationNotice, source string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.isRestarting {
@@ -106,7 +106,7 @@ func (m *Manager) supersede(n notice, source string) error {
 	if !m.isUnsaved {
 		return nil
 	}
-	err := atomicfile.WriteJSON(m.supersededFile(), m.superseded)
+	err := atomicfile.WriteJSON(m.supersededStateFile(), m.superseded)
 	m.isUnsaved = err != nil
 	return err
 }
@@ -120,21 +120,21 @@ func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 	return nil
 }
 
-// handleNotice handles the announcement of a recovery. It fences this node if the recovered cluster
+// handleRecoveryNotice handles the announcement of a recovery. It fences this node if the recovered cluster
 // has a higher generation number and does not include this node.
-func (m *Manager) handleNotice(ctx context.Context, from cluster.NodeName, n notice) (noticeResponse, error) {
-	c, own := m.opts.ActiveConfig(), m.ownNotice()
+func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeName, n generationNotice) (generationNoticeResponse, error) {
+	c, own := m.opts.ActiveConfig(), m.noticeOfOwnGeneration()
 	if err := m.checkNotRemoved(from); err != nil {
-		return noticeResponse{}, err
+		return generationNoticeResponse{}, err
 	}
 	snap, _ := m.opts.Snapshot()
 	isJoining := m.opts.SavedEpoch == 0 && (snap.Rev == 0 || snap.Record.Epoch.Generation() >= n.Generation)
 	if n.supersedes(own, c.Node) && !(isJoining && n.IsForwarded) {
-		if err := m.supersede(n, string(from)); err != nil {
-			return noticeResponse{}, err
+		if err := m.fenceAndSaveNotice(n, string(from)); err != nil {
+			return generationNoticeResponse{}, err
 		}
 	}
-	response := noticeResponse{Own: own, SupersededBy: m.SupersededBy()}
+	response := generationNoticeResponse{Own: own, SupersededBy: m.SupersededBy()}
 	if response.SupersededBy == n.Generation && !n.Position.IsZero() {
 		m.findErrantTransactions(ctx, snap.Facts[c.Node].Value, n.Position)
 	}
@@ -165,7 +165,7 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 	m.lastErrant = errant
 	m.mu.Unlock()
 	if isStable {
-		m.opts.Agent.SetErrant(errant)
+		m.opts.Agent.ReportErrantTransactions(errant)
 	}
 }
 
@@ -216,7 +216,7 @@ func (m *Manager) handleReadmit(ctx context.Context, from cluster.NodeName, s co
 	case m.superseded.Generation != s.Recovery.Generation:
 		return struct{}{}, fmt.Errorf("generation %d has replaced the cluster of this node, not generation %d", m.superseded.Generation, s.Recovery.Generation)
 	}
-	return struct{}{}, m.commitAndRestart(&journal{order: order{Settings: s}, IsReadmission: true})
+	return struct{}{}, m.commitAndRestart(&journal{beginRequest: beginRequest{Settings: s}, IsReadmission: true})
 }
 
 // IsLeavingGeneration reports whether the cluster was recovered without this node, or this agent is

@@ -9,11 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestNotice_SupersedesExactlyOneOfTwoSides(t *testing.T) {
-	side := func(g cluster.Generation, members ...cluster.NodeName) notice {
-		return notice{Generation: g, Members: members}
+func TestRecoveryNotice_FencesExactlyOneOfTwoSeparatedClusters(t *testing.T) {
+	side := func(g cluster.Generation, members ...cluster.NodeName) generationNotice {
+		return generationNotice{Generation: g, Members: members}
 	}
-	for name, tc := range map[string]struct{ loser, winner notice }{
+	for name, tc := range map[string]struct{ loser, winner generationNotice }{
 		"old cluster":      {side(0, "a1", "a2", "b1"), side(1, "b1")},
 		"two recoveries":   {side(1, "b1"), side(2, "a1")},
 		"equal generation": {side(2, "a1", "w1"), side(2, "b1", "w2")},
@@ -38,20 +38,20 @@ type fencingAgent struct {
 
 func (a *fencingAgent) Supersede(g cluster.Generation) { a.supersededBy = g }
 
-func TestSupersede_FencesAtOnceAndRetriesSaving(t *testing.T) {
+func TestFenceAndSaveNotice_FencesNodeAtOnceAndRetriesSavingItsState(t *testing.T) {
 	agent := &fencingAgent{}
 	o := Options{Config: &config.Config{Cluster: "shop", DataDir: t.TempDir()}, Agent: agent, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{opts: o}
-	if err := os.MkdirAll(m.supersededFile(), 0o700); err != nil { // a directory makes the write fail
+	if err := os.MkdirAll(m.supersededStateFile(), 0o700); err != nil { // a directory makes the write fail
 		t.Fatal(err)
 	}
-	if err := m.supersede(notice{Generation: 2}, "b1"); err == nil || agent.supersededBy != 2 {
+	if err := m.fenceAndSaveNotice(generationNotice{Generation: 2}, "b1"); err == nil || agent.supersededBy != 2 {
 		t.Fatalf("got the error %v and generation %d, want an error and a fenced node", err, agent.supersededBy)
 	}
-	if err := os.Remove(m.supersededFile()); err != nil {
+	if err := os.Remove(m.supersededStateFile()); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.supersede(notice{Generation: 2}, "b1"); err != nil {
+	if err := m.fenceAndSaveNotice(generationNotice{Generation: 2}, "b1"); err != nil {
 		t.Fatal(err)
 	}
 	if restarted, err := New(o); err != nil || restarted.SupersededBy() != 2 {

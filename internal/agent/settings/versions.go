@@ -27,8 +27,8 @@ const (
 // sort by version.
 func versionName(version int) string { return fmt.Sprintf("%08d", version) }
 
-// DocumentOf returns the kind and the name under which the store holds a version of the settings.
-func (*Manager) DocumentOf(version int) (kind, name string) {
+// StoreKeyOfVersion returns the kind and the name under which the store holds a version of the settings.
+func (*Manager) StoreKeyOfVersion(version int) (kind, name string) {
 	return storeEntryKind, versionName(version)
 }
 
