@@ -83,12 +83,12 @@ type listenerTracker struct {
 	ports        []uint16
 	isSocketOpen func(inodes []uint32) bool
 
-	listeners        map[uint16]listener // the ports that count as listening
-	lastMissingSince cluster.Instant     // when the most recently stopped port lost its listener
+	listeners        map[uint16]portState // the ports that count as listening
+	lastMissingSince cluster.Instant      // when the most recently stopped port lost its listener
 }
 
-// listener is the state of the listening sockets on one port of the service.
-type listener struct {
+// portState is the state of the listening sockets on one port of the service.
+type portState struct {
 	inodes       []uint32        // inodes of the sockets that last listened on the port
 	missingSince cluster.Instant // when the port lost its listener; 0 while it has one
 	closedSince  cluster.Instant // when the port's last socket was closed; 0 while one is open
@@ -98,7 +98,7 @@ type listener struct {
 // that count as listening, including those whose socket disappeared only a moment ago.
 func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Instant) (listening []uint16) {
 	if t.listeners == nil {
-		t.listeners = map[uint16]listener{}
+		t.listeners = map[uint16]portState{}
 	}
 	var missing []uint32
 	for port, l := range t.listeners {
@@ -112,7 +112,7 @@ func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Insta
 		l, wasListening := t.listeners[port]
 		switch {
 		case len(sockets[port]) > 0:
-			l = listener{inodes: sockets[port]}
+			l = portState{inodes: sockets[port]}
 		case !wasListening:
 			continue
 		case l.missingSince == 0:
@@ -132,7 +132,7 @@ func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Insta
 	return listening
 }
 
-func (l listener) hasStopped(now cluster.Instant) bool {
+func (l portState) hasStopped(now cluster.Instant) bool {
 	return l.closedSince != 0 && now.Sub(l.closedSince) >= closedListenerGrace ||
 		l.missingSince != 0 && now.Sub(l.missingSince) >= pausedListenerGrace
 }

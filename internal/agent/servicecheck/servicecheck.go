@@ -41,12 +41,12 @@ type CheckOptions struct {
 // PendingResults returns the state of the checks before their first run.
 func PendingResults(checks []config.ServiceCheck) (results []cluster.CheckResult) {
 	for _, check := range checks {
-		results = append(results, newTracker(check).Result())
+		results = append(results, newCheckTracker(check).Result())
 	}
 	return results
 }
 
-func newTracker(c config.ServiceCheck) detect.CheckTracker {
+func newCheckTracker(c config.ServiceCheck) detect.CheckTracker {
 	return detect.NewCheckTracker(c.Name, detect.CheckLimits{Every: c.Every, Timeout: c.Timeout, Fall: c.Fall, Rise: c.Rise})
 }
 
@@ -100,7 +100,7 @@ type scheduler struct {
 // fails in every round until the command exits. The goroutine that waits for such a command is the
 // only one that can outlive ctx.
 func (s *scheduler) repeatCheck(ctx context.Context, index int, check config.ServiceCheck) {
-	tracker := newTracker(check)
+	tracker := newCheckTracker(check)
 	finished := make(chan serviceprobe.Result, 1)
 	isStuck := false
 	for next := range clock.Wakeups(ctx, nil) {
@@ -119,7 +119,7 @@ func (s *scheduler) repeatCheck(ctx context.Context, index int, check config.Ser
 			return
 		}
 		tracker = tracker.Observe(result.Outcome, result.Detail, clock.Now())
-		s.publish(index, tracker.Result())
+		s.publishResult(index, tracker.Result())
 	}
 }
 
@@ -141,8 +141,8 @@ func awaitResult(ctx context.Context, finished <-chan serviceprobe.Result, timeo
 	}
 }
 
-// publish reports the state of all checks if the state of this check has changed.
-func (s *scheduler) publish(index int, result cluster.CheckResult) {
+// publishResult reports the state of all checks if the state of this check has changed.
+func (s *scheduler) publishResult(index int, result cluster.CheckResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.results[index]

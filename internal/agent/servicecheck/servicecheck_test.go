@@ -115,7 +115,7 @@ func TestRunChecks_UsesReloadedConfig(t *testing.T) {
 }
 
 // A process that waits for a failed disk survives SIGKILL.
-func TestRunChecks_StuckRunFailsAndIsNotRepeated(t *testing.T) {
+func TestRunChecks_StuckCheckFailsAndIsNotStartedAgain(t *testing.T) {
 	check := quickCheck("disk")
 	check.Timeout = time.Millisecond
 	var runs atomic.Int32
