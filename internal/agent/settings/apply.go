@@ -34,7 +34,7 @@ func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	all, _, err := readVersions(call, a.opts.Store)
 	cancel()
 	next, now := newestVersion(all), a.opts.Agent.ActiveConfig()
-	if err != nil || next.Version <= now.Shared.Version || a.mustSkip(next) {
+	if err != nil || next.Version <= now.Shared.Version || a.mustSkipVersion(next) {
 		return
 	}
 	wanted, changes, found := now.PreviewSharedSettings(next)
@@ -55,7 +55,7 @@ func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	}
 }
 
-func (a *Applier) mustSkip(s config.Shared) bool {
+func (a *Applier) mustSkipVersion(s config.Shared) bool {
 	return a.opts.SkipVersion != nil && a.opts.SkipVersion(s)
 }
 
@@ -113,7 +113,7 @@ func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Share
 // this node. It returns the delay before it must be called again, or 0 if nothing is left to do.
 func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
 	now := a.opts.Agent.ActiveConfig()
-	if a.mustSkip(next) || next.Version == now.Shared.Version && next.Text == now.Shared.Text {
+	if a.mustSkipVersion(next) || next.Version == now.Shared.Version && next.Text == now.Shared.Text {
 		a.reportOutdatedSettings("")
 		return 0
 	}
@@ -206,7 +206,7 @@ func (a *Applier) restoreSettingsInStore(ctx context.Context, own config.Shared)
 	b, err := own.Encode()
 	if err == nil {
 		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
-		err = a.opts.Store.CreateDocument(call, storeEntryKind, versionName(own.Version), b, maxVersions)
+		err = a.opts.Store.CreateDocument(call, storeEntryKind, storeEntryName(own.Version), b, maxVersions)
 		cancel()
 	}
 	if err != nil && !errors.Is(err, store.ErrConflict) {

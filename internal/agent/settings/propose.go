@@ -71,7 +71,7 @@ func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []confi
 // proposeSettingsChange applies edit to the current settings, has every node validate the result, and
 // stores it as a new version if no node rejects it. edit receives the current text and all
 // versions, newest first. lost lists the nodes that the new version declares lost.
-func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool, lost []cluster.NodeName,
+func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.SettingsChangeRequest, mayChangeSecretDestinations bool, lost []cluster.NodeName,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
 	all, err := m.storedVersions(ctx)
@@ -80,7 +80,7 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	}
 	now := newestVersion(all)
 	if q.Base != nil && *q.Base != now.Version {
-		return none, newConflictError(now)
+		return none, newVersionConflictError(now)
 	}
 	text := now.Text
 	if text == "" {
@@ -109,7 +109,7 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	if err := checkValidationResults(verdicts, now.Version); err != nil {
 		return none, err
 	}
-	if err := rejectNewSecretDestinations(verdicts); err != nil && !mayRedirect {
+	if err := rejectNewSecretDestinations(verdicts); err != nil && !mayChangeSecretDestinations {
 		return none, err
 	}
 	plan := planFromValidationResults(m.startupSettings.Nodes, verdicts)

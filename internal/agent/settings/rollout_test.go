@@ -49,7 +49,7 @@ func TestRollingRestart_RestartsOneAgentAtATimeAndPrimaryLast(t *testing.T) {
 
 // A recreated store gets the settings that a majority of the nodes runs. A host from another
 // cluster does not spread its own settings.
-func TestRecreatedStore_GetsSettingsThatMajorityOfNodesRuns(t *testing.T) {
+func TestRecreatedStore_GetsSettingsVersionUsedByMostNodes(t *testing.T) {
 	now := cluster.Instant(time.Hour)
 	fact := func(version int, seen time.Duration) decide.ObservedValue[cluster.Fact] {
 		return decide.ObservedValue[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}

@@ -87,9 +87,9 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 
 // validateOnAllNodes asks all nodes except skippedNodes to validate the settings, concurrently. A
 // node that does not respond counts as rejecting the settings.
-func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, without []cluster.NodeName) (
+func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, skippedNodes []cluster.NodeName) (
 	map[cluster.NodeName]validationResult, error) {
-	for _, n := range without {
+	for _, n := range skippedNodes {
 		if _, known := m.startupSettings.Node(n); !known || n == m.opts.Config.Node {
 			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not another node of this cluster", n),
 				Hint: "name a node that is down"}
@@ -105,7 +105,7 @@ func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, witho
 	var wg sync.WaitGroup
 	all := map[cluster.NodeName]validationResult{}
 	for _, n := range m.startupSettings.Nodes {
-		if slices.Contains(without, n.Name) {
+		if slices.Contains(skippedNodes, n.Name) {
 			continue
 		}
 		wg.Go(func() {

@@ -23,13 +23,13 @@ const (
 	maxVersions = 50
 )
 
-// versionName returns the name of a settings version's store entry, zero-padded so that the entries
+// storeEntryName returns the name of a settings version's store entry, zero-padded so that the entries
 // sort by version.
-func versionName(version int) string { return fmt.Sprintf("%08d", version) }
+func storeEntryName(version int) string { return fmt.Sprintf("%08d", version) }
 
 // StoreKeyOfVersion returns the kind and the name under which the store holds a version of the settings.
 func (*Manager) StoreKeyOfVersion(version int) (kind, name string) {
-	return storeEntryKind, versionName(version)
+	return storeEntryKind, storeEntryName(version)
 }
 
 // readVersions returns all stored versions of the settings, newest first. It returns an error
@@ -120,11 +120,11 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.opts.StoreTimeout)
 	defer cancel()
-	err = s.CreateDocument(ctx, storeEntryKind, versionName(next.Version), b, maxVersions)
+	err = s.CreateDocument(ctx, storeEntryKind, storeEntryName(next.Version), b, maxVersions)
 	switch {
 	case errors.Is(err, store.ErrConflict):
 		all, _, _ := readVersions(ctx, s) // ignore errors: this read only serves to name who made the conflicting change
-		return newConflictError(config.Shared{Version: next.Version, Author: newestVersion(all).Author, Reason: newestVersion(all).Reason})
+		return newVersionConflictError(config.Shared{Version: next.Version, Author: newestVersion(all).Author, Reason: newestVersion(all).Reason})
 	case err != nil:
 		return api.NewStoreUnavailableError(err)
 	}
@@ -132,8 +132,8 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 	return nil
 }
 
-// newConflictError returns the error for a change that is based on an outdated version.
-func newConflictError(newer config.Shared) error {
+// newVersionConflictError returns the error for a change that is based on an outdated version.
+func newVersionConflictError(newer config.Shared) error {
 	author := cmp.Or(newer.Author, "another user")
 	if newer.Reason != "" {
 		author += " (" + newer.Reason + ")"
