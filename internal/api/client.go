@@ -59,7 +59,7 @@ func NewClient(socket string) *Client {
 // NewRemoteClient returns a client that reaches an agent over the network. rootCAs has the CA
 // certificates to trust; nil selects the system's certificates. clientCerts are the TLS client
 // certificates.
-func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.Certificate) (*Client, error) {
+func NewRemoteClient(address, token string, rootCAs *x509.CertPool, clientCerts ...tls.Certificate) (*Client, error) {
 	at, err := url.Parse(address)
 	switch {
 	case err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http":
@@ -68,7 +68,7 @@ func NewRemoteClient(address, token string, trusted *x509.CertPool, own ...tls.C
 		return nil, fmt.Errorf("agent address %s has more than a scheme, host and port: use the form https://db1:7482, and put the token in a file", at.Redacted())
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted, Certificates: own}
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: rootCAs, Certificates: clientCerts}
 	return &Client{target: at.Host, baseURL: strings.TrimSuffix(at.String(), "/"), token: token,
 		isUnencrypted: at.Scheme == "http" && !auth.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
 			// Do not follow redirects, so that the token is sent only to the given address.
@@ -117,7 +117,7 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 }
 
 // send sends a request and returns the response, regardless of its status.
-func (c *Client) send(ctx context.Context, method, path string, body any, head http.Header) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, method, path string, body any, header http.Header) (*http.Response, error) {
 	var in io.Reader
 	if body != nil {
 		b, err := json.Marshal(body)
@@ -131,7 +131,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any, head h
 	if err != nil {
 		return nil, fmt.Errorf("request %s: %w", path, err)
 	}
-	for name, values := range head {
+	for name, values := range header {
 		req.Header[name] = values
 	}
 	if body != nil {

@@ -30,9 +30,9 @@ func (c *Client) CurrentUser(ctx context.Context) (auth.Principal, error) {
 	return get[auth.Principal](ctx, c, "/v1/me")
 }
 
-// Facts returns the raw contents of the store: the cluster record, the lease and the state that
+// RawFacts returns the raw contents of the store: the cluster record, the lease and the state that
 // each node has published.
-func (c *Client) Facts(ctx context.Context) (RawFacts, error) {
+func (c *Client) RawFacts(ctx context.Context) (RawFacts, error) {
 	return get[RawFacts](ctx, c, "/v1/facts")
 }
 
@@ -47,18 +47,18 @@ func (c *Client) PrimaryChangeTimeline(ctx context.Context, epoch cluster.Epoch)
 }
 
 // SubmitRequest submits a request and returns as soon as the request is in the store.
-func (c *Client) SubmitRequest(ctx context.Context, a OperationRequest) (RequestState, error) {
-	return post[RequestState](ctx, c, "/v1/requests", a)
+func (c *Client) SubmitRequest(ctx context.Context, request OperationRequest) (RequestState, error) {
+	return post[RequestState](ctx, c, "/v1/requests", request)
 }
 
 // PlanRejoin returns what a rejoin would do, without starting it.
-func (c *Client) PlanRejoin(ctx context.Context, a OperationRequest) (RejoinPlan, error) {
-	a.Kind = cluster.RequestRejoin
-	return post[RejoinPlan](ctx, c, "/v1/rejoin/plan", a)
+func (c *Client) PlanRejoin(ctx context.Context, request OperationRequest) (RejoinPlan, error) {
+	request.Kind = cluster.RequestRejoin
+	return post[RejoinPlan](ctx, c, "/v1/rejoin/plan", request)
 }
 
-// Request returns the state of a request. It waits up to wait for the state to become final.
-func (c *Client) Request(ctx context.Context, id string, wait time.Duration) (RequestState, error) {
+// RequestState returns the state of a request. It waits up to wait for the state to become final.
+func (c *Client) RequestState(ctx context.Context, id string, wait time.Duration) (RequestState, error) {
 	return get[RequestState](ctx, c, "/v1/requests/"+url.PathEscape(id)+"?wait="+wait.String())
 }
 
@@ -67,7 +67,7 @@ func (c *Client) Request(ctx context.Context, id string, wait time.Duration) (Re
 func (c *Client) WaitForRequest(ctx context.Context, id string) (RequestState, error) {
 	last := RequestState{ID: id, Status: Pending}
 	for {
-		state, err := c.Request(ctx, id, MaxWait)
+		state, err := c.RequestState(ctx, id, MaxWait)
 		if err != nil {
 			return last, err
 		}
@@ -78,12 +78,12 @@ func (c *Client) WaitForRequest(ctx context.Context, id string) (RequestState, e
 }
 
 // AcknowledgeCondition records that the caller is handling a condition.
-func (c *Client) AcknowledgeCondition(ctx context.Context, t Acknowledgement) (Acknowledgement, error) {
-	return post[Acknowledgement](ctx, c, "/v1/taken", t)
+func (c *Client) AcknowledgeCondition(ctx context.Context, ack Acknowledgement) (Acknowledgement, error) {
+	return post[Acknowledgement](ctx, c, "/v1/taken", ack)
 }
 
-// Actions returns the audit log, newest entry first.
-func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
+// AuditLog returns the audit log, newest entry first.
+func (c *Client) AuditLog(ctx context.Context) ([]auth.Action, error) {
 	return get[[]auth.Action](ctx, c, "/v1/actions")
 }
 
@@ -102,8 +102,8 @@ func (c *Client) Explain(ctx context.Context) (Explanation, error) {
 	return get[Explanation](ctx, c, "/v1/explain")
 }
 
-// Series returns time series of the cluster's load in the last hour.
-func (c *Client) Series(ctx context.Context) (Series, error) {
+// LoadSeries returns time series of the cluster's load in the last hour.
+func (c *Client) LoadSeries(ctx context.Context) (Series, error) {
 	return get[Series](ctx, c, "/v1/series")
 }
 
@@ -125,9 +125,9 @@ func (c *Client) CheckLostTransactionReport(ctx context.Context, name string) (L
 
 // DownloadLostTransactionReport writes a report of lost transactions to a writer, either as text or with all
 // its transactions as JSON.
-func (c *Client) DownloadLostTransactionReport(ctx context.Context, name string, transactions bool, to io.Writer) error {
+func (c *Client) DownloadLostTransactionReport(ctx context.Context, name string, withTransactions bool, to io.Writer) error {
 	path := "/v1/lost/" + url.PathEscape(name) + "/report"
-	if transactions {
+	if withTransactions {
 		path = "/v1/lost/" + url.PathEscape(name) + "/transactions"
 	}
 	resp, err := c.do(ctx, http.MethodGet, path, nil)
@@ -180,9 +180,9 @@ func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRe
 
 // RemoveNode performs the next steps of a node's removal. Set alreadyStarted to true if an earlier
 // call has started the removal.
-func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
-	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
-		"again": {strconv.FormatBool(again)}}
+func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, options RemoveNodeOptions, alreadyStarted bool) (RemovalStatus, error) {
+	q := url.Values{"force": {strconv.FormatBool(options.Force)}, "dry_run": {strconv.FormatBool(options.DryRun)},
+		"again": {strconv.FormatBool(alreadyStarted)}}
 	return requestJSON[RemovalStatus](ctx, c, http.MethodDelete, "/v1/nodes/"+url.PathEscape(string(name))+"?"+q.Encode(), nil)
 }
 
@@ -191,8 +191,8 @@ func (c *Client) OutageEstimate(ctx context.Context) (OutageEstimate, error) {
 	return get[OutageEstimate](ctx, c, "/v1/budget")
 }
 
-// Restart requests an in-place restart of the agent. It returns before the restart is complete.
-func (c *Client) Restart(ctx context.Context) error {
+// RestartAgent requests an in-place restart of the agent. It returns before the restart is complete.
+func (c *Client) RestartAgent(ctx context.Context) error {
 	_, err := post[struct{}](ctx, c, "/v1/agent/restart", nil)
 	return err
 }
@@ -220,8 +220,8 @@ func (c *Client) SettingsVersions(ctx context.Context) ([]SettingsVersion, error
 
 // ChangeSettings requests a change of the shared settings. It returns after every node has accepted
 // the change.
-func (c *Client) ChangeSettings(ctx context.Context, q SettingsChangeRequest) (SettingsPlan, error) {
-	return post[SettingsPlan](ctx, c, "/v1/settings", q)
+func (c *Client) ChangeSettings(ctx context.Context, request SettingsChangeRequest) (SettingsPlan, error) {
+	return post[SettingsPlan](ctx, c, "/v1/settings", request)
 }
 
 // Tokens lists the tokens of the cluster.

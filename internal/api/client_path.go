@@ -74,17 +74,17 @@ func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
 }
 
 // clientDelays returns the delays that some clients see after the new primary has started to serve.
-func clientDelays(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) (all []OutagePhase) {
+func clientDelays(clientPath ClientPath, estimate OutageEstimate, past []timeline.Switch) (phases []OutagePhase) {
 	neighbours := summarizeARPNeighbours(clientPath.Hosts)
 	if len(neighbours.hosts) > 0 {
-		all = append(all, neighbours.outagePhases(past)...)
+		phases = append(phases, neighbours.outagePhases(past)...)
 	}
-	return slices.Concat(all, idleClientDelays(clientPath, b, past), otherSiteDelays(clientPath, b))
+	return slices.Concat(phases, idleClientDelays(clientPath, estimate, past), crossSiteDelays(clientPath, estimate))
 }
 
-// otherSiteDelays returns the additional delays when the primary moves to another site, where the
+// crossSiteDelays returns the additional delays when the primary moves to another site, where the
 // old site's VIP cannot follow it.
-func otherSiteDelays(clientPath ClientPath, b OutageEstimate) []OutagePhase {
+func crossSiteDelays(clientPath ClientPath, estimate OutageEstimate) []OutagePhase {
 	if !clientPath.SiteVIPs {
 		return nil
 	}
@@ -96,7 +96,7 @@ func otherSiteDelays(clientPath ClientPath, b OutageEstimate) []OutagePhase {
 	}
 	open := OutagePhase{Name: "move to another site: connections to a lost host",
 		Source: "they cannot be reset from another site: each client waits for its own keepalive or timeout"}
-	if h, known := clientPath.hostInspectionResult(b.Primary); known && h.ClientConnections != nil {
+	if h, known := clientPath.hostInspectionResult(estimate.Primary); known && h.ClientConnections != nil {
 		open.Source += fmt.Sprintf(" (%d connected now)", h.ClientConnections.Connections)
 	}
 	return []OutagePhase{cached, open}
@@ -156,8 +156,8 @@ func (n arpNeighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase 
 
 // idleClientDelays returns the delays of clients whose connection was idle when the primary's host
 // was lost.
-func idleClientDelays(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []OutagePhase {
-	h, known := clientPath.hostInspectionResult(b.Primary)
+func idleClientDelays(clientPath ClientPath, estimate OutageEstimate, past []timeline.Switch) []OutagePhase {
+	h, known := clientPath.hostInspectionResult(estimate.Primary)
 	if !known || len(h.Paths) == 0 {
 		return nil
 	}
@@ -165,7 +165,7 @@ func idleClientDelays(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	switch measured := estimatePhaseFromHistory(phase.Name, clientConnResetDuration, past, ""); {
 	case !clientPath.Tickle:
 		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next " +
-			cluster.TerminologyFor(b.Service).SelectMessage("statement", "request")
+			cluster.TerminologyFor(estimate.Service).SelectMessage("statement", "request")
 	case measured.Duration == nil:
 		phase.Source = "clients are notified (connections.tickle); the history has no such switch"
 	default:
@@ -177,7 +177,7 @@ func idleClientDelays(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	if c := h.ClientConnections; c != nil {
 		all = append(all, clientKeepaliveDelays(c)...)
 	}
-	if b.Service {
+	if estimate.Service {
 		return all
 	}
 	return append(all, serverKeepaliveDelays(h)...)

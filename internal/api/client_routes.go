@@ -83,15 +83,15 @@ func vipRoute(s Snapshot, st Status, vip netip.Addr, forReaders bool) ClientRout
 	case r.Target != "":
 	case st.Health.State == HealthUnknown || !st.HasRecord:
 		r.State = RouteUnknown
-	case !forReaders && st.isIdleSite(r.Site):
+	case !forReaders && st.isPrimaryOutsideSite(r.Site):
 		r.State = RouteOK
 	}
 	return r
 }
 
-// isIdleSite reports whether the primary serves outside the given site. The client routes of the
+// isPrimaryOutsideSite reports whether the primary serves outside the given site. The client routes of the
 // given site are then unused.
-func (st Status) isIdleSite(site string) bool {
+func (st Status) isPrimaryOutsideSite(site string) bool {
 	primary, isServing := st.findNode(st.Health.WritablePrimary)
 	return site != "" && isServing && primary.Site != site
 }
@@ -118,7 +118,7 @@ func endpointRoute(st Status, e EndpointSetting) ClientRoute {
 	switch {
 	case st.Health.State == HealthUnknown:
 		r.State = RouteUnknown
-	case st.isIdleSite(e.Site):
+	case st.isPrimaryOutsideSite(e.Site):
 		r.State = RouteOK
 	}
 	return r

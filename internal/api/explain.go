@@ -198,77 +198,77 @@ func primaryHealthEvidence(s Snapshot, st Status) []string {
 	return lines
 }
 
-func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.Switch) FailoverForecast {
-	g := FailoverForecast{Promoted: o.Choice.Winner, DecidedBy: o.Choice.DecidedBy, PromotedIfForced: o.ForcedWinner, RequiredNodes: o.CriticalNodes}
-	if o.DeferReason != cluster.NoReason {
-		g.Held = &Verdict{Reason: o.DeferReason, Detail: o.DeferDetail}
+func newFailoverForecast(s Snapshot, forecast decide.FailoverForecast, past []timeline.Switch) FailoverForecast {
+	g := FailoverForecast{Promoted: forecast.Choice.Winner, DecidedBy: forecast.Choice.DecidedBy, PromotedIfForced: forecast.ForcedWinner, RequiredNodes: forecast.CriticalNodes}
+	if forecast.DeferReason != cluster.NoReason {
+		g.Held = &Verdict{Reason: forecast.DeferReason, Detail: forecast.DeferDetail}
 	}
-	if o.BlockReason != cluster.NoReason {
-		g.Blocked, g.DecidedBy = &Verdict{Reason: o.BlockReason, Detail: o.BlockDetail}, ""
+	if forecast.BlockReason != cluster.NoReason {
+		g.Blocked, g.DecidedBy = &Verdict{Reason: forecast.BlockReason, Detail: forecast.BlockDetail}, ""
 	}
-	if len(o.MissingQuorums) > 0 {
-		g.Blocked = &Verdict{Reason: o.MissingQuorums[0].Reason, Detail: o.MissingQuorums[0].Detail}
+	if len(forecast.MissingQuorums) > 0 {
+		g.Blocked = &Verdict{Reason: forecast.MissingQuorums[0].Reason, Detail: forecast.MissingQuorums[0].Detail}
 	}
-	for _, a := range NewPrimaryChangePlan(o.Choice).Rejected {
-		if a.Node != o.Primary {
+	for _, a := range NewPrimaryChangePlan(forecast.Choice).Rejected {
+		if a.Node != forecast.Primary {
 			g.Rejected = append(g.Rejected, a)
 		}
 	}
 
-	if !o.ProvenLossless && !o.Unreplicated.IsZero() {
-		g.MaxLostTransactions, g.LostGTIDs = o.Unreplicated.Count(), o.Unreplicated.String()
+	if !forecast.ProvenLossless && !forecast.Unreplicated.IsZero() {
+		g.MaxLostTransactions, g.LostGTIDs = forecast.Unreplicated.Count(), forecast.Unreplicated.String()
 	}
 	lease := s.World.Lease
 	lease.SeenAt, lease.StoreRecoveredAt = s.WorldAt, 0
 	g.Took = estimateDuration(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
-		timeline.ComputeStats(past, timeline.ElectionDuration), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
+		timeline.ComputeStats(past, timeline.ElectionDuration), forecast.ToApply, s.Facts[forecast.Choice.Winner].Value.Server, forecast.Choice.Required)
 	if g.Blocked != nil || g.Held != nil {
 		g.Took.Total = nil // The outage lasts until the operator acts or failover is unblocked.
 	}
-	g.Risks = describeRisks(s, o, g)
+	g.Risks = describeFailoverRisks(s, forecast, g)
 	return g
 }
 
-// describeRisks describes the risks of losing the primary in plain text.
-func describeRisks(s Snapshot, o decide.FailoverForecast, g FailoverForecast) []string {
+// describeFailoverRisks describes the risks of losing the primary in plain text.
+func describeFailoverRisks(s Snapshot, decision decide.FailoverForecast, forecast FailoverForecast) []string {
 	var lines []string
 	add := func(format string, args ...any) {
 		lines = append(lines, s.Settings.Terminology().Sprintf(format, args...))
 	}
 	switch {
-	case len(o.MissingQuorums) > 0:
-		add("no node could be elected until the quorum is back: %s", g.Blocked.Detail)
-	case s.Settings.Service && g.Blocked != nil:
-		add("no node would serve clients until %s is back or another node can take over", o.Primary)
+	case len(decision.MissingQuorums) > 0:
+		add("no node could be elected until the quorum is back: %s", forecast.Blocked.Detail)
+	case s.Settings.Service && forecast.Blocked != nil:
+		add("no node would serve clients until %s is back or another node can take over", decision.Primary)
 	case s.Settings.Service:
-		add("clients of %s would have to reconnect", o.Primary)
-	case g.Blocked != nil && o.ForcedWinner == "":
-		add("writes would be unavailable until %s or another node with the data is back", o.Primary)
-	case g.Blocked != nil:
-		add("writes would be unavailable until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that may have been acknowledged to clients", o.Primary, o.ForcedWinner, g.MaxLostTransactions)
-	case o.ProvenLossless:
+		add("clients of %s would have to reconnect", decision.Primary)
+	case forecast.Blocked != nil && decision.ForcedWinner == "":
+		add("writes would be unavailable until %s or another node with the data is back", decision.Primary)
+	case forecast.Blocked != nil:
+		add("writes would be unavailable until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that may have been acknowledged to clients", decision.Primary, decision.ForcedWinner, forecast.MaxLostTransactions)
+	case decision.ProvenLossless:
 		add("no acknowledged write would be lost")
 	case s.Record.CurrentAckQuorum().K > 0:
 		add("acknowledged writes could be lost although commits wait for replicas")
-	case g.MaxLostTransactions > 0:
-		add("up to %d acknowledged transactions would be lost, because commits do not wait for replicas", g.MaxLostTransactions)
+	case forecast.MaxLostTransactions > 0:
+		add("up to %d acknowledged transactions would be lost, because commits do not wait for replicas", forecast.MaxLostTransactions)
 	default:
 		add("the most recent writes may be lost, because commits do not wait for replicas")
 	}
 
 	switch fill := s.Settings.BackFill; {
-	case g.Blocked != nil || o.ProvenLossless || s.Settings.Service || s.Settings.Durability != cluster.Async:
+	case forecast.Blocked != nil || decision.ProvenLossless || s.Settings.Service || s.Settings.Durability != cluster.Async:
 	case fill == 0:
 		add("they would also be lost if only its server crashed, because nothing is fetched from its binary log (durability.back_fill: 0)")
 	default:
-		add("if only its server crashed, %s would first fetch the missing transactions from its binary log, for at most %s (durability.back_fill)", o.Choice.Winner, fill)
+		add("if only its server crashed, %s would first fetch the missing transactions from its binary log, for at most %s (durability.back_fill)", decision.Choice.Winner, fill)
 	}
 
-	if g.Held != nil {
-		add("the failover would need an operator: %s", g.Held.Reason)
+	if forecast.Held != nil {
+		add("the failover would need an operator: %s", forecast.Held.Reason)
 	}
-	if len(o.CriticalNodes) > 0 && g.Blocked == nil {
-		add("if %s were lost as well, no primary could be elected until one of the lost nodes is back", formatAnyOf(o.CriticalNodes))
+	if len(decision.CriticalNodes) > 0 && forecast.Blocked == nil {
+		add("if %s were lost as well, no primary could be elected until one of the lost nodes is back", formatAnyOf(decision.CriticalNodes))
 	}
 	return lines
 }

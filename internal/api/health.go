@@ -76,7 +76,7 @@ func AssessHealth(st Status) Health {
 		for _, p := range st.nodeProblems(n) {
 			// Do not list an unreachable primary again if the outage problem already names it.
 			if p.Reason != cluster.NodeUnreachable || h.State != Down || !slices.Contains(outage.Nodes, n.Name) {
-				h.add(p)
+				h.addProblem(p)
 			}
 		}
 	}
@@ -94,9 +94,9 @@ func AssessHealth(st Status) Health {
 	return h
 }
 
-// add appends a problem to the list. If the same problem is already listed for other nodes, add
+// addProblem appends a problem to the list. If the same problem is already listed for other nodes, add
 // merges the two entries.
-func (h *Health) add(p Problem) {
+func (h *Health) addProblem(p Problem) {
 	i := slices.IndexFunc(h.Problems, func(o Problem) bool {
 		return o.Reason == p.Reason && o.Detail == p.Detail && p.Reason != cluster.NodeUnreachable // not merged, because each node has its own last contact time
 	})
@@ -120,12 +120,12 @@ func (h *Health) addReadinessReasons(st Status) {
 		// Asynchronous replication is not a problem, because the operator chose it. Listing it
 		// would mark the cluster as degraded forever.
 		if why.Reason != cluster.Asynchronous && !slices.ContainsFunc(listed, func(p Problem) bool { return p.Reason == why.Reason }) {
-			h.add(Problem{Reason: why.Reason, Severity: reasons.Warning, Nodes: nodeList(why.Node), Detail: why.Detail})
+			h.addProblem(Problem{Reason: why.Reason, Severity: reasons.Warning, Nodes: nodeAsList(why.Node), Detail: why.Detail})
 		}
 	}
 }
 
-func nodeList(n cluster.NodeName) []cluster.NodeName {
+func nodeAsList(n cluster.NodeName) []cluster.NodeName {
 	if n == "" {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (st Status) findOutage() (Problem, bool) {
 	}
 	if st.HasRecord && st.Phase == cluster.PhaseSteady {
 		n, _ := st.findNode(st.Primary)
-		p := Problem{Reason: cluster.PrimaryDown, Severity: reasons.Critical, Nodes: nodeList(st.Primary)}
+		p := Problem{Reason: cluster.PrimaryDown, Severity: reasons.Critical, Nodes: nodeAsList(st.Primary)}
 		switch {
 		case n.RuntimeRole == RoleUnreachable:
 			p.Detail, p.Since = "its agent does not respond", n.LastContact
@@ -249,7 +249,7 @@ func describeOperatorAction(by, why string) string {
 // nodeProblems returns the problems that a node has or reports.
 func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 	warning := func(reason cluster.Reason, detail, since string) []Problem {
-		return append(all, Problem{Reason: reason, Severity: reasons.Warning, Nodes: nodeList(n.Name), Detail: detail, Since: since})
+		return append(all, Problem{Reason: reason, Severity: reasons.Warning, Nodes: nodeAsList(n.Name), Detail: detail, Since: since})
 	}
 	if m := st.maintenanceOf(n.Name); m != nil {
 		return warning(cluster.RejectedMaintenance, describeOperatorAction(m.By, m.Why), m.At) // other problems are expected during maintenance
@@ -261,7 +261,7 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 	isExplained := false
 	for _, c := range n.Conditions {
 		entry, _ := reasons.Explain(c.Reason)
-		p := Problem{Reason: c.Reason, Severity: entry.Severity, Nodes: nodeList(n.Name), ReportedBy: nodeList(n.Name), Detail: c.Detail, Since: c.Since}
+		p := Problem{Reason: c.Reason, Severity: entry.Severity, Nodes: nodeAsList(n.Name), ReportedBy: nodeAsList(n.Name), Detail: c.Detail, Since: c.Since}
 		switch {
 		case c.Reason == cluster.ReplicaBroken && !n.ApplierStopped && st.servingNode() == "":
 			continue // Not the replica's fault: its I/O thread cannot connect to a failed primary.

@@ -27,7 +27,7 @@ func observedPairOfPrimaries() api.Snapshot {
 	return apitest.WithDecisionInput(s)
 }
 
-func TestHealth_FollowsWorstProblemAndNamesFailedNodes(t *testing.T) {
+func TestHealth_StateMatchesWorstProblemAndListsFailedNodes(t *testing.T) {
 	for name, c := range map[string]struct {
 		snapshot api.Snapshot
 		want     string // the beginning of the state, the writable primary, and the problems
@@ -74,7 +74,7 @@ func TestHealth_FollowsWorstProblemAndNamesFailedNodes(t *testing.T) {
 	}
 }
 
-func TestForecast_PromisesNoFailoverThatLosesQuorum(t *testing.T) {
+func TestForecast_PredictsNoFailoverWhenQuorumWouldBeLost(t *testing.T) {
 	g := api.NewExplanation(apitest.OneHostDown(), nil).Forecast
 	if g.Promoted != "" || g.Took.Total != nil || g.Blocked == nil || g.Blocked.Reason != cluster.NoStoreQuorum {
 		t.Errorf("got %+v", g)

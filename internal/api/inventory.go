@@ -43,8 +43,8 @@ type ConfiguredAddresses struct {
 	PrimaryName      string                   // the primary's name in the DNS zone that the agents serve, if any
 }
 
-// inSite filters vips and returns the VIPs that are limited to the given site.
-func (c ConfiguredAddresses) inSite(vips []netip.Addr, site string) (all []string) {
+// vipsInSite filters vips and returns the VIPs that are limited to the given site.
+func (c ConfiguredAddresses) vipsInSite(vips []netip.Addr, site string) (all []string) {
 	for _, a := range vips {
 		if site != "" && c.Sites[a] == site {
 			all = append(all, a.String())
@@ -60,12 +60,12 @@ func BuildInventory(s Snapshot) []Item {
 	for vip, site := range s.Addresses.Sites {
 		vipSites[formatAddr(vip)] = site
 	}
-	return listItems(NewStatus(s), vipSites, s.Endpoints)
+	return listInventoryItems(NewStatus(s), vipSites, s.Endpoints)
 }
 
-// InventoryOf is like BuildInventory, but uses a Status, which API clients have. It lists an
+// InventoryFromStatus is like BuildInventory, but uses a Status, which API clients have. It lists an
 // endpoint that is not a VIP only if a node reports that endpoint.
-func InventoryOf(st Status) []Item {
+func InventoryFromStatus(st Status) []Item {
 	vipSites := map[string]string{}
 	for _, site := range st.Sites {
 		for _, vip := range slices.Concat(site.Addresses, site.Readers) {
@@ -76,10 +76,10 @@ func InventoryOf(st Status) []Item {
 	for _, e := range st.Endpoints {
 		endpoints = append(endpoints, EndpointSetting{Name: e.Endpoint, Kind: e.Kind})
 	}
-	return listItems(st, vipSites, slices.CompactFunc(endpoints, func(a, b EndpointSetting) bool { return a.Name == b.Name }))
+	return listInventoryItems(st, vipSites, slices.CompactFunc(endpoints, func(a, b EndpointSetting) bool { return a.Name == b.Name }))
 }
 
-func listItems(st Status, vipSites map[string]string, endpoints []EndpointSetting) []Item {
+func listInventoryItems(st Status, vipSites map[string]string, endpoints []EndpointSetting) []Item {
 	all := []Item{}
 	for _, r := range st.Nodes {
 		if st.Service && r.Role == cluster.DataRole {

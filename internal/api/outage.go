@@ -158,7 +158,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	for _, r := range s.Endpoints {
 		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeStats(past,
 			timeline.StepDuration(timeline.Step("endpoint "+r.Name)))}
-		delay.Site, delay.AcrossSitesOnly = r.Site, r.IsName && len(s.Addresses.inSite(s.Addresses.Writers, primary.Site)) > 0
+		delay.Site, delay.AcrossSitesOnly = r.Site, r.IsName && len(s.Addresses.vipsInSite(s.Addresses.Writers, primary.Site)) > 0
 		if r.CacheTTL > 0 {
 			delay.CacheTTL = new(timeline.Millis(r.CacheTTL))
 		}
@@ -179,7 +179,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	}
 	b.ClientDelays = clientDelays(clientPath, b, past)
 	b.SiteTiming = siteTiming(s, clientPath.Timing)
-	b.Advice = buildAdvice(s, clientPath, b, past)
+	b.Advice = buildOutageAdvice(s, clientPath, b, past)
 	return b
 }
 

@@ -46,39 +46,39 @@ func (a Advice) ShortensScenario(name string) bool {
 	return name != "" && a.AppliesTo == name
 }
 
-// advisor collects suggestions to shorten an outage.
-type advisor struct {
+// outageAdvisor collects suggestions to shorten an outage.
+type outageAdvisor struct {
 	terms       cluster.Terminology
 	suggestions []Advice
 }
 
-func (a *advisor) addAdvice(saves time.Duration, of, format string, args ...any) {
-	a.suggestions = append(a.suggestions, Advice{Saves: timeline.Millis(saves), AppliesTo: of, Text: a.terms.Sprintf(format, args...)})
+func (a *outageAdvisor) addAdvice(saves time.Duration, appliesTo, format string, args ...any) {
+	a.suggestions = append(a.suggestions, Advice{Saves: timeline.Millis(saves), AppliesTo: appliesTo, Text: a.terms.Sprintf(format, args...)})
 }
 
-// buildAdvice returns suggestions to shorten an outage, largest saving first.
-func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []Advice {
-	a := advisor{terms: s.Settings.Terminology()}
-	if t := b.SiteTiming; t != nil && t.Recommended != "" {
-		a.checkSiteTiming(*t)
+// buildOutageAdvice returns suggestions to shorten an outage, largest saving first.
+func buildOutageAdvice(s Snapshot, clientPath ClientPath, estimate OutageEstimate, past []timeline.Switch) []Advice {
+	a := outageAdvisor{terms: s.Settings.Terminology()}
+	if t := estimate.SiteTiming; t != nil && t.Recommended != "" {
+		a.adviseOnSiteTiming(*t)
 	} else {
 		a.recommendFastProfile(s.Settings, clientPath)
 	}
-	a.checkBackFill(s.Settings)
-	a.checkReplication(s.Settings, b, clientPath, past)
-	a.checkEndpoints(b)
-	a.checkClients(b, clientPath)
+	a.adviseOnBackFill(s.Settings)
+	a.adviseOnReplication(s.Settings, estimate, clientPath, past)
+	a.adviseOnEndpoints(estimate)
+	a.adviseOnClients(estimate, clientPath)
 	for _, r := range NewStatus(s).Nodes {
 		if slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool { return c.Reason == cluster.NotRealtime }) {
 			a.addAdvice(0, "", "the agent on %s has no real-time priority, so on a busy host it renews the lease and reacts late (see %s in docs/reference/reasons.md)", r.Name, cluster.NotRealtime)
 		}
 	}
 
-	if i := slices.IndexFunc(b.Scenarios, func(w OutageScenario) bool { return w.Name == ScenarioSwitchover }); i >= 0 && b.Scenarios[i].Total == nil {
+	if i := slices.IndexFunc(estimate.Scenarios, func(w OutageScenario) bool { return w.Name == ScenarioSwitchover }); i >= 0 && estimate.Scenarios[i].Total == nil {
 		a.addAdvice(0, "", "the duration of a switch in this cluster is unknown: run one switchover (baton switchover) to measure most of it")
 	}
-	if len(b.Scenarios) > 0 {
-		a.reportLongestOutagePhase(b)
+	if len(estimate.Scenarios) > 0 {
+		a.reportLongestOutagePhase(estimate)
 	}
 	slices.SortStableFunc(a.suggestions, func(x, y Advice) int { return cmp.Compare(y.Saves, x.Saves) })
 	return a.suggestions
@@ -86,7 +86,7 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 
 // recommendFastProfile adds advice on how much outage time the timing profile "fast" would save in
 // a LAN.
-func (a *advisor) recommendFastProfile(set cluster.Settings, clientPath ClientPath) {
+func (a *outageAdvisor) recommendFastProfile(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
 		a.addAdvice(saves, appliesToHostFailure, "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
 	}
@@ -100,14 +100,14 @@ func (a *advisor) recommendFastProfile(set cluster.Settings, clientPath ClientPa
 	}
 }
 
-func (a *advisor) checkBackFill(set cluster.Settings) {
-	if set.Durability == cluster.Async && set.BackFill > 0 {
-		a.addAdvice(set.BackFill, appliesToServerCrash, "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
+func (a *outageAdvisor) adviseOnBackFill(settings cluster.Settings) {
+	if settings.Durability == cluster.Async && settings.BackFill > 0 {
+		a.addAdvice(settings.BackFill, appliesToServerCrash, "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", settings.BackFill)
 	}
 }
 
-func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clientPath ClientPath, past []timeline.Switch) {
-	for _, w := range b.Scenarios[:min(1, len(b.Scenarios))] {
+func (a *outageAdvisor) adviseOnReplication(settings cluster.Settings, estimate OutageEstimate, clientPath ClientPath, past []timeline.Switch) {
+	for _, w := range estimate.Scenarios[:min(1, len(estimate.Scenarios))] {
 		for _, p := range w.Phases {
 			if p.Duration != nil && p.Name == backlogPhaseName && p.Duration.Duration() > largeBacklogTime {
 				a.addAdvice(p.Duration.Duration(), appliesToEveryChange, "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
@@ -115,21 +115,21 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 		}
 	}
 
-	if set.Durability != cluster.Lossless {
+	if settings.Durability != cluster.Lossless {
 		return
 	}
 	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAckThreshold {
 		a.addAdvice(t.Median.Duration(), appliesToFirstCommits, "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
-	if h, ok := clientPath.hostInspectionResult(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
+	if h, ok := clientPath.hostInspectionResult(estimate.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
 		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAckThreshold {
 			a.addAdvice(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.FormatDuration(wait))
 		}
 	}
 }
 
-func (a *advisor) checkEndpoints(b OutageEstimate) {
-	for _, r := range b.Endpoints {
+func (a *outageAdvisor) adviseOnEndpoints(estimate OutageEstimate) {
+	for _, r := range estimate.Endpoints {
 		if r.CacheTTL != nil && r.CacheTTL.Duration() > longCacheTTL {
 			a.addAdvice(r.CacheTTL.Duration()-longCacheTTL, "clients that use "+r.Name,
 				"the target of %s may be cached by clients for %s: use a shorter TTL", r.Name, r.CacheTTL.Duration())
@@ -148,11 +148,11 @@ func (a *advisor) checkEndpoints(b OutageEstimate) {
 	}
 }
 
-func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
+func (a *outageAdvisor) adviseOnClients(estimate OutageEstimate, clientPath ClientPath) {
 	if n := summarizeARPNeighbours(clientPath.Hosts); len(n.hostsIgnoringAnnouncements) > 0 && n.maxStaleTime > 0 {
 		a.addAdvice(n.maxStaleTime, "clients on such hosts", "announcements of a new primary are ignored on %s (drop_gratuitous_arp, drop_unsolicited_na, or a static entry)", strings.Join(n.hostsIgnoringAnnouncements, ", "))
 	}
-	h, known := clientPath.hostInspectionResult(b.Primary)
+	h, known := clientPath.hostInspectionResult(estimate.Primary)
 	if !known || len(h.Paths) == 0 || clientPath.Tickle {
 		return
 	}
@@ -166,12 +166,12 @@ func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
 
 // reportLongestOutagePhase adds advice that names the longest phase of the worst outage scenario,
 // which is the first in the list.
-func (a *advisor) reportLongestOutagePhase(b OutageEstimate) {
-	w := b.Scenarios[0]
+func (a *outageAdvisor) reportLongestOutagePhase(estimate OutageEstimate) {
+	w := estimate.Scenarios[0]
 	if w.Total == nil {
 		return
 	}
 	longest := slices.MaxFunc(w.Phases, func(x, y OutagePhase) int { return cmp.Compare(*x.Duration, *y.Duration) })
-	a.addAdvice(0, "", "if %s, the longest phase is: %s, %s of %s", b.DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
+	a.addAdvice(0, "", "if %s, the longest phase is: %s, %s of %s", estimate.DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
 		timeline.FormatDuration(w.Total.Duration()))
 }

@@ -38,10 +38,10 @@ func (t PhaseComparison) Deviation() (timeline.Millis, bool) {
 
 // findLastOutage finds the latest failover or switchover that matches a scenario and measures its
 // phases. It returns nil if the history has none.
-func findLastOutage(whole durationFunc, past []timeline.Switch, parts []OutagePhase) *LastOutage {
+func findLastOutage(totalDuration durationFunc, past []timeline.Switch, phases []OutagePhase) *LastOutage {
 	i := len(past) - 1
 	for ; i >= 0; i-- {
-		if _, ok := whole(past[i]); ok {
+		if _, ok := totalDuration(past[i]); ok {
 			break
 		}
 	}
@@ -49,10 +49,10 @@ func findLastOutage(whole durationFunc, past []timeline.Switch, parts []OutagePh
 	if i < 0 {
 		return nil
 	}
-	took, _ := whole(past[i])
+	took, _ := totalDuration(past[i])
 	l := &LastOutage{Epoch: past[i].Epoch, At: past[i].At, Took: took}
 	var furthest timeline.Millis
-	for _, p := range parts {
+	for _, p := range phases {
 		comparison := p.compareWithEstimate(past[i], past[:i])
 		if off, ok := comparison.Deviation(); ok && max(off, -off) > furthest {
 			furthest, l.LargestDeviation = max(off, -off), p.Name

@@ -21,8 +21,8 @@ type RecoveryRequest struct {
 	Why    string `json:"why,omitempty"`
 }
 
-// Confirmation returns the text that the Confirm field must contain.
-func (q RecoveryRequest) Confirmation() string {
+// ConfirmationText returns the text that the Confirm field must contain.
+func (q RecoveryRequest) ConfirmationText() string {
 	if q.LostSite != "" {
 		return q.LostSite
 	}

@@ -27,10 +27,10 @@ func (a RemoteAck) String() string {
 		timeline.FormatDuration(a.RoundTrip.Duration()), a.Node, cmp.Or(a.Site, "-"))
 }
 
-// remoteAck returns the commit latency caused by waiting for a semi-sync acknowledgement from
+// remoteAckCost returns the commit latency caused by waiting for a semi-sync acknowledgement from
 // another site. It returns nil if commits do not wait for another site or the round-trip time is
 // unknown.
-func remoteAck(s Snapshot) *RemoteAck {
+func remoteAckCost(s Snapshot) *RemoteAck {
 	q := s.Record.CurrentAckQuorum()
 	if !s.Record.HasPrimary() || q.K == 0 || len(q.Members) < q.K {
 		return nil
@@ -104,7 +104,7 @@ func siteTiming(s Snapshot, timing config.NetworkTiming) *SiteTiming {
 	if len(sites) < 2 {
 		return nil
 	}
-	t := &SiteTiming{RemoteAck: remoteAck(s), Profile: timing.Profile, Lease: timeline.Millis(timing.Lease)}
+	t := &SiteTiming{RemoteAck: remoteAckCost(s), Profile: timing.Profile, Lease: timeline.Millis(timing.Lease)}
 	longest, complete := time.Duration(0), true
 	for i, from := range sites {
 		for _, to := range sites[i+1:] {
@@ -124,8 +124,8 @@ func siteTiming(s Snapshot, timing config.NetworkTiming) *SiteTiming {
 	return t
 }
 
-// checkSiteTiming adds the advice for the measured round trips between sites.
-func (a *advisor) checkSiteTiming(t SiteTiming) {
+// adviseOnSiteTiming adds the advice for the measured round trips between sites.
+func (a *outageAdvisor) adviseOnSiteTiming(t SiteTiming) {
 	if t.advice.Problem != "" {
 		a.addAdvice(t.advice.Saves, appliesToHostFailure, "%s: %s", t.advice.Problem, t.advice.Remedy)
 	}

@@ -22,7 +22,7 @@ func snapshotAfter(elapsed time.Duration, primary cluster.NodeName) api.Snapshot
 	return s
 }
 
-func TestSeries_KeepsOneHourAcrossFailoverAndRestart(t *testing.T) {
+func TestLoadSeries_KeepsOneHourAcrossFailoverAndRestart(t *testing.T) {
 	var survivor, restarted api.SeriesRecorder
 	const end = 2 * time.Hour
 	for elapsed := time.Duration(0); elapsed <= end; elapsed += 5 * time.Second {
@@ -52,7 +52,7 @@ func TestSeries_KeepsOneHourAcrossFailoverAndRestart(t *testing.T) {
 	}
 }
 
-func TestSeries_HasGapWhilePrimaryIsUnreachable(t *testing.T) {
+func TestLoadSeries_HasGapWhilePrimaryIsUnreachable(t *testing.T) {
 	var r api.SeriesRecorder
 	r.Observe(apitest.PausedWithPrimaryDown())
 	if got := r.Series().Samples[0]; got.Connections != nil || got.WriteRate != nil || len(got.LagSeconds) > 0 {

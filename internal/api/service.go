@@ -58,8 +58,8 @@ func (st Status) RoleName(role RuntimeRole) string {
 	return string(role)
 }
 
-// setService adds the ports and checks of a node's service to its status.
-func (r *NodeStatus) setService(f cluster.ServiceFact) {
+// setServiceStatus adds the ports and checks of a node's service to its status.
+func (r *NodeStatus) setServiceStatus(f cluster.ServiceFact) {
 	r.Ports = f.Ports
 	for _, c := range f.Checks {
 		r.Checks = append(r.Checks, CheckStatus{Name: CheckName(c.Name), State: c.State, Failures: c.Failures, Detail: c.Detail})

@@ -35,7 +35,7 @@ func siteStatuses(s Snapshot) []SiteStatus {
 	var all []SiteStatus
 	for _, name := range names {
 		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name),
-			Addresses: s.Addresses.inSite(s.Addresses.Writers, name), Readers: s.Addresses.inSite(s.Addresses.Readers, name)}
+			Addresses: s.Addresses.vipsInSite(s.Addresses.Writers, name), Readers: s.Addresses.vipsInSite(s.Addresses.Readers, name)}
 		site.RoundTrip = s.longestRoundTrip([]cluster.NodeName{s.Record.Primary}, site.Nodes)
 		site.IfLost = ForecastLoss(s, site.Nodes)
 		all = append(all, site)
@@ -59,14 +59,14 @@ func ForecastLoss(s Snapshot, nodes []cluster.NodeName) cluster.LossForecast {
 	return decide.ForecastLoss(*s.World, nodes, s.WorldAt)
 }
 
-// StatusWithLoss returns the cluster's status, in which IfLost predicts the result of losing the
+// StatusWithLossForecast returns the cluster's status, in which IfLost predicts the result of losing the
 // given nodes. An agent of an earlier version leaves IfLost nil.
-func (c *Client) StatusWithLoss(ctx context.Context, nodes []cluster.NodeName) (Status, error) {
+func (c *Client) StatusWithLossForecast(ctx context.Context, nodes []cluster.NodeName) (Status, error) {
 	return get[Status](ctx, c, "/v1/status?"+url.Values{"lost": {strings.ReplaceAll(JoinNames(nodes), ", ", ",")}}.Encode())
 }
 
-// DescribeLoss formats the predicted result of losing some nodes as one line, without the reasons.
-func DescribeLoss(f cluster.LossForecast, service bool) string {
+// DescribeLossForecast formats the predicted result of losing some nodes as one line, without the reasons.
+func DescribeLossForecast(f cluster.LossForecast, service bool) string {
 	terms := cluster.TerminologyFor(service)
 	var text string
 	switch f.Outcome {

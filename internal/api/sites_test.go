@@ -31,7 +31,7 @@ func TestStatus_DescribesSites(t *testing.T) {
 	}
 }
 
-func TestStatus_ShowsNoCommitLatencyWhileLocalReplicaAcknowledges(t *testing.T) {
+func TestStatus_OmitsCrossSiteAckDelayWhenLocalReplicaAcknowledges(t *testing.T) {
 	s := apitest.TwoDistantSites()
 	s.Record.Quorums[0].Members = []cluster.NodeName{"db2", "db3"}
 	if remote := api.NewStatus(s).Acks.Remote; remote != nil {
@@ -39,7 +39,7 @@ func TestStatus_ShowsNoCommitLatencyWhileLocalReplicaAcknowledges(t *testing.T) 
 	}
 }
 
-func TestStatus_OmitsSitesIfThereIsOne(t *testing.T) {
+func TestStatus_OmitsSitesInSingleSiteCluster(t *testing.T) {
 	s := apitest.OneHostDown()
 	s.Settings.Nodes[2].Site = "a"
 	s = apitest.WithDecisionInput(s)

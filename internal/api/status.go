@@ -218,7 +218,7 @@ func NewStatus(s Snapshot) Status {
 		Since: r.Since, EpochSince: r.EpochSince(), Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
 		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, HeldNodes: r.HeldNodes,
 		Lease: leaseStatus(s), Store: s.Store,
-		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining, Remote: remoteAck(s)},
+		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining, Remote: remoteAckCost(s)},
 		Endpoints: endpointStatuses(s), WriterVIPs: formatAddrs(s.Addresses.Writers), ReaderVIPs: formatAddrs(s.Addresses.Readers),
 		Waiting: s.Waiting, Requests: s.Requests, Preview: addFailoverPlansToPreview(s), LastSwitch: lastPrimaryChangeSummary(s), ObservePlan: s.ObservePlan,
 		Readiness: assessReadiness(s), Sites: siteStatuses(s), Applying: newApplyProgress(s),
@@ -311,7 +311,7 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
 	row.PlannedSteps, row.MissingPrerequisites, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.setLag(s.lagOf(n.Name))
-	row.setService(f.Service)
+	row.setServiceStatus(f.Service)
 	row.RuntimeRole = runtimeRoleOf(s, n, seen)
 	for _, o := range slices.Sorted(maps.Keys(s.Views)) {
 		view := s.Views[o].Value.Nodes[n.Name]

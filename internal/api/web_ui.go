@@ -38,8 +38,8 @@ type LoginLink struct {
 	Expires string    `json:"expires"`
 }
 
-// At returns the complete link for the web UI at the given address.
-func (l LoginLink) At(address string) string { return strings.TrimRight(address, "/") + l.Path }
+// URLFor returns the complete link for the web UI at the given address.
+func (l LoginLink) URLFor(address string) string { return strings.TrimRight(address, "/") + l.Path }
 
 // WebUI returns the addresses of the web UI.
 func (c *Client) WebUI(ctx context.Context) (WebUI, error) { return get[WebUI](ctx, c, "/v1/ui") }

@@ -115,7 +115,7 @@ func (e *Env) trackProgressFromStatus(cmd *cobra.Command, c *api.Client) (stop f
 // catching up.
 func pendingRequestStep(ctx context.Context, c *api.Client, st api.Status) progressStep {
 	for _, q := range st.Requests {
-		if state, err := c.Request(ctx, q.ID, 0); err == nil && state.Status == api.Pending && state.Detail != "" {
+		if state, err := c.RequestState(ctx, q.ID, 0); err == nil && state.Status == api.Pending && state.Detail != "" {
 			return progressStep{text: state.Detail}
 		}
 	}

@@ -51,8 +51,8 @@ with ` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
 			switch {
 			case (q.LostSite == "") == (len(q.Lost) == 0):
 				return UsageErrorf("name either the lost site with --lost-site, or the lost nodes with --lost")
-			case q.Confirm != "" && q.Confirm != q.Confirmation():
-				return UsageErrorf("--confirm %q does not match the lost site or nodes: use --confirm %s", q.Confirm, q.Confirmation())
+			case q.Confirm != "" && q.Confirm != q.ConfirmationText():
+				return UsageErrorf("--confirm %q does not match the lost site or nodes: use --confirm %s", q.Confirm, q.ConfirmationText())
 			}
 			return e.recoverCluster(ctx, c, q, f.timeout)
 		}),
@@ -95,7 +95,7 @@ func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryR
 		fmt.Fprint(e.Err, b.String())
 	}
 	if plan.State == api.RecoveryPlanned {
-		if q.Confirm, err = e.askForTypedConfirmation(q.Confirmation()); err != nil {
+		if q.Confirm, err = e.askForTypedConfirmation(q.ConfirmationText()); err != nil {
 			return err
 		}
 		if plan, err = c.Recover(ctx, q); err != nil {

@@ -49,7 +49,7 @@ func (e *Env) restartAgent(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Restart(ctx); err != nil {
+	if err := c.RestartAgent(ctx); err != nil {
 		return err
 	}
 	tick := time.NewTicker(pollInterval)

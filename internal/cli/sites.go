@@ -34,7 +34,7 @@ func (e *Env) printSiteTable(b *strings.Builder, st api.Status) {
 		if s.RoundTrip != nil {
 			roundTrip = durationOrUnknown(s.RoundTrip)
 		}
-		forecast := StripControlChars(api.DescribeLoss(s.IfLost, st.Service))
+		forecast := StripControlChars(api.DescribeLossForecast(s.IfLost, st.Service))
 		if s.IfLost.Outcome == cluster.LossNeedsOperator || s.IfLost.MayLoseWrites {
 			forecast = e.colorize(yellow, forecast)
 		}
@@ -51,7 +51,7 @@ func (e *Env) printSiteTable(b *strings.Builder, st api.Status) {
 func (e *Env) printSiteForecasts(b *strings.Builder, x api.Explanation) {
 	for _, s := range x.Sites {
 		e.printTitle(b, StripControlChars(fmt.Sprintf("If site %s (%s) were lost now", DashIfEmpty(s.Name), api.JoinNames(s.Nodes))))
-		lines := append([]string{api.DescribeLoss(s.IfLost, x.Service)}, readinessReasonLines(s.IfLost.Reasons)...)
+		lines := append([]string{api.DescribeLossForecast(s.IfLost, x.Service)}, readinessReasonLines(s.IfLost.Reasons)...)
 		if s.IfLost.AssumesStoreSurvives {
 			lines = append(lines, "this "+externalStoreNote)
 		}

@@ -149,7 +149,7 @@ ones. It covers all nodes, the command line, the web UI and the API. The cluster
 the last thousand entries.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
-		RunE: fetchAndPrintFunc(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
+		RunE: fetchAndPrintFunc(e, (*api.Client).AuditLog, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
 			fmt.Fprintln(w, "TIME\tUSER\tFROM\tACTION\tRESULT\tREASON")
 			for _, a := range all {

@@ -99,7 +99,7 @@ func (e *Env) printWebUI(ctx context.Context, c *api.Client, f uiFlags) error {
 	} else if link, err := c.CreateLoginLink(ctx, api.LoginLinkRequest{Role: auth.Role(f.role), ValidFor: f.validFor.String()}); err != nil {
 		linkErr = fmt.Errorf("no login link was created: %w", err)
 	} else {
-		result.LoginLink, result.Role, result.Expires = link.At(result.URL), link.Role, link.Expires
+		result.LoginLink, result.Role, result.Expires = link.URLFor(result.URL), link.Role, link.Expires
 	}
 	if linkErr != nil && e.IsJSONOutput() {
 		return linkErr

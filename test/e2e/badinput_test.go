@@ -114,7 +114,7 @@ func waitForApplyBacklog(t *testing.T, l *lab.Lab, late, what string, isWanted f
 func countUnappliedTransactions(ctx context.Context, l *lab.Lab, at, late string) (uint64, error) {
 	c := api.NewClient(l.ControlSocket(at))
 	defer c.Close()
-	all, err := c.Facts(ctx)
+	all, err := c.RawFacts(ctx)
 	srv := all.Facts[cluster.NodeName(late)].Server
 	return srv.Replica.Received.Subtract(srv.Executed).Count(), err
 }

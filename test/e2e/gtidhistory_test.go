@@ -210,7 +210,7 @@ func (h gtidHistoryLab) testErrantHoldSurvivesUpgrade() {
 func (h gtidHistoryLab) fetchNodeFact(node string) cluster.Fact {
 	c := api.NewClient(h.ControlSocket(h.primary))
 	defer c.Close()
-	raw, err := c.Facts(testContext(h.t))
+	raw, err := c.RawFacts(testContext(h.t))
 	h.must(err)
 	return raw.Facts[cluster.NodeName(node)]
 }

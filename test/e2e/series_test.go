@@ -26,7 +26,7 @@ func TestSeries_MatchLoadAndSurviveAgentRestart(t *testing.T) {
 		waitForCondition(t, what, func(ctx context.Context) error {
 			c := api.NewClient(l.ControlSocket(late))
 			defer c.Close()
-			s, err := c.Series(ctx)
+			s, err := c.LoadSeries(ctx)
 			if err == nil && (len(s.Samples) == 0 || !isReached(s)) {
 				err = fmt.Errorf("the series is %+v", s)
 			}

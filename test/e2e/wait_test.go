@@ -98,7 +98,7 @@ func waitForAgentPolls(ctx context.Context, l *lab.Lab, times int) error {
 		for i, n := range nodes {
 			other := nodes[(i+1)%len(nodes)]
 			c := api.NewClient(l.ControlSocket(other))
-			raw, err := c.Facts(ctx)
+			raw, err := c.RawFacts(ctx)
 			c.Close()
 			if err != nil {
 				return fmt.Errorf("query the agent of %s: %w", other, err)

@@ -134,7 +134,7 @@ func (a *Agents) Facts(ctx context.Context, node string) (map[cluster.NodeName]c
 	defer cancel()
 	c := api.NewClient(a.ControlSocket(node))
 	defer c.Close()
-	raw, err := c.Facts(ctx)
+	raw, err := c.RawFacts(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("get the facts from the agent of %s: %w", node, err)
 	}

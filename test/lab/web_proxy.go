@@ -74,7 +74,7 @@ func (l *Lab) CreateLoginLink(ctx context.Context, address string) (string, erro
 	if err != nil {
 		return "", fmt.Errorf("create a login link: %w", err)
 	}
-	return link.At(address), nil
+	return link.URLFor(address), nil
 }
 
 // chooseWebNode returns a node that reaches the store, or else any node that responds. It prefers

@@ -54,7 +54,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 
 	who := auth.PrincipalFromContext(ctx)
 	action := auth.Action{At: auth.FormatTimestamp(s.now), ID: fmt.Sprintf("recover-%d", plan.Generation), Who: who, Node: string(c.Node),
-		What: "recover without " + q.Confirmation(), Why: q.Why, Epoch: uint64(s.inspections[c.Node].Record.Epoch), Result: string(api.Done)}
+		What: "recover without " + q.ConfirmationText(), Why: q.Why, Epoch: uint64(s.inspections[c.Node].Record.Epoch), Result: string(api.Done)}
 	if plan.Data != nil {
 		action.Detail = strings.Join(plan.Data.Findings, "; ")
 	}

@@ -33,7 +33,7 @@ func TestSubmit_RefusesStaleEpochOfEveryKind(t *testing.T) {
 	if scheduled, err := client.ScheduledRequests(t.Context()); err != nil || len(scheduled)+len(c.SubmittedRequests()) > 0 {
 		t.Errorf("scheduled: %+v, %v; submitted: %+v", scheduled, err, c.SubmittedRequests())
 	}
-	actions, err := client.Actions(t.Context())
+	actions, err := client.AuditLog(t.Context())
 	if err != nil || len(actions) != len(ops) || slices.ContainsFunc(actions, func(a auth.Action) bool { return a.Result != string(api.Refused) }) {
 		t.Errorf("audit log: %+v, %v", actions, err)
 	}
@@ -91,7 +91,7 @@ func TestRevokeToken_CancelsItsScheduledRequests(t *testing.T) {
 	if got := c.SubmittedRequests(); len(got) != 1 || got[0].ID != withCertificate {
 		t.Errorf("submitted requests: %+v", got)
 	}
-	actions, err := client.Actions(t.Context())
+	actions, err := client.AuditLog(t.Context())
 	for _, want := range []string{"create the token ci with the role operator, valid for 24h", "revoke the token ci", "cancel " + withToken} {
 		if !slices.ContainsFunc(actions, func(a auth.Action) bool { return a.What == want && a.Result == string(api.Done) }) {
 			t.Errorf("the audit log lacks %q: %+v, %v", want, actions, err)

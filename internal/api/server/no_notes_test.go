@@ -31,7 +31,7 @@ func TestServer_RefusesWritesAndListsNothingWithoutDocumentStore(t *testing.T) {
 	if all, err := client.ScheduledRequests(ctx); err != nil || len(all) != 0 {
 		t.Errorf("scheduled requests: %v, %v", all, err)
 	}
-	if all, err := client.Actions(ctx); err != nil || len(all) != 0 {
+	if all, err := client.AuditLog(ctx); err != nil || len(all) != 0 {
 		t.Errorf("audit log: %v, %v", all, err)
 	}
 }

@@ -34,9 +34,9 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case (q.LostSite == "") == (len(q.Lost) == 0):
 		return &api.Error{Status: http.StatusBadRequest, Message: "the request must specify either lost_site or lost", Hint: "send for example " + example}
-	case !q.DryRun && q.Confirm != q.Confirmation():
+	case !q.DryRun && q.Confirm != q.ConfirmationText():
 		return &api.Error{Status: http.StatusBadRequest, Message: "the recovery is not confirmed",
-			Hint: fmt.Sprintf("review a dry run, then set confirm to %q", q.Confirmation())}
+			Hint: fmt.Sprintf("review a dry run, then set confirm to %q", q.ConfirmationText())}
 	case s.Recoverer == nil:
 		return errNoRecoverer
 	}
@@ -45,7 +45,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 		return writeJSON(w, http.StatusOK, progress)
 	}
 	if !q.DryRun {
-		s.auditActionResult(r.Context(), s.auditActionStart(r, auth.Action{What: "recover without " + q.Confirmation(), Why: q.Why}), err)
+		s.auditActionResult(r.Context(), s.auditActionStart(r, auth.Action{What: "recover without " + q.ConfirmationText(), Why: q.Why}), err)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func TestSchedule_DropsOverdueRequest(t *testing.T) {
 	if len(c.SubmittedRequests()) != 0 {
 		t.Errorf("submitted one hour late: %+v", c.SubmittedRequests())
 	}
-	all, err := client.Actions(t.Context())
+	all, err := client.AuditLog(t.Context())
 	if err != nil || len(all) != 2 || all[0].Result != string(api.Failed) || !strings.Contains(all[0].Detail, "59m0s ago") {
 		t.Errorf("audit log: %+v, %v", all, err)
 	}

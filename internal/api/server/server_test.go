@@ -105,14 +105,14 @@ func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := client.Request(t.Context(), first.ID, 10*time.Millisecond)
+	got, err := client.RequestState(t.Context(), first.ID, 10*time.Millisecond)
 	if err != nil || got.Status != api.Pending {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	s := c.Snapshot()
 	s.Rev++ // an unrelated record change, such as an ack set update
 	c.SetSnapshot(s)
-	if got, err := client.Request(t.Context(), first.ID, 0); err != nil || got.Status != api.Pending {
+	if got, err := client.RequestState(t.Context(), first.ID, 0); err != nil || got.Status != api.Pending {
 		t.Errorf("after another change: got %+v, %v", got, err)
 	}
 	s.Rev, s.Requests = s.Rev+1, nil // the request is gone, and the record has another cause
@@ -126,7 +126,7 @@ func TestRequest_SurvivesAgentRestart(t *testing.T) {
 	s := apitest.HealthyCluster()
 	s.Record.Request = "switchover-of-before"
 	_, client := startServer(t, s)
-	got, err := client.Request(t.Context(), "switchover-of-before", 0)
+	got, err := client.RequestState(t.Context(), "switchover-of-before", 0)
 	if err != nil || got.Status != api.Done || got.Primary != "db1" {
 		t.Errorf("got %+v, %v", got, err)
 	}

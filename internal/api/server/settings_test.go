@@ -31,13 +31,13 @@ func TestChangeSettings_RequiresAdminAndIsAudited(t *testing.T) {
 	if _, err := client.ChangeSettings(t.Context(), dry); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := client.Actions(t.Context()); err != nil || len(all) != 0 {
+	if all, err := client.AuditLog(t.Context()); err != nil || len(all) != 0 {
 		t.Errorf("a dry run appears in the audit log: %+v, %v", all, err)
 	}
 	if _, err := client.ChangeSettings(t.Context(), q); err != nil {
 		t.Fatal(err)
 	}
-	all, err := client.Actions(t.Context())
+	all, err := client.AuditLog(t.Context())
 	if err != nil || len(all) != 1 || all[0].What != "change timing.hang, timing.lease" || all[0].Why != q.Why ||
 		all[0].Result != string(api.Done) || !strings.HasPrefix(all[0].Detail, "version 1: timing.lease: 2s becomes 3s") {
 		t.Errorf("audit log: %+v, %v", all, err)

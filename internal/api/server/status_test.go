@@ -10,11 +10,11 @@ import (
 
 func TestStatus_ForecastsLossOfRequestedNodes(t *testing.T) {
 	_, client := startServer(t, apitest.TwoDistantSites())
-	st, err := client.StatusWithLoss(t.Context(), []cluster.NodeName{"db2", "db1", "db2"})
+	st, err := client.StatusWithLossForecast(t.Context(), []cluster.NodeName{"db2", "db1", "db2"})
 	if err != nil || st.IfLost == nil || st.IfLost.Command != "baton recover --lost-site a" {
 		t.Errorf("got %+v, %v", st.IfLost, err)
 	}
-	if _, err := client.StatusWithLoss(t.Context(), []cluster.NodeName{"db1", "db9"}); err == nil || !strings.Contains(err.Error(), `no node "db9"`) {
+	if _, err := client.StatusWithLossForecast(t.Context(), []cluster.NodeName{"db1", "db9"}); err == nil || !strings.Contains(err.Error(), `no node "db9"`) {
 		t.Errorf("an unknown node caused the error %v", err)
 	}
 }

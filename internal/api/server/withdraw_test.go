@@ -41,7 +41,7 @@ func TestWithdrawRequest_CancelsPendingSwitchover(t *testing.T) {
 		if _, err := client.CancelRequest(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		all, err := client.Actions(t.Context())
+		all, err := client.AuditLog(t.Context())
 		if err != nil || !slices.ContainsFunc(all, func(a auth.Action) bool { return a.What == "withdraw "+id }) {
 			t.Errorf("audit log: %+v, %v; want the entry \"withdraw %s\"", all, err, id)
 		}

@@ -121,7 +121,7 @@ func (s *webUI) cancelScheduledRequest(w http.ResponseWriter, r *http.Request, v
 func (s *webUI) showAuditLog(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var view auditView
 	var err error
-	if view.Actions, err = v.client.Actions(r.Context()); err != nil {
+	if view.Actions, err = v.client.AuditLog(r.Context()); err != nil {
 		return err
 	}
 	if view.Planned, err = v.client.ScheduledRequests(r.Context()); err != nil {

@@ -69,7 +69,7 @@ func rowsOf(o fleet.Observation) []Row {
 	var epoch *int64
 	if o.IsCurrent() {
 		epoch = new(int64(st.Epoch))
-		for _, item := range api.InventoryOf(st) {
+		for _, item := range api.InventoryFromStatus(st) {
 			rows = append(rows, describeItem(st, item))
 		}
 	}

@@ -114,10 +114,10 @@ func (c *fakeCluster) snapshot() api.Snapshot {
 }
 
 func (c *fakeCluster) Status(ctx context.Context) (api.Status, error) {
-	return c.StatusWithLoss(ctx, nil)
+	return c.StatusWithLossForecast(ctx, nil)
 }
 
-func (c *fakeCluster) StatusWithLoss(ctx context.Context, lost []cluster.NodeName) (api.Status, error) {
+func (c *fakeCluster) StatusWithLossForecast(ctx context.Context, lost []cluster.NodeName) (api.Status, error) {
 	c.fleet.mu.Lock()
 	defer c.fleet.mu.Unlock()
 	if c.isUnreachable {

@@ -16,7 +16,7 @@ import (
 // Agent is the part of an agent's API that an operation uses. *api.Client implements it.
 type Agent interface {
 	Status(context.Context) (api.Status, error)
-	StatusWithLoss(context.Context, []cluster.NodeName) (api.Status, error)
+	StatusWithLossForecast(context.Context, []cluster.NodeName) (api.Status, error)
 	SubmitRequest(context.Context, api.OperationRequest) (api.RequestState, error)
 	WaitForRequest(ctx context.Context, id string) (api.RequestState, error)
 	CancelRequest(ctx context.Context, id string) (api.RequestState, error)
@@ -66,7 +66,7 @@ func (s *session) readForecasts(ctx context.Context, sets [][]cluster.NodeName) 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, nodes := range sets {
-		st, err := s.agent.StatusWithLoss(ctx, nodes)
+		st, err := s.agent.StatusWithLossForecast(ctx, nodes)
 		if err != nil || st.IfLost == nil {
 			return nil, err
 		}
