@@ -201,7 +201,7 @@ func (c *collector) collectLocal(emit emitFunc) {
 	}
 	emit("baton_loop_age_seconds", c.now().Sub(obs.At).Seconds())
 	if obs.NotPrimary != "" && obs.AppliedAt != 0 {
-		emit("baton_replica_lag_seconds", obs.lag(c.now()).Seconds())
+		emit("baton_replica_lag_seconds", obs.replicationLag(c.now()).Seconds())
 	}
 }
 

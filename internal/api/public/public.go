@@ -64,9 +64,9 @@ type HostObservation struct {
 	Interval time.Duration
 }
 
-// lag returns this server's replication lag at the time now. The result grows while the next
+// replicationLag returns this server's replication lag at the time now. The result grows while the next
 // observation is overdue.
-func (o *HostObservation) lag(now cluster.Instant) time.Duration {
+func (o *HostObservation) replicationLag(now cluster.Instant) time.Duration {
 	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }
 
@@ -251,7 +251,7 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 	case obs.AppliedAt == 0:
 		return failedCheck("the replication lag of this server is unknown")
 	}
-	if lag := obs.lag(h.now()); lag > limit {
+	if lag := obs.replicationLag(h.now()); lag > limit {
 		return failedCheck(fmt.Sprintf("up to %s behind the primary, more than %s", lag.Round(time.Millisecond), limit))
 	}
 	return checkResult{true, string(obs.Node) + " is a replica"}

@@ -152,7 +152,7 @@ func TestHandler_RejectsWriteMethods(t *testing.T) {
 	}
 }
 
-func TestHealthChecks_ReturnJSONWhenAccepted(t *testing.T) {
+func TestHealthChecks_ReturnJSONWhenClientAcceptsJSON(t *testing.T) {
 	got := doRequest(replicaNode().handler(), "GET", "/primary", "application/json")
 	if want := `{"ok":false,"reason":"the primary is db1, this is db2"}` + "\n"; got.Body.String() != want ||
 		got.Header().Get("Content-Type") != "application/json" {

@@ -43,28 +43,28 @@ func Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config, plain boo
 		Handler: h, Protocols: &protocols, DisableGeneralOptionsHandler: true,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
 		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withConn,
+		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: contextWithConn,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	return server.ServeUntilDone(ctx, httpServer, l, func() { _ = httpServer.Close() }) // closing abruptly is safe for read-only requests
 }
 
-type connKey struct{}
+type connContextKey struct{}
 
-func withConn(ctx context.Context, conn net.Conn) context.Context {
+func contextWithConn(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
 	if peeked, ok := conn.(*peekedConn); ok {
 		conn = peeked.Conn
 	}
-	return context.WithValue(ctx, connKey{}, conn)
+	return context.WithValue(ctx, connContextKey{}, conn)
 }
 
 // MarkConnLongLived moves a request's connection to the separate quota for long-lived connections, so
 // that it does not take capacity from short requests. It returns false if that quota is full.
 func MarkConnLongLived(r *http.Request) bool {
-	g, ok := r.Context().Value(connKey{}).(*limitedConn)
+	g, ok := r.Context().Value(connContextKey{}).(*limitedConn)
 	return ok && g.listener.markLongLived(g)
 }
 
@@ -87,7 +87,7 @@ func (c *limitListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		from := addressOf(conn.RemoteAddr())
+		from := ipAddressOf(conn.RemoteAddr())
 		if c.acquireConnSlot(from) {
 			return &limitedConn{Conn: conn, listener: c, remoteAddr: from}, nil
 		}
@@ -95,7 +95,7 @@ func (c *limitListener) Accept() (net.Conn, error) {
 	}
 }
 
-func addressOf(a net.Addr) netip.Addr {
+func ipAddressOf(a net.Addr) netip.Addr {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		return tcp.AddrPort().Addr().Unmap()
 	}
@@ -122,31 +122,31 @@ func (c *limitListener) decrementConnCount(from netip.Addr) {
 	}
 }
 
-func (c *limitListener) markLongLived(g *limitedConn) bool {
+func (c *limitListener) markLongLived(conn *limitedConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if g.class == connLongLived {
+	if conn.class == connLongLived {
 		return true
 	}
-	if g.class != connRegular || c.longLivedConns >= maxLongLivedConns {
+	if conn.class != connRegular || c.longLivedConns >= maxLongLivedConns {
 		return false
 	}
-	c.decrementConnCount(g.remoteAddr)
+	c.decrementConnCount(conn.remoteAddr)
 	c.longLivedConns++
-	g.class = connLongLived
+	conn.class = connLongLived
 	return true
 }
 
-func (c *limitListener) releaseConnSlot(g *limitedConn) {
+func (c *limitListener) releaseConnSlot(conn *limitedConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch g.class {
+	switch conn.class {
 	case connRegular:
-		c.decrementConnCount(g.remoteAddr)
+		c.decrementConnCount(conn.remoteAddr)
 	case connLongLived:
 		c.longLivedConns--
 	}
-	g.class = connClosed
+	conn.class = connClosed
 }
 
 // connClass identifies the connection limit that a connection counts toward.

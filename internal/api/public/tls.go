@@ -15,10 +15,10 @@ import (
 // requires client certificates.
 func LoadServerTLS(files config.TLS) (*tls.Config, error) {
 	c := &reloadingCertificate{files: files}
-	if _, err := c.get(nil); err != nil {
+	if _, err := c.getCertificate(nil); err != nil {
 		return nil, err
 	}
-	secure := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
+	secure := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.getCertificate}
 	if files.CA == "" {
 		return secure, nil
 	}
@@ -43,8 +43,8 @@ type reloadingCertificate struct {
 	modTime time.Time // modification time of the file
 }
 
-// get returns the certificate. If the file cannot be loaded, it returns the previous certificate.
-func (c *reloadingCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// getCertificate returns the certificate. If the file cannot be loaded, it returns the previous certificate.
+func (c *reloadingCertificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	info, err := os.Stat(c.files.Cert)
