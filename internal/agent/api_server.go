@@ -22,7 +22,9 @@ import (
 )
 
 // listenOnAPISocket opens the unix socket of the administration API.
-func (a *Agent) listenOnAPISocket() (net.Listener, error) { return server.Listen(a.Config.Socket()) }
+func (a *Agent) listenOnAPISocket() (net.Listener, error) {
+	return server.ListenUnixSocket(a.Config.Socket())
+}
 
 // serveAPI serves the API on the socket until ctx is cancelled.
 func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {

@@ -34,7 +34,7 @@ func (a *Agent) countConnections(ctx context.Context) {
 	})
 }
 
-func (a *Agent) localMetricSeries(context.Context) api.Series { return a.liveState.Series() }
+func (a *Agent) localMetricSeries(context.Context) api.Series { return a.liveState.LoadSeries() }
 
 // restoreMetricSeries fetches from the other nodes the metric samples that were taken before this agent
 // started. It gives up after seriesRestoreTimeout, because agents of earlier versions keep no

@@ -166,7 +166,7 @@ func errorResponseComponents() object {
 func (d schemaGenerator) throttleOperation(method string) object {
 	o := d.operation(server.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous, DatabaseOnly: true,
 		Summary: "check whether a batch job may continue, based on the highest replication lag",
-		Query:   []server.Parameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
+		Query:   []server.QueryParameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
 	responses := object{}
 	for code, description := range map[string]string{"200": "continue", "400": "invalid parameter", "409": "the cluster is a service",
 		"429": "pause: the lag is above the limit or unknown, or no primary is serving"} {

@@ -114,7 +114,7 @@ func TestFleetEvacuate_InterruptionWithdrawsPendingSwitchover(t *testing.T) {
 	})
 	code, out, errOut := runFleetOperation(ctx, f, "evacuate", "--host", "10.77.0.11", "--yes")
 	assertContainsAll(t, out+errOut, "shop stopped", "run the same command again")
-	if state, _ := shop.Live.Request(shop.SubmittedRequests()[0].ID); code != exitInterrupted || state.Status != api.Refused {
+	if state, _ := shop.Live.RequestState(shop.SubmittedRequests()[0].ID); code != exitInterrupted || state.Status != api.Refused {
 		t.Errorf("exit code %d, request %+v", code, state)
 	}
 }

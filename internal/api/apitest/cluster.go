@@ -69,7 +69,7 @@ func Start(t interface {
 	for _, snapshot := range s {
 		c.SetSnapshot(snapshot)
 	}
-	l, err := server.Listen(socket)
+	l, err := server.ListenUnixSocket(socket)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestSubmit_RefusesStaleEpochOfEveryKind(t *testing.T) {
+func TestSubmitRequest_RefusesStaleEpochForEveryRequestKind(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	ops := []api.OperationRequest{
 		{Kind: cluster.RequestPause}, {Kind: cluster.RequestResume},
@@ -39,7 +39,7 @@ func TestSubmit_RefusesStaleEpochOfEveryKind(t *testing.T) {
 	}
 }
 
-func TestRoutes_LimitBodyAndWhy(t *testing.T) {
+func TestRoutes_LimitBodySizeAndReasonLength(t *testing.T) {
 	c, _ := startServer(t, apitest.HealthyCluster())
 	for _, route := range c.Server.Routes() {
 		if route.RequestType == nil {
@@ -73,7 +73,7 @@ func TestRevokeToken_CancelsItsScheduledRequests(t *testing.T) {
 	}
 	schedule := func(who auth.Principal, after time.Duration) string {
 		who.Name, who.Role = "ci", auth.Operator
-		state, err := c.Server.As(who).SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestPause, At: timeAfter(after)})
+		state, err := c.Server.InProcessClientFor(who).SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestPause, At: timeAfter(after)})
 		if err != nil {
 			t.Fatal(err)
 		}

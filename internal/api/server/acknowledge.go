@@ -31,7 +31,7 @@ func (s *Server) acknowledgeCondition(w http.ResponseWriter, r *http.Request) er
 	if err := decodeBody(w, r, api.MaxBody, &t, `{"reason": "replica-broken", "node": "db2"}`); err != nil {
 		return err
 	}
-	if err := validateWhy(t.Why); err != nil {
+	if err := validateReasonLength(t.Why); err != nil {
 		return err
 	}
 	snap, err := s.snapshot()

@@ -16,7 +16,7 @@ import (
 type Agent interface {
 	// SubmitRequest writes a request to the store. It returns when the request is visible to every node,
 	// not when it has been executed.
-	SubmitRequest(ctx context.Context, q cluster.Request) error
+	SubmitRequest(ctx context.Context, request cluster.Request) error
 	// RefuseRequest marks the operator request q as refused in the store, with the reason that q
 	// contains. It fails if the request is no longer in the store.
 	RefuseRequest(ctx context.Context, q cluster.Request) error
@@ -40,20 +40,20 @@ type Agent interface {
 	Nodes(ctx context.Context) ([]api.NodeInfo, error)
 	// AddNode checks whether a node may join, and creates an invitation that is valid for the given
 	// duration.
-	AddNode(ctx context.Context, name cluster.NodeName, n api.AddNodeRequest, lasts time.Duration) (api.NodeInvitation, error)
+	AddNode(ctx context.Context, name cluster.NodeName, request api.AddNodeRequest, validFor time.Duration) (api.NodeInvitation, error)
 	// RemoveNode performs the removal steps that are possible now, so that the cluster stops
 	// depending on the node. The caller repeats the call until the node is removed.
-	RemoveNode(ctx context.Context, name cluster.NodeName, how api.RemoveNodeOptions) (api.RemovalStatus, error)
+	RemoveNode(ctx context.Context, name cluster.NodeName, options api.RemoveNodeOptions) (api.RemovalStatus, error)
 
 	// PrepareRestart prepares the agent for an in-place restart. The returned function replaces the
 	// process and returns only on failure.
-	PrepareRestart(ctx context.Context) (replace func() error, err error)
+	PrepareRestart(ctx context.Context) (replaceProcess func() error, err error)
 
 	// LostTransactionReports lists this host's reports of transactions that only its server had, newest first.
 	LostTransactionReports(ctx context.Context) ([]api.LostReport, error)
 	// OpenLostTransactionReport opens a report of lost transactions, either as text or with all its
 	// transactions as JSON.
-	OpenLostTransactionReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
+	OpenLostTransactionReport(ctx context.Context, name string, withTransactions bool) (io.ReadCloser, error)
 	// CheckLostTransactionReport compares the rows in a report of lost transactions with the primary's current
 	// rows.
 	CheckLostTransactionReport(ctx context.Context, name string) (api.LostReport, error)

@@ -92,12 +92,12 @@ func (s *Server) recordRequestResults(ctx context.Context) {
 	}
 }
 
-func (s *Server) listActions(ctx context.Context) ([]auth.Action, error) {
+func (s *Server) listAuditLog(ctx context.Context) ([]auth.Action, error) {
 	return auth.ListActions(ctx, s.Notes)
 }
 
-// describeRequest returns a short description of a request for the audit log.
-func describeRequest(q cluster.Request) string {
+// describeRequestForAudit returns a short description of a request for the audit log.
+func describeRequestForAudit(q cluster.Request) string {
 	words := []string{string(q.Kind)}
 	if q.Node != "" {
 		words = append(words, "of", string(q.Node))

@@ -17,9 +17,9 @@ func (s *Server) rawStoreContents(context.Context) (api.RawFacts, error) {
 	return api.NewRawFacts(snap), err
 }
 
-func (s *Server) series(context.Context) (api.Series, error) {
+func (s *Server) currentLoadSeries(context.Context) (api.Series, error) {
 	_, err := s.snapshot()
-	return s.Live.Series(), err
+	return s.Live.LoadSeries(), err
 }
 
 func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {

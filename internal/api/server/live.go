@@ -78,8 +78,8 @@ func (l *LiveState) Snapshot() (api.Snapshot, bool) {
 	return l.current, l.hasSnapshot
 }
 
-// Series returns time series of the cluster's load in the last hour.
-func (l *LiveState) Series() api.Series {
+// LoadSeries returns time series of the cluster's load in the last hour.
+func (l *LiveState) LoadSeries() api.Series {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.series.Series()

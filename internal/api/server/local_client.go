@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// As returns an in-process client that calls this server as the given principal. The same
+// InProcessClientFor returns an in-process client that calls this server as the given principal. The same
 // permissions apply as over the network.
-func (s *Server) As(p auth.Principal) *api.Client {
+func (s *Server) InProcessClientFor(p auth.Principal) *api.Client {
 	return api.NewInProcessClient(inProcessTransport{s.localHandler, p})
 }
 

@@ -22,13 +22,13 @@ func (s *Server) handleCheckLostTxReport(w http.ResponseWriter, r *http.Request)
 }
 
 // serveLostTxReportFile streams a report of lost transactions, which may be larger than memory.
-func (s *Server) serveLostTxReportFile(w http.ResponseWriter, r *http.Request, kind string, transactions bool) error {
-	f, err := s.Agent.OpenLostTransactionReport(r.Context(), r.PathValue("name"), transactions)
+func (s *Server) serveLostTxReportFile(w http.ResponseWriter, r *http.Request, contentType string, withTransactions bool) error {
+	f, err := s.Agent.OpenLostTransactionReport(r.Context(), r.PathValue("name"), withTransactions)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Content-Type", contentType)
 	_, _ = io.Copy(w, f) // A copy error only means that the client has disconnected.
 	return nil
 }

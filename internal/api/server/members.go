@@ -13,7 +13,7 @@ import (
 // member has joined or left, and for as long as it has no quorum.
 const inviteTimeout = 15 * time.Second
 
-func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) replaceStoreMember(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), inviteTimeout)
 	defer cancel()
 	m, err := s.Agent.InviteStoreMember(ctx, cluster.NodeName(r.PathValue("node")))
@@ -24,7 +24,7 @@ func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusAccepted, m)
 }
 
-func (s *Server) admitMember(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) admitStoreMember(w http.ResponseWriter, r *http.Request) error {
 	wait, err := parseWait(r)
 	if err != nil {
 		return err

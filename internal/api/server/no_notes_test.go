@@ -18,7 +18,7 @@ func TestServer_RefusesWritesAndListsNothingWithoutDocumentStore(t *testing.T) {
 	var live server.LiveState
 	live.Publish(apitest.BrokenCluster())
 	s := server.NewServer(server.Options{Live: &live, Now: apitest.WallTime, Log: slog.New(slog.DiscardHandler)})
-	client, ctx := s.As(auth.Principal{Name: "ann", Role: auth.Administrator}), t.Context()
+	client, ctx := s.InProcessClientFor(auth.Principal{Name: "ann", Role: auth.Administrator}), t.Context()
 
 	_, scheduleErr := client.SubmitRequest(ctx, api.OperationRequest{Kind: cluster.RequestPause, At: timeAfter(time.Hour)})
 	_, acknowledgeErr := client.AcknowledgeCondition(ctx, api.Acknowledgement{Reason: cluster.ReplicaBroken, Node: "db2"})

@@ -28,7 +28,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeBody(w, r, api.MaxBody, &q, example); err != nil {
 		return err
 	}
-	if err := validateWhy(q.Why); err != nil {
+	if err := validateReasonLength(q.Why); err != nil {
 		return err
 	}
 	switch {

@@ -28,7 +28,7 @@ func rejoinStateAfter(t *testing.T, method cluster.RejoinMethod, records ...clus
 		r.Epoch, r.Phase = 5, cluster.PhaseSteady
 		l.Publish(api.Snapshot{Rev: cluster.Revision(i + 2), Record: r})
 	}
-	state, ok := l.Request("r1")
+	state, ok := l.RequestState("r1")
 	if !ok {
 		t.Fatal("the request is not tracked")
 	}
@@ -97,7 +97,7 @@ func TestPlanRejoin_ReportsPlanAndProblems(t *testing.T) {
 		l.Publish(api.Snapshot{Settings: settings, Rev: 1, Record: world.Record, World: w})
 		s := server.NewServer(server.Options{Live: &l, Rejoins: h, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 		got := httptest.NewRecorder()
-		s.Handler().ServeHTTP(got, httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+		s.SocketHandler().ServeHTTP(got, httptest.NewRequestWithContext(t.Context(), http.MethodPost,
 			"/v1/rejoin/plan", strings.NewReader(body)))
 		var p api.RejoinPlan
 		_ = json.Unmarshal(got.Body.Bytes(), &p) // an error response leaves the plan empty

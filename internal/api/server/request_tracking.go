@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Request returns the state of a request, and whether this node knows the request.
-func (l *LiveState) Request(id string) (api.RequestState, bool) {
+// RequestState returns the state of a request, and whether this node knows the request.
+func (l *LiveState) RequestState(id string) (api.RequestState, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t, ok := l.requests[id]

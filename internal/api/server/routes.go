@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-type handler = func(http.ResponseWriter, *http.Request) error
+type routeHandlerFunc = func(http.ResponseWriter, *http.Request) error
 
 // Route describes one operation of the API.
 type Route struct {
@@ -22,23 +22,23 @@ type Route struct {
 	// MinRole is the minimum role for the route. An individual request may need a higher role; see
 	// requiredRole.
 	MinRole      auth.Role
-	Summary      string       // A one-line description of the route.
-	Query        []Parameter  // The query parameters that the route accepts.
-	RequestType  reflect.Type // The type of the JSON request body, or nil if there is none.
-	ResponseType reflect.Type // The type of the JSON response, or nil for text or a stream.
+	Summary      string           // A one-line description of the route.
+	Query        []QueryParameter // The query parameters that the route accepts.
+	RequestType  reflect.Type     // The type of the JSON request body, or nil if there is none.
+	ResponseType reflect.Type     // The type of the JSON response, or nil for text or a stream.
 	// AuditName is the route's name in the audit log. It is empty if the route changes nothing or
 	// if its handler writes its own entry.
 	AuditName string
 	// DatabaseOnly is true if a service cluster refuses the route.
 	DatabaseOnly bool
 
-	handle handler
+	handle routeHandlerFunc
 }
 
-// Parameter describes a query parameter.
-type Parameter struct{ Name, Description string }
+// QueryParameter describes a query parameter.
+type QueryParameter struct{ Name, Description string }
 
-var waitParameter = Parameter{"wait", "wait until the state is final, for at most this duration, such as 10s"}
+var waitParameter = QueryParameter{"wait", "wait until the state is final, for at most this duration, such as 10s"}
 
 // jsonGetRoute returns a GET route that responds with the result of calling fetch on source.
 func jsonGetRoute[P, T any](path string, minRole auth.Role, summary string, source P, fetch func(P, context.Context) (T, error)) Route {
@@ -52,16 +52,16 @@ func jsonGetRoute[P, T any](path string, minRole auth.Role, summary string, sour
 		}}
 }
 
-func jsonRoute[T any](path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
+func jsonRoute[T any](path string, minRole auth.Role, summary string, handle routeHandlerFunc, query ...QueryParameter) Route {
 	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, ResponseType: reflect.TypeFor[T](),
 		handle: handle, Query: query}
 }
 
-func rawRoute(path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
+func nonJSONGetRoute(path string, minRole auth.Role, summary string, handle routeHandlerFunc, query ...QueryParameter) Route {
 	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, handle: handle, Query: query}
 }
 
-func actionRoute[In, Out any](method, path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
+func actionRoute[In, Out any](method, path string, minRole auth.Role, summary string, handle routeHandlerFunc, query ...QueryParameter) Route {
 	requestType := reflect.TypeFor[In]()
 	if requestType == reflect.TypeFor[struct{}]() {
 		requestType = nil
@@ -83,21 +83,21 @@ func (s *Server) Routes() []Route {
 	type none = struct{}
 	return []Route{
 		jsonRoute[api.Status]("/v1/status", viewer, "get the cluster status as seen by this node", s.handleStatus,
-			Parameter{"lost", "also predict the effect of losing these nodes, separated by commas"}),
+			QueryParameter{"lost", "also predict the effect of losing these nodes, separated by commas"}),
 		jsonGetRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explainClusterState),
 		jsonGetRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
 		jsonGetRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),
-		jsonGetRoute("/v1/series", viewer, "get the replication lag, write rate and connections of the last hour", s, (*Server).series),
+		jsonGetRoute("/v1/series", viewer, "get the replication lag, write rate and connections of the last hour", s, (*Server).currentLoadSeries),
 		jsonGetRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).rawStoreContents),
 		jsonGetRoute("/v1/history", viewer, "list all failovers and switchovers, oldest first", s, (*Server).listPrimaryChanges),
 		jsonRoute[timeline.Switch]("/v1/history/{epoch}", viewer, "get one failover or switchover by any of its epochs", s.handleGetPrimaryChange),
-		rawRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
-			Parameter{"after", "the ID of the last event that the client has received"}),
+		nonJSONGetRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
+			QueryParameter{"after", "the ID of the last event that the client has received"}),
 		jsonGetRoute("/v1/connections", viewer, "list the client connections known to this node", s.Agent, Agent.ConnectionTable),
 		jsonGetRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listClientLogins).databaseOnly(),
 		jsonGetRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
-		jsonGetRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
-		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
+		jsonGetRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listAuditLog),
+		nonJSONGetRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
 		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleCurrentUser),
 
 		actionRoute[api.OperationRequest, api.RequestState](http.MethodPost, "/v1/requests", operator,
@@ -116,24 +116,24 @@ func (s *Server) Routes() []Route {
 			"acknowledge a condition", s.acknowledgeCondition).withAuditName("acknowledge a condition"),
 
 		jsonGetRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostTransactionReports).databaseOnly(),
-		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostTxReport).databaseOnly(),
-		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions).databaseOnly(),
+		nonJSONGetRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostTxReport).databaseOnly(),
+		nonJSONGetRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions).databaseOnly(),
 		actionRoute[none, api.LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
 			"compare the rows of a report with the primary's current rows", s.handleCheckLostTxReport).databaseOnly(),
 
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
-			"permanently remove a node's store member and invite a new one", s.replaceMember).withAuditName("replace the store member of"),
+			"permanently remove a node's store member and invite a new one", s.replaceStoreMember).withAuditName("replace the store member of"),
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
-			"promote a new store member to a voter once it has caught up", s.admitMember,
-			Parameter{"id", "the member ID"}, waitParameter),
+			"promote a new store member to a voter once it has caught up", s.admitStoreMember,
+			QueryParameter{"id", "the member ID"}, waitParameter),
 		jsonGetRoute("/v1/nodes", viewer, "list the cluster's nodes and the invited nodes", s.Agent, Agent.Nodes),
 		actionRoute[api.AddNodeRequest, api.NodeInvitation](http.MethodPost, "/v1/nodes/{node}", administrator,
 			"invite a new node; only this response contains the invitation", s.addNode),
 		actionRoute[none, api.RemovalStatus](http.MethodDelete, "/v1/nodes/{node}", administrator,
 			"perform the next steps of a node's removal; repeat until it is removed", s.removeNode,
-			Parameter{"force", "remove the node despite objections"},
-			Parameter{"dry_run", "only report the consequences"},
-			Parameter{"again", "the removal has already started"}),
+			QueryParameter{"force", "remove the node despite objections"},
+			QueryParameter{"dry_run", "only report the consequences"},
+			QueryParameter{"again", "the removal has already started"}),
 		actionRoute[none, api.Readmission](http.MethodPost, "/v1/nodes/{node}/readmit", administrator,
 			"perform the next step of a lost node's return; repeat until it is readmitted", s.readmitNode),
 		actionRoute[api.RecoveryRequest, api.Recovery](http.MethodPost, "/v1/recovery", administrator,
@@ -171,8 +171,8 @@ func serveOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 // authenticateFunc returns the principal that sent a request.
 type authenticateFunc = func(*http.Request) (auth.Principal, error)
 
-// Handler returns the API handler for this host's unix socket.
-func (s *Server) Handler() http.Handler {
+// SocketHandler returns the API handler for this host's unix socket.
+func (s *Server) SocketHandler() http.Handler {
 	mux := s.newMux(func(r *http.Request) (auth.Principal, error) { return socketPrincipal(r), nil })
 	if s.Public != nil {
 		for _, path := range []string{"/primary", "/active", "/replica", "/standby", "/throttle", "/health", "/metrics"} {
@@ -201,7 +201,7 @@ func (s *Server) newMux(authenticate authenticateFunc) *http.ServeMux {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		allowed := strings.Join(allowedMethods(mux, r), ", ")
 		if allowed == "" {
-			s.writeError(w, r, notFound(r))
+			s.writeError(w, r, routeNotFoundError(r))
 			return
 		}
 		w.Header().Set("Allow", allowed)
@@ -260,7 +260,7 @@ func Authorize(p auth.Principal, needed auth.Role) error {
 		Hint: "ask a user who has that role"}
 }
 
-func notFound(r *http.Request) error {
+func routeNotFoundError(r *http.Request) error {
 	return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path),
 		Hint: "see GET /v1/status, /v1/explain, /v1/budget, /v1/inventory, /v1/facts, /v1/history, /v1/events, /v1/lost, /v1/connections, /v1/store/members and POST /v1/requests"}
 }

@@ -155,7 +155,7 @@ func (s *Server) submitScheduledRequest(ctx context.Context, snap api.Snapshot, 
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
 	a := auth.Action{ID: p.ID, At: auth.FormatTimestamp(s.Now()), Who: auth.Principal{Name: p.By}, Node: string(snap.Node),
-		What: describeRequest(q) + ", as scheduled", Why: p.Why, Epoch: uint64(q.Epoch)}
+		What: describeRequestForAudit(q) + ", as scheduled", Why: p.Why, Epoch: uint64(q.Epoch)}
 	err := errors.New(snap.Settings.Terminology().Sprintf("the operation was due %s ago, but there was no primary to submit it", late.Round(time.Second)))
 	if late <= maxScheduleDelay {
 		s.writeAuditEntry(ctx, a)

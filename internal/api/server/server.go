@@ -64,7 +64,7 @@ func NewServer(o Options) *Server {
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// Long-running calls (event streams, waits for requests) end when ctx is canceled.
 	h := &http.Server{
-		Handler: s.Handler(), ConnContext: withPeerCredentials, ReadHeaderTimeout: 5 * time.Second,
+		Handler: s.SocketHandler(), ConnContext: withPeerCredentials, ReadHeaderTimeout: 5 * time.Second,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
 	}

@@ -49,7 +49,7 @@ func TestStatus_RoundTripsThroughClient(t *testing.T) {
 	}
 }
 
-func TestRequest_ReachesExpectedFinalState(t *testing.T) {
+func TestRequestState_ReachesExpectedFinalState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		behaviour apitest.RequestBehaviour
 		op        api.OperationRequest
@@ -98,7 +98,7 @@ func TestRequest_ReachesExpectedFinalState(t *testing.T) {
 	}
 }
 
-func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
+func TestRequestState_StaysPendingUntilProcessed(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	c.SetBehaviour(apitest.IgnoreRequests)
 	first, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
@@ -122,7 +122,7 @@ func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	}
 }
 
-func TestRequest_SurvivesAgentRestart(t *testing.T) {
+func TestRequestState_SurvivesAgentRestart(t *testing.T) {
 	s := apitest.HealthyCluster()
 	s.Record.Request = "switchover-of-before"
 	_, client := startServer(t, s)
@@ -132,7 +132,7 @@ func TestRequest_SurvivesAgentRestart(t *testing.T) {
 	}
 }
 
-func TestSubmit_RejectsInvalidInput(t *testing.T) {
+func TestSubmitRequest_RejectsInvalidInput(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	for name, tt := range map[string]struct {
 		op   api.OperationRequest
@@ -227,7 +227,7 @@ func TestStatus_UnavailableBeforeFirstSnapshot(t *testing.T) {
 	}
 }
 
-func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
+func TestSubmitRequest_FailsWhenStoreIsUnavailable(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	c.SetBehaviour(apitest.StoreUnavailable)
 	_, err := client.SubmitRequest(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
@@ -348,9 +348,9 @@ func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
 	<-more
 }
 
-func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
+func TestListenUnixSocket_SocketIsPrivateAndExclusive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	l, err := server.Listen(path)
+	l, err := server.ListenUnixSocket(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -358,7 +358,7 @@ func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
 	if err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", st.Mode(), err)
 	}
-	if _, err := server.Listen(path); !errors.Is(err, server.ErrSocketInUse) {
+	if _, err := server.ListenUnixSocket(path); !errors.Is(err, server.ErrSocketInUse) {
 		t.Errorf("a second agent took over the socket of the first: %v", err)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".new*"))
@@ -373,7 +373,7 @@ func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
 	}
 }
 
-func TestListen_ReplacesStaleSocket(t *testing.T) {
+func TestListenUnixSocket_ReplacesStaleSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -383,19 +383,19 @@ func TestListen_ReplacesStaleSocket(t *testing.T) {
 	if err := dead.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l, err := server.Listen(path)
+	l, err := server.ListenUnixSocket(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 }
 
-func TestListen_KeepsRegularFile(t *testing.T) {
+func TestListenUnixSocket_DoesNotReplaceRegularFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if l, err := server.Listen(path); err == nil {
+	if l, err := server.ListenUnixSocket(path); err == nil {
 		l.Close()
 		t.Fatal("a file was replaced by a socket")
 	}

@@ -30,7 +30,7 @@ var isRefusedOnService = map[string]bool{
 
 const serviceRefusal = "is only for database clusters, and edge is a service cluster"
 
-func TestRoutes_WorkOrAreRefusedOnService(t *testing.T) {
+func TestRoutes_EachWorksOrIsRefusedInServiceCluster(t *testing.T) {
 	c, _ := startServer(t, apitest.HealthyService())
 	for _, route := range c.Server.Routes() {
 		name := route.Method + " " + route.Path
@@ -48,7 +48,7 @@ func TestRoutes_WorkOrAreRefusedOnService(t *testing.T) {
 	}
 }
 
-func TestSubmit_RefusesDatabaseRequestsOnService(t *testing.T) {
+func TestSubmitRequest_RefusesDatabaseRequestsInServiceCluster(t *testing.T) {
 	c, _ := startServer(t, apitest.HealthyService())
 	for _, request := range []string{
 		`{"kind": "rejoin", "node": "lb2"}`, `{"kind": "switchover", "slow_writers": true}`,

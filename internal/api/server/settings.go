@@ -92,7 +92,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeBody(w, r, maxSettingsBody, &q, `{"set": {"timing.lease": "3s"}, "why": "a new network"}`); err != nil {
 		return err
 	}
-	if err := validateWhy(q.Why); err != nil {
+	if err := validateReasonLength(q.Why); err != nil {
 		return err
 	}
 	wanted := 0

@@ -21,7 +21,7 @@ func TestChangeSettings_RequiresAdminAndIsAudited(t *testing.T) {
 		}
 	}
 	q := api.SettingsChangeRequest{Set: map[string]string{"timing.lease": "3s", "timing.hang": "4s"}, Why: "a new network"}
-	operator := c.Server.As(auth.Principal{Name: "olga", Role: auth.Operator})
+	operator := c.Server.InProcessClientFor(auth.Principal{Name: "olga", Role: auth.Operator})
 	if _, err := operator.ChangeSettings(t.Context(), q); err == nil || !strings.Contains(err.Error(), "needs the role administrator") {
 		t.Errorf("change by an operator: got %v, want a permission error", err)
 	}

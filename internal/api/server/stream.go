@@ -69,7 +69,7 @@ func parseWait(r *http.Request) (time.Duration, error) {
 func (s *Server) awaitRequest(ctx context.Context, id string) (api.RequestState, bool) {
 	_, more := s.Live.EventsSince(0)
 	for {
-		state, ok := s.Live.Request(id)
+		state, ok := s.Live.RequestState(id)
 		if !ok || state.Status.IsFinal() {
 			return state, ok
 		}
@@ -85,7 +85,7 @@ func (s *Server) awaitRequest(ctx context.Context, id string) (api.RequestState,
 // streamEvents sends events as server-sent events (WHATWG HTML, section 9.2). It starts after the
 // event given in ?after= or in the Last-Event-ID header, or else with the next new event.
 func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
-	after, err := s.streamStartSeq(r)
+	after, err := s.eventStreamStartSeq(r)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	}
 }
 
-func (s *Server) streamStartSeq(r *http.Request) (uint64, error) {
+func (s *Server) eventStreamStartSeq(r *http.Request) (uint64, error) {
 	text := r.URL.Query().Get("after")
 	if text == "" {
 		text = r.Header.Get("Last-Event-ID")

@@ -20,7 +20,7 @@ func (s *Server) parseRequest(w http.ResponseWriter, r *http.Request) (snap api.
 	if err := decodeBody(w, r, api.MaxBody, &op, `{"kind": "switchover", "to": "db2"}`); err != nil {
 		return snap, q, op, err
 	}
-	if err := validateWhy(op.Why); err != nil {
+	if err := validateReasonLength(op.Why); err != nil {
 		return snap, q, op, err
 	}
 	if snap, err = s.snapshot(); err != nil {
@@ -43,7 +43,7 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a := s.auditActionStart(r, auth.Action{ID: q.ID, What: describeRequest(q), Why: q.Why, Epoch: uint64(q.Epoch)})
+	a := s.auditActionStart(r, auth.Action{ID: q.ID, What: describeRequestForAudit(q), Why: q.Why, Epoch: uint64(q.Epoch)})
 	if err := cmp.Or(Authorize(a.Who, requiredRole(q)), checkEpoch(q, snap.Record)); err != nil {
 		s.auditActionResult(r.Context(), a, err)
 		return err
@@ -65,7 +65,7 @@ func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.Live.TrackSubmittedRequest(q)
-	state, _ := s.Live.Request(q.ID)
+	state, _ := s.Live.RequestState(q.ID)
 	return writeJSON(w, http.StatusAccepted, state)
 }
 
@@ -115,14 +115,14 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 	case a.Kind == cluster.RequestMaintenance || a.Kind == cluster.RequestMaintenanceEnd:
 		if _, ok := settings.Node(a.Node); !ok {
 			return bad(fmt.Sprintf("%q is not a node of cluster %s", a.Node, settings.Cluster),
-				fmt.Sprintf("name one of %s", api.JoinNames(allNodes(settings))))
+				fmt.Sprintf("name one of %s", api.JoinNames(allNodeNames(settings))))
 		}
 	}
 
 	return nil
 }
 
-func allNodes(settings cluster.Settings) []cluster.NodeName {
+func allNodeNames(settings cluster.Settings) []cluster.NodeName {
 	var all []cluster.NodeName
 	for _, n := range settings.Nodes {
 		all = append(all, n.Name)

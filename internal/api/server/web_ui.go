@@ -71,9 +71,9 @@ func (s *Server) createLoginLink(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// AuditLinkLogin runs logIn, which starts the session of a redeemed login link, and records the
+// AuditLoginByLink runs logIn, which starts the session of a redeemed login link, and records the
 // result in the audit log.
-func (s *Server) AuditLinkLogin(r *http.Request, who auth.Principal, logIn func() error) error {
+func (s *Server) AuditLoginByLink(r *http.Request, who auth.Principal, logIn func() error) error {
 	a := s.auditActionStart(r.WithContext(auth.WithPrincipal(r.Context(), who)), auth.Action{What: "log in with a login link"})
 	err := logIn()
 	s.auditActionResult(r.Context(), a, err)

@@ -22,7 +22,7 @@ const withdrawTimeout = 2 * time.Second
 // It stores the request as refused, so that a command that waits for the request on any node ends.
 func (s *Server) cancelSwitchover(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
-	switch state, known := s.Live.Request(id); {
+	switch state, known := s.Live.RequestState(id); {
 	case !known:
 		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
 			Hint: "use the id that POST /v1/requests returned"}

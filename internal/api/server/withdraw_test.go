@@ -31,7 +31,7 @@ func TestWithdrawRequest_CancelsPendingSwitchover(t *testing.T) {
 			t.Fatalf("got %+v, %v; want a refusal", state, err)
 		}
 		other.Publish(c.Snapshot())
-		if state, _ := other.Request(id); state.Status != api.Refused || !strings.HasPrefix(state.Detail, "withdrawn by ") {
+		if state, _ := other.RequestState(id); state.Status != api.Refused || !strings.HasPrefix(state.Detail, "withdrawn by ") {
 			t.Errorf("another node reports %+v", state)
 		}
 	})

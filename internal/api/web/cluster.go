@@ -43,7 +43,7 @@ func (p problemView) NodeList() string { return strings.ReplaceAll(api.JoinNames
 
 // buildClusterView builds the view from the newest snapshot. It never waits for the store.
 func (s *webUI) buildClusterView(role auth.Role) *clusterView {
-	v := &clusterView{role: role, series: s.API.Live.Series}
+	v := &clusterView{role: role, series: s.API.Live.LoadSeries}
 	snap, ok := s.API.Live.Snapshot()
 	if !ok {
 		v.Health.State = api.HealthUnknown
@@ -194,7 +194,7 @@ func (c *clusterView) IsInProgress(epoch cluster.Epoch) bool {
 // showCluster renders the overview, which is the home page.
 func (s *webUI) showCluster(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	v.requestID = r.FormValue("asked")
-	if state, ok := s.API.Live.Request(v.requestID); ok {
+	if state, ok := s.API.Live.RequestState(v.requestID); ok {
 		v.View = api.RedactForRole(v.Who.Role, &state)
 	}
 	return s.render(w, http.StatusOK, "cluster", v)

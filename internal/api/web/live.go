@@ -114,7 +114,7 @@ func (s *webUI) renderSharedSections(v *pageContext) (map[string]string, error) 
 // renderSections returns all sections of a viewer's page.
 func (s *webUI) renderSections(v *pageContext) (map[string]string, error) {
 	sections, err := s.renderSharedSections(v)
-	state, ok := s.API.Live.Request(v.requestID)
+	state, ok := s.API.Live.RequestState(v.requestID)
 	if err != nil || !ok {
 		return sections, err
 	}

@@ -22,7 +22,7 @@ func (s *webUI) submitLoginLink(w http.ResponseWriter, r *http.Request, v *pageC
 		auth.SetRetryAfter(w, err)
 		return s.render(w, v.Error.Status, "login", v)
 	}
-	if err := s.API.AuditLinkLogin(r, who, func() error { return s.startSession(w, r, who) }); err != nil {
+	if err := s.API.AuditLoginByLink(r, who, func() error { return s.startSession(w, r, who) }); err != nil {
 		return err
 	}
 	redirectRelative(w, "./")

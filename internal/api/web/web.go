@@ -235,7 +235,7 @@ func (s *webUI) pageContext(r *http.Request) (*pageContext, error) {
 	if snap, ok := s.API.Live.Snapshot(); ok {
 		v.Cluster, v.Node, v.Service = snap.Settings.Cluster, string(snap.Node), snap.Settings.Service
 	}
-	v.client = s.API.As(who)
+	v.client = s.API.InProcessClientFor(who)
 	return v, err
 }
 
