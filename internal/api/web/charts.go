@@ -54,8 +54,8 @@ type chartMark struct {
 // RecentMarks returns the failovers and switchovers that the chart's legend lists.
 func (c chart) RecentMarks() []chartMark { return c.Marks[max(0, len(c.Marks)-maxLegendMarks):] }
 
-// measurement selects the values for one chart line from the samples.
-type measurement struct {
+// chartMetric selects the values for one chart line from the samples.
+type chartMetric struct {
 	node  cluster.NodeName
 	color int
 	value func(api.Sample) (value float64, isKnown bool)
@@ -64,10 +64,10 @@ type measurement struct {
 // Charts returns the charts of the overview, or those of the selected node.
 func (v *pageContext) Charts() []chart {
 	c, selected := v.Live, v.SelectedNode()
-	var lags []measurement
+	var lags []chartMetric
 	for i, n := range c.Nodes {
 		if selected == nil || n.Name == selected.Name {
-			lags = append(lags, measurement{n.Name, i % numColors, func(s api.Sample) (float64, bool) {
+			lags = append(lags, chartMetric{n.Name, i % numColors, func(s api.Sample) (float64, bool) {
 				lag, ok := s.LagSeconds[n.Name]
 				return lag, ok
 			}})
@@ -76,10 +76,10 @@ func (v *pageContext) Charts() []chart {
 	series, end := c.series(), c.snapshot.Wall
 	lag := func() chart { return newChart("lag", series, end, lags...) }
 	writes := func() chart {
-		return newChart("writes", series, end, measurement{value: func(s api.Sample) (float64, bool) { return optionalValue(s.WriteRate) }})
+		return newChart("writes", series, end, chartMetric{value: func(s api.Sample) (float64, bool) { return optionalValue(s.WriteRate) }})
 	}
 	connections := func() chart {
-		return newChart("connections", series, end, measurement{value: func(s api.Sample) (float64, bool) { return optionalValue(s.Connections) }})
+		return newChart("connections", series, end, chartMetric{value: func(s api.Sample) (float64, bool) { return optionalValue(s.Connections) }})
 	}
 	switch {
 	case selected != nil && !selected.IsPrimary() && selected.IsDatabase():
@@ -102,9 +102,9 @@ func optionalValue[T int | float64](p *T) (float64, bool) {
 }
 
 // newChart draws at most the hour before now. The time axis moves once per sample interval.
-func newChart(kind string, series api.Series, now time.Time, measurements ...measurement) chart {
+func newChart(kind string, series api.Series, now time.Time, measurements ...chartMetric) chart {
 	interval := time.Duration(series.IntervalSeconds) * time.Second
-	p := plot{maxGap: 2 * interval, now: now}
+	p := chartPlotter{maxGap: 2 * interval, now: now}
 	for _, p.length = range chartRanges {
 		if p.start = now.Truncate(interval).Add(interval - p.length); len(series.Samples) == 0 || !series.Samples[0].At.Before(p.start) {
 			break
@@ -112,7 +112,7 @@ func newChart(kind string, series api.Series, now time.Time, measurements ...mea
 	}
 	p.samples = slices.DeleteFunc(slices.Clone(series.Samples), func(s api.Sample) bool { return s.At.Before(p.start) })
 	for _, m := range measurements {
-		p.top = max(p.top, p.highest(m))
+		p.top = max(p.top, p.highestValue(m))
 	}
 	p.top = roundAxisUp(p.top)
 
@@ -126,7 +126,7 @@ func newChart(kind string, series api.Series, now time.Time, measurements ...mea
 		}
 	}
 	for _, s := range series.Switches {
-		mark := chartMark{timeline.KindFailover, s.Epoch, s.From, s.To, s.At.Format(time.RFC3339), p.x(s.At)}
+		mark := chartMark{timeline.KindFailover, s.Epoch, s.From, s.To, s.At.Format(time.RFC3339), p.xCoordinate(s.At)}
 		if s.Planned {
 			mark.Kind = timeline.KindSwitchover
 		}
@@ -137,8 +137,8 @@ func newChart(kind string, series api.Series, now time.Time, measurements ...mea
 	return c
 }
 
-// plot converts samples to coordinates.
-type plot struct {
+// chartPlotter converts samples to coordinates.
+type chartPlotter struct {
 	samples    []api.Sample
 	start, now time.Time
 	length     time.Duration
@@ -146,11 +146,11 @@ type plot struct {
 	top        float64       // the value at the top of the chart
 }
 
-func (p plot) x(at time.Time) string {
+func (p chartPlotter) xCoordinate(at time.Time) string {
 	return formatRounded(chartWidth*min(1, float64(at.Sub(p.start))/float64(p.length)), 1)
 }
 
-func (p plot) highest(m measurement) (highest float64) {
+func (p chartPlotter) highestValue(m chartMetric) (highest float64) {
 	for _, s := range p.samples {
 		value, _ := m.value(s)
 		highest = max(highest, value)
@@ -159,8 +159,8 @@ func (p plot) highest(m measurement) (highest float64) {
 }
 
 // drawLine builds the chart line for a metric. The line has a gap wherever the value is unknown.
-func (p plot) drawLine(m measurement) chartLine {
-	line := chartLine{Node: m.node, Color: m.color, Highest: formatQuantity(p.highest(m))}
+func (p chartPlotter) drawLine(m chartMetric) chartLine {
+	line := chartLine{Node: m.node, Color: m.color, Highest: formatQuantity(p.highestValue(m))}
 	var path, area strings.Builder
 	var points []string
 	var first, last time.Time
@@ -168,7 +168,7 @@ func (p plot) drawLine(m measurement) chartLine {
 		if len(points) > 0 {
 			joined := strings.Join(points, " ")
 			fmt.Fprintf(&path, "M%sh0", joined) // the SVG command h0 makes a single sample visible as a dot
-			fmt.Fprintf(&area, "M%s %d %s %s %dz", p.x(first), chartHeight, joined, p.x(last), chartHeight)
+			fmt.Fprintf(&area, "M%s %d %s %s %dz", p.xCoordinate(first), chartHeight, joined, p.xCoordinate(last), chartHeight)
 		}
 		points = nil
 	}
@@ -183,7 +183,7 @@ func (p plot) drawLine(m measurement) chartLine {
 		if len(points) == 0 {
 			first = s.At
 		}
-		last, points = s.At, append(points, p.x(s.At)+" "+formatRounded(chartHeight*(1-value/p.top), 0))
+		last, points = s.At, append(points, p.xCoordinate(s.At)+" "+formatRounded(chartHeight*(1-value/p.top), 0))
 		if p.now.Sub(s.At) <= p.maxGap {
 			line.Latest = formatQuantity(value)
 		}

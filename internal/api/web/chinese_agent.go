@@ -2,7 +2,7 @@ package web
 
 // chineseAgentMessages has the translations of messages about the agent's work on its host: data
 // copies, rewinds, VIP checks and hooks.
-var chineseAgentMessages = []bilingual{
+var chineseAgentMessages = []bilingualText{
 	{"applying one transaction for %ws, %d rows so far", "一个事务已回放 %s 秒，已处理 %s 行"},
 	{"commits wait, and the binary log has been neither written nor read for %s", "提交在等待，二进制日志已有 %s 没有被读写"},
 	{"encrypted channels could not replicate from it: %s", "加密通道无法从它复制：%s"},

@@ -1,7 +1,7 @@
 package web
 
 // chineseChecksMessages has the messages about health checks, probes and the store.
-var chineseChecksMessages = []bilingual{
+var chineseChecksMessages = []bilingualText{
 	{"%w % of the connections are in use", "%s%% 的连接正在使用"},
 	{"%w sessions are waiting for table locks", "%s 个会话在等待表锁"},
 	{"%w ms for a small write", "一次小写入耗时 %s ms"},

@@ -1,7 +1,7 @@
 package web
 
 // chineseConditionsMessages has the messages about the conditions of nodes and the evidence of failures.
-var chineseConditionsMessages = []bilingual{
+var chineseConditionsMessages = []bilingualText{
 	{"the default replication channel from %s", "来自 %s 的默认复制通道"},
 	{"replication channel %q from %s", "来自 %[2]s 的复制通道 %[1]s"},
 	{"%s, which changed no data; see %s", "%s，没有改变数据；参见 %s"},

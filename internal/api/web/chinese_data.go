@@ -1,7 +1,7 @@
 package web
 
 // chineseDataMessages has the messages about errant transactions and data directories.
-var chineseDataMessages = []bilingual{
+var chineseDataMessages = []bilingualText{
 	{"the binary log could not be read completely: %s", "无法完整读取二进制日志：%s"},
 	{"binary log %s cannot be read completely", "无法完整读取二进制日志 %s"},
 	{"the log %s ends in the middle of a transaction: %s", "日志 %s 在事务中间结束：%s"},

@@ -1,7 +1,7 @@
 package web
 
 // chineseElectionMessages has the messages about elections and the choice of the new primary.
-var chineseElectionMessages = []bilingual{
+var chineseElectionMessages = []bilingualText{
 	{"it needs %s to apply its backlog, compared with %s", "它回放积压需要%s，另一个节点需要%s"},
 	{"it has applied less of the current transaction", "它对当前事务的回放进度较慢"},
 	{"an unknown time", "未知的时间"},

@@ -1,7 +1,7 @@
 package web
 
 // chineseFleetMessages has the messages about endpoints, settings and the fleet.
-var chineseFleetMessages = []bilingual{
+var chineseFleetMessages = []bilingualText{
 	{"a cluster cannot change between a service and a database, so no change was applied", "集群不能在服务和数据库之间转换，因此没有应用任何变更"},
 	{"the profile and the node name cannot be reloaded, so no change was applied: restart the agent", "预设配置和节点名称无法重新加载，因此没有应用任何变更：请重启 agent"},
 	{"conflicts with settings that cannot be reloaded: %s", "与无法重新加载的设置冲突：%s"},

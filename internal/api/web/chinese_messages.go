@@ -20,7 +20,7 @@ var chineseMessages = slices.Concat(chinesePageMessages, chineseElectionMessages
 
 // chineseCompoundMessages has the translations of the generic formats with which agents combine
 // several messages.
-var chineseCompoundMessages = []bilingual{
+var chineseCompoundMessages = []bilingualText{
 	{"%w (%m)", "%s（%s）"},
 	{"%w (%m), %m", "%s（%s）、%s"},
 	{"%w: %w (%m)", "%s：%s（%s）"},
@@ -31,7 +31,7 @@ var chineseCompoundMessages = []bilingual{
 }
 
 // chinesePageMessages has the messages of the failover time estimate, the audit log and the overview.
-var chinesePageMessages = []bilingual{
+var chinesePageMessages = []bilingualText{
 	// Failover time estimate
 	{"If %s", "如果%s"},
 	{"the primary's host fails or is isolated", "主库的主机故障或被隔离"},

@@ -1,7 +1,7 @@
 package web
 
 // chineseOperationsMessages has the messages about switchovers, rejoins and other requests of operators.
-var chineseOperationsMessages = []bilingual{
+var chineseOperationsMessages = []bilingualText{
 	{"%l has %d transactions still to apply", "%s 还有 %s 个事务待回放"},
 	{"it is applying a long transaction", "它正在回放一个大事务"},
 	{"it applies %w/s, clients write %w/s", "它每秒回放 %s 个，客户端每秒写入 %s 个"},

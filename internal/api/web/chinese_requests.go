@@ -1,7 +1,7 @@
 package web
 
 // chineseRequestsMessages has the messages about the API's and the web UI's responses to requests.
-var chineseRequestsMessages = []bilingual{
+var chineseRequestsMessages = []bilingualText{
 	{"its server is not observed yet", "还没有观测到它的数据库"},
 	{"%l would be elected again", "%s 会再次当选"},
 	{"until it reports that it is fenced, or its lease of %s expires", "直到它报告已被隔离，或它 %s 的租约到期"},

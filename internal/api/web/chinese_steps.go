@@ -1,7 +1,7 @@
 package web
 
 // chineseStepsMessages has the messages about the steps that an agent executes, and their errors.
-var chineseStepsMessages = []bilingual{
+var chineseStepsMessages = []bilingualText{
 	{"check whether another host has the VIPs: %s", "探测 VIP 是否被占用失败：%s"},
 	{"bind the VIPs: %s", "绑定 VIP 失败：%s"},
 	{"mute the VIPs: %s", "停止为 VIP 应答 ARP 失败：%s"},

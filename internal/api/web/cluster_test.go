@@ -64,7 +64,7 @@ func TestNodePage_ShowsDetailsAndOwnProblems(t *testing.T) {
 	}
 }
 
-func TestDialog_NamesTheActionOrTheObstacle(t *testing.T) {
+func TestConfirmationDialog_ShowsActionOrWhyItIsRefused(t *testing.T) {
 	for name, tt := range map[string]struct {
 		snapshot api.Snapshot
 		query    string
@@ -143,7 +143,7 @@ func TestEventStream_SendsChangesAndHeartbeatsWithTheDataAge(t *testing.T) {
 	readUntil("Degraded")
 }
 
-func TestFirstView_IsSmallerThan150kB(t *testing.T) {
+func TestFirstPageLoad_IsSmallerThan150kB(t *testing.T) {
 	c, at, tokens := startWithTokens(t, apitest.ReplicasBroken())
 	c.FillSeries()
 	page := mustGet(t, at+"/", tokens[auth.Operator])

@@ -52,9 +52,9 @@ func FleetHandler(o FleetOptions) http.Handler {
 	}
 	mux := http.NewServeMux()
 	s.registerCommonPages(mux)
-	mux.HandleFunc("GET /{$}", s.wrapPage(pageHandler{s.showFleet, listRole}, s.renderSlots))
+	mux.HandleFunc("GET /{$}", s.pageHTTPHandler(pageHandler{s.showFleet, listRole}, s.renderSlots))
 	mux.HandleFunc("GET /clusters", s.wrapJSON(listRole, s.listClusters))
-	mux.HandleFunc("GET /targets", s.wrapJSON(listRole, s.listTargets))
+	mux.HandleFunc("GET /targets", s.wrapJSON(listRole, s.listPrometheusTargets))
 	mux.HandleFunc("GET /v1/clusters", s.wrapJSON(auth.Viewer, s.listClusters))
 	mux.HandleFunc("GET /v1/catalogue", s.wrapJSON(auth.Viewer, s.listCatalogue))
 	mux.HandleFunc("GET /health", s.serveHealth)
@@ -151,7 +151,7 @@ func (s *fleetUI) listCatalogue(filter fleet.Filter, _ auth.Role) (any, error) {
 	return catalogue.Build(filter.Select(s.monitor.View(s.Now()).Observations)), nil
 }
 
-func (s *fleetUI) listTargets(filter fleet.Filter, _ auth.Role) (any, error) {
+func (s *fleetUI) listPrometheusTargets(filter fleet.Filter, _ auth.Role) (any, error) {
 	groups, ok := s.monitor.Targets(filter)
 	if !ok { // Prometheus keeps its current scrape targets if it receives an error.
 		return nil, &api.Error{Status: http.StatusServiceUnavailable, Message: "the list of agents is not complete yet", Hint: "try again in a moment"}

@@ -47,7 +47,7 @@ func TestTranslations_MatchTheTextsInUse(t *testing.T) {
 	}
 }
 
-func TestEstimatePage_IsCompleteInChinese(t *testing.T) {
+func TestOutageEstimatePage_IsFullyTranslatedToChinese(t *testing.T) {
 	for _, s := range []api.Snapshot{apitest.HealthyCluster(), apitest.LaggingCluster(), apitest.HealthyService()} {
 		_, at, tokens := startWithTokens(t, s)
 		page := mustGet(t, at+"/outage", tokens[auth.Viewer], "Accept-Language", "zh")
@@ -71,7 +71,7 @@ func TestChart_LeavesGapsForUnknownValues(t *testing.T) {
 	}
 	series := api.Series{IntervalSeconds: 10, Switches: []api.SeriesMark{{At: now.Add(-2 * time.Hour)}, {At: now.Add(-40 * time.Second)}},
 		Samples: []api.Sample{sample(4000, new(9999.0)), sample(200, new(0.0)), sample(60, new(50.0)), sample(50, new(100.0)), sample(40, nil), sample(30, new(25.0))}}
-	c := newChart("writes", series, now, measurement{value: func(s api.Sample) (float64, bool) { return optionalValue(s.WriteRate) }})
+	c := newChart("writes", series, now, chartMetric{value: func(s api.Sample) (float64, bool) { return optionalValue(s.WriteRate) }})
 	if got := c.Lines[0]; got.Path != "M339 100h0M353 50 354 0h0M356 75h0" || got.Highest != "100" || got.Latest != "" {
 		t.Errorf("the line is %+v", got)
 	}

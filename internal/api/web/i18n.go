@@ -32,16 +32,16 @@ func translate(language, text string) string {
 	return text
 }
 
-// wording selects the texts of a page: the language, and either the database or the service
+// pageLocale selects the texts of a page: the language, and either the database or the service
 // terminology.
-type wording struct {
+type pageLocale struct {
 	Language string
 	Service  bool
 }
 
 // format returns a UI text in the selected language and terminology, formatted with the given
 // values.
-func (w wording) format(text string, values ...any) string {
+func (w pageLocale) format(text string, values ...any) string {
 	if w.Service {
 		text = translateForService(w.Language, text)
 	} else {

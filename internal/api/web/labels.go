@@ -9,11 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// bilingual is a text in English and in Chinese.
-type bilingual struct{ en, zh string }
+// bilingualText is a text in English and in Chinese.
+type bilingualText struct{ en, zh string }
 
 // labels has the display names of the codes that the API uses, by kind of code.
-var labels = map[string]map[string]bilingual{
+var labels = map[string]map[string]bilingualText{
 	"page": {"node": {"Node", "节点"}, "switches": {"Failover history", "切换历史"}, "switch": {"Timeline", "时间线"},
 		"outage": {"Failover time estimate", "切换耗时估算"}, "lost": {"Lost transactions", "丢失的事务"}, "report": {"All affected rows", "所有受影响的行"},
 		"actions": {"Audit log", "审计日志"}, "settings": {"Settings", "设置"}, "confirm": {"Confirmation", "确认"}, "login": {"Log in", "登录"}, "login_link": {"Log in", "登录"}, "error": {"Error", "错误"}},
@@ -90,7 +90,7 @@ var labels = map[string]map[string]bilingual{
 
 // label returns the display name of a code. An unknown code, such as one from a newer agent, is
 // returned unchanged.
-func (w wording) label(kind string, code any) string {
+func (w pageLocale) label(kind string, code any) string {
 	text, ok := labels[kind][fmt.Sprint(code)]
 	switch {
 	case !ok:
@@ -104,13 +104,13 @@ func (w wording) label(kind string, code any) string {
 }
 
 // stepLabel returns the display name of a step of a timeline, such as "promote" or "hook NAME".
-func (w wording) stepLabel(step timeline.Step) string {
+func (w pageLocale) stepLabel(step timeline.Step) string {
 	code, name, _ := strings.Cut(string(step), " ")
 	return strings.TrimSpace(w.label("step", code) + " " + name)
 }
 
-// toneOf returns the colour of a state, severity or result: ok, warn, bad, info, or "" for grey.
-func toneOf(code any) string {
+// colorClassOf returns the colour of a state, severity or result: ok, warn, bad, info, or "" for grey.
+func colorClassOf(code any) string {
 	switch fmt.Sprint(code) {
 	case "healthy", "ok", "ready", "replicating", "passing", "done":
 		return "ok"
@@ -124,10 +124,10 @@ func toneOf(code any) string {
 	return ""
 }
 
-// toneIcon returns the name of the icon that accompanies a status color, for users who cannot
+// colorClassIcon returns the name of the icon that accompanies a status color, for users who cannot
 // distinguish colors.
-func toneIcon(code any) string {
-	if tone := toneOf(code); tone != "" {
+func colorClassIcon(code any) string {
+	if tone := colorClassOf(code); tone != "" {
 		return tone
 	}
 	return "info"
@@ -135,5 +135,5 @@ func toneIcon(code any) string {
 
 // tabIcon returns the name of the browser tab's icon for a health state.
 func tabIcon(health string) string {
-	return map[string]string{"ok": "healthy", "warn": "degraded", "bad": "down", "": "stale"}[toneOf(health)]
+	return map[string]string{"ok": "healthy", "warn": "degraded", "bad": "down", "": "stale"}[colorClassOf(health)]
 }

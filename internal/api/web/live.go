@@ -51,7 +51,7 @@ type renderedSections struct {
 
 // renderCacheKey has the properties of a viewer that affect the rendered HTML.
 type renderCacheKey struct {
-	wording wording
+	wording pageLocale
 	role    auth.Role
 	page    string
 	node    cluster.NodeName
@@ -66,7 +66,7 @@ type renderCache struct {
 
 func (s *webUI) renderSection(name string, v *pageContext, data any) (string, error) {
 	var b bytes.Buffer
-	if err := s.templates[v.wording].ExecuteTemplate(&b, "section-"+name, data); err != nil {
+	if err := s.templates[v.pageLocale].ExecuteTemplate(&b, "section-"+name, data); err != nil {
 		return "", fmt.Errorf("render section %s: %w", name, err)
 	}
 	return b.String(), nil
@@ -82,7 +82,7 @@ func (s *webUI) renderSharedSections(v *pageContext) (map[string]string, error) 
 	v.Service = snap.Settings.Service // The stream may have begun before the agent's first snapshot.
 	// Put only known page and node names in the key, so that a client cannot grow the cache with
 	// invented names.
-	key := renderCacheKey{wording: v.wording, role: v.Who.Role}
+	key := renderCacheKey{wording: v.pageLocale, role: v.Who.Role}
 	if pageSections[v.Page] != nil {
 		key.page = v.Page
 	}
@@ -127,7 +127,7 @@ func (s *webUI) renderSections(v *pageContext) (map[string]string, error) {
 // ends with a heartbeat that has the age of the data.
 func (s *webUI) streamSections(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w)
-	v, err := s.pageContext(r)
+	v, err := s.newPageContext(r)
 	if err != nil { // The session has ended. Continue to update the page as an anonymous user.
 		v.Who = auth.Principal{Role: auth.Anonymous}
 	}

@@ -37,14 +37,14 @@ func (s *webUI) startSession(w http.ResponseWriter, r *http.Request, who auth.Pr
 	}
 	// The cookie sets no path, so the browser sends it for all pages in the login page's directory.
 	// That works under any path prefix of a reverse proxy.
-	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, Value: session, HttpOnly: true, Secure: !isPlainLoopbackPage(r),
+	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, Value: session, HttpOnly: true, Secure: !isFromHTTPLoopbackPage(r),
 		SameSite: http.SameSiteStrictMode})
 	return nil
 }
 
-// isPlainLoopbackPage reports whether a form was sent by a page at http://localhost, such as that
+// isFromHTTPLoopbackPage reports whether a form was sent by a page at http://localhost, such as that
 // of an SSH tunnel. Safari does not store a cookie with the Secure attribute for such a page.
-func isPlainLoopbackPage(r *http.Request) bool {
+func isFromHTTPLoopbackPage(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	return err == nil && origin.Scheme == "http" && auth.IsLoopback(origin.Hostname())
 }
@@ -55,7 +55,7 @@ func (s *webUI) logOut(w http.ResponseWriter, r *http.Request, _ *pageContext) e
 			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again"}
 		}
 	}
-	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, MaxAge: -1, HttpOnly: true, Secure: !isPlainLoopbackPage(r), SameSite: http.SameSiteStrictMode})
+	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, MaxAge: -1, HttpOnly: true, Secure: !isFromHTTPLoopbackPage(r), SameSite: http.SameSiteStrictMode})
 	redirectRelative(w, "./")
 	return nil
 }

@@ -74,7 +74,7 @@ func TestLoginLink_IsRefusedAfterExpiryAndWithoutTLS(t *testing.T) {
 	}
 }
 
-func TestLoginLink_SessionEndsWithTheCreatorsToken(t *testing.T) {
+func TestLoginLink_SessionEndsWithTokenThatCreatedLink(t *testing.T) {
 	c, at, _ := startWithTokens(t, apitest.HealthyCluster())
 	secret := createLoginLink(t, c.Server.Tokens, auth.Principal{Name: "administrator", Role: auth.Viewer, Token: "administrator"})
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, at+"/login-link", strings.NewReader("secret="+secret))

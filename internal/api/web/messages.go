@@ -112,7 +112,7 @@ func (m messageTranslation) isBetterThan(other messageTranslation) bool {
 	return m.isKnown && (!other.isKnown || m.unchanged < other.unchanged)
 }
 
-func untranslated(text string) messageTranslation {
+func newUntranslatedMessage(text string) messageTranslation {
 	result := messageTranslation{text: text}
 	for _, c := range text {
 		if unicode.IsLetter(c) || unicode.IsDigit(c) {
@@ -129,14 +129,14 @@ func (t *messageTranslator) translate(text string) messageTranslation {
 		return known
 	}
 	if t.budget -= len(text); t.budget < 0 {
-		return untranslated(text)
+		return newUntranslatedMessage(text)
 	}
 	// On a tie, prefer reading the text as two known messages. Otherwise the last value of the
 	// first message would include the whole second message.
-	best, partial := t.translateSequence(text)
+	best, partial := t.translateJoinedMessages(text)
 	for i := range t.patterns {
 		if values, ok := t.patterns[i].match(text); ok {
-			if c := t.fill(&t.patterns[i], values); c.isBetterThan(best) {
+			if c := t.fillChineseFormat(&t.patterns[i], values); c.isBetterThan(best) {
 				best = c
 			}
 		}
@@ -146,17 +146,17 @@ func (t *messageTranslator) translate(text string) messageTranslation {
 	case partial.isKnown:
 		best = partial
 	default:
-		best = untranslated(text)
+		best = newUntranslatedMessage(text)
 	}
 	t.parts[text] = best
 	return best
 }
 
-// fill puts the values into the Chinese format of a pattern. A value is often a message itself.
-func (t *messageTranslator) fill(p *messagePattern, values []string) messageTranslation {
+// fillChineseFormat puts the values into the Chinese format of a pattern. A value is often a message itself.
+func (t *messageTranslator) fillChineseFormat(p *messagePattern, values []string) messageTranslation {
 	args, unchanged := make([]any, len(values)), 0
 	for i, value := range values {
-		part := untranslated(value)
+		part := newUntranslatedMessage(value)
 		switch p.verbs[i] {
 		case "%s", "%m", "%w", "%l":
 			part = t.translate(value)
@@ -180,10 +180,10 @@ var clauseEnd = regexp.MustCompile(`[,;.] `)
 // messageSeparators maps the separators with which agents join messages to the Chinese ones.
 var messageSeparators = map[string]string{"; ": "；", ". ": "。"}
 
-// translateSequence translates a text as two messages joined by a separator. complete is the best
+// translateJoinedMessages translates a text as two messages joined by a separator. complete is the best
 // translation in which both messages are known. partial is the best in which only one is known.
 // Every separator in the text is tried, because a message can itself contain a separator.
-func (t *messageTranslator) translateSequence(text string) (complete, partial messageTranslation) {
+func (t *messageTranslator) translateJoinedMessages(text string) (complete, partial messageTranslation) {
 	for i := 1; i+2 < len(text) && t.budget > 0; i++ {
 		separator, ok := messageSeparators[text[i:i+2]]
 		if !ok {

@@ -39,8 +39,8 @@ func TestTranslateMessage_RecognizesEveryFormat(t *testing.T) {
 	}
 }
 
-func TestTranslateMessage_CombinedMessages(t *testing.T) {
-	for _, c := range []bilingual{
+func TestTranslateMessage_TranslatesCombinedMessages(t *testing.T) {
+	for _, c := range []bilingualText{
 		{"switchover to db2 with force, as scheduled", "计划内切换到 db2（强制）（按计划执行）"},
 		{"the server of db1 was shut down; this is the 4th automatic failover within an hour: investigate the recurring cause",
 			"db1 的数据库已被关闭；这是一小时内的第 4 次自动故障切换：请排查反复出现的原因"},
@@ -69,8 +69,8 @@ func TestTranslateMessage_CombinedMessages(t *testing.T) {
 	}
 }
 
-func TestTranslateMessage_ServiceWording(t *testing.T) {
-	for _, c := range []bilingual{
+func TestTranslateMessage_UsesServiceTerminology(t *testing.T) {
+	for _, c := range []bilingualText{
 		{"web1 is the active node already", "web1 已经是主用节点"},
 		{"its server is stopped", "它的服务已停止"},
 		{"web1 resigned and is fenced (x)", "web1 已交出主用节点角色并被隔离（x）"}, // only the Chinese text names the role

@@ -202,7 +202,7 @@ func stepsBetweenStatuses(a, b api.Status) []ProgressStep {
 			addIf(was.ReadOnly && !now.ReadOnly, "The server is writable", "")
 			addIf(was.Source != now.Source && now.Source != "", "Replicates from %s", now.Source)
 		}
-		removed, added := difference(was.Addresses, now.Addresses), difference(now.Addresses, was.Addresses)
+		removed, added := subtractStrings(was.Addresses, now.Addresses), subtractStrings(now.Addresses, was.Addresses)
 		addIf(len(removed) > 0, "Releases %s", strings.Join(removed, ", "))
 		addIf(len(added) > 0, "Binds %s", strings.Join(added, ", "))
 	}
@@ -236,6 +236,6 @@ func nodeForPhaseLabel(s api.Status) cluster.NodeName {
 	return s.Primary
 }
 
-func difference(all, without []string) []string {
+func subtractStrings(all, without []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(without, s) })
 }

@@ -7,7 +7,7 @@ import (
 
 // serviceTexts overrides UI texts for a service cluster. It has only the texts that need more
 // changes than replacing the database role names.
-var serviceTexts = map[string]bilingual{
+var serviceTexts = map[string]bilingualText{
 	"Primary: %s":                                                 {"Active: %s", "主用节点：%s"},
 	"Primary %s does not accept writes":                           {"%s is active but does not serve clients", "%s 是主用节点，但没有提供服务"},
 	"Drag onto the server that should become primary":             {"Drag onto the node that should become active", "拖到要成为主用节点的节点上"},

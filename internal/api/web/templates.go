@@ -18,10 +18,10 @@ import (
 
 // parseTemplates returns the templates for each combination of language and terminology. addCluster
 // adds the --cluster flag to the commands in a text.
-func parseTemplates(addCluster func(string) string) map[wording]*template.Template {
-	all := map[wording]*template.Template{}
+func parseTemplates(addCluster func(string) string) map[pageLocale]*template.Template {
+	all := map[pageLocale]*template.Template{}
 	for _, language := range languages {
-		for _, w := range []wording{{language, false}, {language, true}} {
+		for _, w := range []pageLocale{{language, false}, {language, true}} {
 			all[w] = template.Must(template.New("").Funcs(templateFuncs(w, addCluster)).ParseFS(pageFS, "pages/*.html"))
 		}
 	}
@@ -29,7 +29,7 @@ func parseTemplates(addCluster func(string) string) map[wording]*template.Templa
 }
 
 // templateFuncs returns the template functions for one combination of language and terminology.
-func templateFuncs(w wording, addCluster func(string) string) template.FuncMap {
+func templateFuncs(w pageLocale, addCluster func(string) string) template.FuncMap {
 	prose := func(text string) template.HTML { return markUpCode(addCluster(text)) }
 	return template.FuncMap{
 		"t":        w.format,
@@ -50,8 +50,8 @@ func templateFuncs(w wording, addCluster func(string) string) template.FuncMap {
 			return `<span lang="en">` + prose(text) + `</span>`
 		},
 		"importedScripts": func() []string { return importedScripts },
-		"tone":            toneOf,
-		"toneIcon":        toneIcon,
+		"tone":            colorClassOf,
+		"toneIcon":        colorClassIcon,
 		"names":           api.JoinNames,
 		"waterfall":       timeline.NewWaterfall,
 		"percent":         func(fraction float64) string { return formatRounded(100*fraction, 2) + "%" },
@@ -110,7 +110,7 @@ func timeElement(at, format, layout string) template.HTML {
 }
 
 // formatElapsed returns a duration in whole seconds, minutes or hours.
-func (w wording) formatElapsed(d time.Duration) string {
+func (w pageLocale) formatElapsed(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
 		return w.format("%d s", int(d.Seconds()))

@@ -19,7 +19,7 @@ var pageViews = map[string]any{
 
 // The compiler does not check templates, and rendering a page checks only the branches that run.
 func TestTemplates_UseExistingFieldsInAllBranches(t *testing.T) {
-	all := parseTemplates(nil)[wording{Language: "en"}]
+	all := parseTemplates(nil)[pageLocale{Language: "en"}]
 	checked := map[string]bool{"": true}
 	for _, page := range all.Templates() {
 		if !strings.HasSuffix(page.Name(), ".html") {
@@ -122,7 +122,7 @@ func (c templateChecker) typeOfCommand(cmd *parse.CommandNode, dot reflect.Type)
 	case "and", "or", "not", "eq", "ne":
 		return reflect.TypeFor[bool]()
 	}
-	f := reflect.TypeOf(templateFuncs(wording{}, nil)[function.Ident])
+	f := reflect.TypeOf(templateFuncs(pageLocale{}, nil)[function.Ident])
 	if f == nil {
 		return c.fail(cmd, "this test does not support the function")
 	}

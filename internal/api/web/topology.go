@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// lane is one row of the topology graph: a site, or the whole cluster if it has only one site. From
+// topologyRow is one row of the topology graph: a site, or the whole cluster if it has only one site. From
 // left to right it has the clients' routes, the primary and the witnesses, and the replicas.
-type lane struct {
+type topologyRow struct {
 	Site     api.SiteStatus
 	IsSite   bool
 	Routes   []routeView
@@ -22,20 +22,20 @@ type lane struct {
 }
 
 // Lanes returns the rows of the topology graph, beginning with the primary's site.
-func (c *clusterView) Lanes() []lane {
+func (c *clusterView) Lanes() []topologyRow {
 	if len(c.Nodes) == 0 {
 		return nil
 	}
-	root := c.rootNode()
-	lanes := make([]lane, max(1, len(c.Sites)))
+	root := c.centerNode()
+	lanes := make([]topologyRow, max(1, len(c.Sites)))
 	for i, site := range c.Sites {
-		lanes[i] = lane{Site: site, IsSite: true}
+		lanes[i] = topologyRow{Site: site, IsSite: true}
 		if slices.Contains(site.Nodes, root) {
-			lanes = slices.Insert(slices.Delete(lanes, i, i+1), 0, lane{Site: site, IsSite: true})
+			lanes = slices.Insert(slices.Delete(lanes, i, i+1), 0, topologyRow{Site: site, IsSite: true})
 		}
 	}
-	laneOf := func(site string) *lane {
-		return &lanes[max(0, slices.IndexFunc(lanes, func(l lane) bool { return l.Site.Name == site }))]
+	laneOf := func(site string) *topologyRow {
+		return &lanes[max(0, slices.IndexFunc(lanes, func(l topologyRow) bool { return l.Site.Name == site }))]
 	}
 	for _, status := range c.Nodes {
 		switch l, n := laneOf(status.Site), c.findNode(status.Name); {
@@ -57,9 +57,9 @@ func (c *clusterView) Lanes() []lane {
 	return lanes
 }
 
-// rootNode returns the node in the middle of the topology graph: the primary, or the previous
+// centerNode returns the node in the middle of the topology graph: the primary, or the previous
 // primary during an election.
-func (c *clusterView) rootNode() cluster.NodeName {
+func (c *clusterView) centerNode() cluster.NodeName {
 	if !c.HasRecord && c.ObservePlan != nil {
 		return c.ObservePlan.Primary
 	}
@@ -150,9 +150,9 @@ func (n *nodeView) RoleLabel() string {
 	switch {
 	case n.RuntimeRole == api.RolePromoting, n.RuntimeRole == api.RoleCandidate, n.RuntimeRole == api.RoleHeld:
 		return string(n.RuntimeRole)
-	case n.Name == n.cluster.rootNode() && !n.cluster.HasRecord:
+	case n.Name == n.cluster.centerNode() && !n.cluster.HasRecord:
 		return n.cluster.RoleName(api.RolePrimary)
-	case n.Name == n.cluster.rootNode() && !n.IsPrimary():
+	case n.Name == n.cluster.centerNode() && !n.IsPrimary():
 		return "previous"
 	}
 	return n.RoleCode()
@@ -180,12 +180,12 @@ func (n *nodeView) ShortVersion() string {
 // HasUnusualServerState reports whether the server is not up, is a read-only primary, or is a
 // writable replica.
 func (n *nodeView) HasUnusualServerState() bool {
-	return n.Server != cluster.ServerUp || n.ReadOnly == (n.Name == n.cluster.rootNode())
+	return n.Server != cluster.ServerUp || n.ReadOnly == (n.Name == n.cluster.centerNode())
 }
 
 // FollowsPrimary reports whether the node replicates from the primary, or from the previous primary
 // during an election.
-func (n *nodeView) FollowsPrimary() bool { return n.Source == string(n.cluster.rootNode()) }
+func (n *nodeView) FollowsPrimary() bool { return n.Source == string(n.cluster.centerNode()) }
 
 // LineStyle returns the style of the node's replication line in the topology graph: solid, dashed
 // or dotted.

@@ -46,7 +46,7 @@ var pageFS embed.FS
 // webUI is the handler of all pages.
 type webUI struct {
 	Options
-	templates   map[wording]*template.Template
+	templates   map[pageLocale]*template.Template
 	progress    *failoverProgress
 	renderSlots chan struct{} // semaphore that limits concurrent page rendering
 	// ssoSlots is a separate semaphore for requests that call the identity provider, so that a hung
@@ -104,7 +104,7 @@ func Handler(o Options) http.Handler {
 		"POST /take":       {s.acknowledgeCondition, auth.Operator},
 		"POST /cancel":     {s.cancelScheduledRequest, auth.Operator},
 	} {
-		mux.HandleFunc(pattern, s.wrapPage(page, s.renderSlots))
+		mux.HandleFunc(pattern, s.pageHTTPHandler(page, s.renderSlots))
 	}
 	mux.HandleFunc("GET /live", s.streamSections)
 	s.registerCommonPages(mux)
@@ -121,10 +121,10 @@ func newWebUI(o Options) *webUI {
 // registerCommonPages adds the login and the static files, which a cluster and a fleet share.
 func (s *webUI) registerCommonPages(mux *http.ServeMux) {
 	for pattern, handle := range map[string]pageFunc{"GET /login": s.showLogin, "POST /login": s.submitLogin, "POST /logout": s.logOut} {
-		mux.HandleFunc(pattern, s.wrapPage(pageHandler{handle, auth.Anonymous}, s.renderSlots))
+		mux.HandleFunc(pattern, s.pageHTTPHandler(pageHandler{handle, auth.Anonymous}, s.renderSlots))
 	}
-	mux.HandleFunc("GET /sso", s.wrapPage(pageHandler{s.startSSO, auth.Anonymous}, s.ssoSlots))
-	mux.HandleFunc("GET /sso-back", s.wrapPage(pageHandler{s.handleSSOCallback, auth.Anonymous}, s.ssoSlots))
+	mux.HandleFunc("GET /sso", s.pageHTTPHandler(pageHandler{s.startSSO, auth.Anonymous}, s.ssoSlots))
+	mux.HandleFunc("GET /sso-back", s.pageHTTPHandler(pageHandler{s.handleSSOCallback, auth.Anonymous}, s.ssoSlots))
 	mux.HandleFunc("GET /files/{name}", serveStatic)
 }
 
@@ -158,7 +158,7 @@ type pageHandler struct {
 // pageContext is the template data for one page request: the user, the language and the content.
 type pageContext struct {
 	Who auth.Principal
-	wording
+	pageLocale
 	Secure  bool // True if the connection is secure enough for a login.
 	Page    string
 	IsFleet bool // True for the pages of `baton fleet serve`, which have no cluster and no API client.
@@ -201,10 +201,10 @@ func setSecurityHeaders(w http.ResponseWriter) {
 	h.Set("Cache-Control", "no-store")
 }
 
-func (s *webUI) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
+func (s *webUI) pageHTTPHandler(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w)
-		v, err := s.pageContext(r)
+		v, err := s.newPageContext(r)
 		if v.client != nil {
 			defer v.client.Close()
 		}
@@ -225,9 +225,9 @@ func (s *webUI) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	}
 }
 
-func (s *webUI) pageContext(r *http.Request) (*pageContext, error) {
+func (s *webUI) newPageContext(r *http.Request) (*pageContext, error) {
 	who, err := s.Authenticator.Authenticate(r)
-	v := &pageContext{Who: who, wording: wording{Language: requestLanguage(r)}, Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
+	v := &pageContext{Who: who, pageLocale: pageLocale{Language: requestLanguage(r)}, Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
 	v.Theme, v.NowMillis = requestTheme(r), s.Now().UnixMilli()
 	if v.IsFleet = s.API == nil; v.IsFleet {
 		return v, err
@@ -256,7 +256,7 @@ func (s *webUI) render(w http.ResponseWriter, status int, name string, v *pageCo
 		v.Live = s.buildClusterView(v.Who.Role)
 	}
 	var b bytes.Buffer
-	if err := s.templates[v.wording].ExecuteTemplate(&b, name+".html", v); err != nil {
+	if err := s.templates[v.pageLocale].ExecuteTemplate(&b, name+".html", v); err != nil {
 		return fmt.Errorf("render the page %s: %w", name, err)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
