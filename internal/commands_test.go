@@ -80,7 +80,7 @@ type docCommand struct {
 
 // validateCommand parses a command line as the program does, without running it.
 func validateCommand(c docCommand) error {
-	program, words := cli.Commands(), c.words[1:]
+	program, words := cli.CommandTree(), c.words[1:]
 	if len(words) > 0 && words[0] == "lab" {
 		program, words = labcli.Commands(), words[1:]
 	}

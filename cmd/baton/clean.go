@@ -39,12 +39,12 @@ func cleanHostNetworkState(ctx context.Context, c cli.CleanOptions) (cli.CleanRe
 			}
 			return preflight.IsServerReadOnly(ctx, cfg)
 		}})
-	result := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
+	result := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.LeftoverNetworkObject{}, Kept: []cli.LeftoverNetworkObject{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {
-		result.Removed = append(result.Removed, cli.Leftover(t))
+		result.Removed = append(result.Removed, cli.LeftoverNetworkObject(t))
 	}
 	for _, t := range report.Kept {
-		result.Kept = append(result.Kept, cli.Leftover(t))
+		result.Kept = append(result.Kept, cli.LeftoverNetworkObject(t))
 	}
 	return result, err
 }

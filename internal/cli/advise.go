@@ -16,7 +16,7 @@ import (
 )
 
 func newAdviseCommand(e *Env) *cobra.Command {
-	return newGroupCommand("advise", "Recommend settings for applications that use this cluster", newAdviseClientCommand(e))
+	return newParentCommand("advise", "Recommend settings for applications that use this cluster", newAdviseClientCommand(e))
 }
 
 func newAdviseClientCommand(e *Env) *cobra.Command {
@@ -76,7 +76,7 @@ type clientAdvice struct {
 	Proxies          []string                `json:"proxies,omitempty"`
 }
 
-func (e *Env) recommendClientSettings(ctx context.Context, kind, address string, longest time.Duration) error {
+func (e *Env) recommendClientSettings(ctx context.Context, kind, address string, longestStatement time.Duration) error {
 	if _, err := advise.RecommendClientSettings(kind, advise.ClusterInfo{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
@@ -92,38 +92,38 @@ func (e *Env) recommendClientSettings(ctx context.Context, kind, address string,
 	if address != "" {
 		known.facts = known.facts.ForAddress(host, port)
 	}
-	known.facts.LongestStatement = longest
+	known.facts.LongestStatement = longestStatement
 	a, err := advise.RecommendClientSettings(kind, known.facts)
 	if err != nil {
 		return err
 	}
 	d := clientAdvice{Cluster: known.cluster, From: known.source, Missing: known.missingReason, Advice: a,
 		PrimaryAddresses: append([]advise.ConnectAddress{}, known.facts.PrimaryAddresses...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
-	return e.printResult(d, func(b *strings.Builder) { e.printAdvice(b, d) })
+	return e.printResult(d, func(b *strings.Builder) { e.printClientAdvice(b, d) })
 }
 
-func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
-	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", StripControlChars(d.Cluster), d.Title)), StripControlChars(d.From))
+func (e *Env) printClientAdvice(b *strings.Builder, advice clientAdvice) {
+	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", StripControlChars(advice.Cluster), advice.Title)), StripControlChars(advice.From))
 	w := NewTable(b)
-	for _, way := range d.PrimaryAddresses {
+	for _, way := range advice.PrimaryAddresses {
 		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", StripControlChars(way.HostPort()), StripControlChars(way.Describe()))
 	}
-	for _, way := range d.Readers {
+	for _, way := range advice.Readers {
 		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", StripControlChars(way.HostPort()), StripControlChars(way.Describe()))
 	}
-	for _, name := range d.Proxies {
+	for _, name := range advice.Proxies {
 		fmt.Fprintf(w, "  points to the primary\t%s\tat the address where it listens for clients\n", StripControlChars(name))
 	}
 	w.Flush()
-	if d.Missing != "" {
-		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, StripControlChars(d.Missing)))
+	if advice.Missing != "" {
+		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, StripControlChars(advice.Missing)))
 	}
-	for _, a := range d.Assumed {
+	for _, a := range advice.Assumed {
 		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, a))
 	}
 
 	for _, place := range advise.Sections() {
-		all := d.SettingsAtLocation(place.Where)
+		all := advice.SettingsAtLocation(place.Where)
 		if len(all) == 0 {
 			continue
 		}
@@ -136,17 +136,17 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	}
 
 	e.printTitle(b, "Do not set")
-	for _, a := range d.Avoid {
+	for _, a := range advice.Avoid {
 		fmt.Fprintf(b, "  %s: %s\n", a.What, a.Reason)
 	}
 	e.printTitle(b, "Reconnect with backoff")
 	fmt.Fprintf(b, "  after %d ms, doubling each time up to %d ms, with a random reduction of up to 50%%, for %s\n",
-		d.Retry.InitialMS, d.Retry.MaxMS, config.FormatDuration(time.Duration(d.Retry.TotalMS)*time.Millisecond))
-	for _, a := range d.Answers {
+		advice.Retry.InitialMS, advice.Retry.MaxMS, config.FormatDuration(time.Duration(advice.Retry.TotalMS)*time.Millisecond))
+	for _, a := range advice.Answers {
 		e.printTitle(b, a.Question)
 		fmt.Fprintf(b, "  %s\n", a.Answer)
 	}
-	for _, f := range d.Files {
+	for _, f := range advice.Files {
 		e.printTitle(b, "Ready to paste: "+f.Name)
 		fmt.Fprintf(b, "\n%s", f.Text)
 	}

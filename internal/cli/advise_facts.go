@@ -65,16 +65,16 @@ func (e *Env) gatherAdviceInput(ctx context.Context) (clientAdviceInput, error) 
 }
 
 // minWaitTimeout returns the shortest wait_timeout of any server.
-func minWaitTimeout(b api.OutageEstimate) (least time.Duration) {
-	for _, h := range b.Hosts {
+func minWaitTimeout(estimate api.OutageEstimate) (shortest time.Duration) {
+	for _, h := range estimate.Hosts {
 		if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
 			continue
 		}
-		if wait := time.Duration(*h.ServerLimits.Wait) * time.Second; least == 0 || wait < least {
-			least = wait
+		if wait := time.Duration(*h.ServerLimits.Wait) * time.Second; shortest == 0 || wait < shortest {
+			shortest = wait
 		}
 	}
-	return least
+	return shortest
 }
 
 // primaryVIPs returns the VIPs that the primary currently has.
@@ -106,7 +106,7 @@ func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 		f.Readers = append(f.Readers, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP", Site: a.Site})
 	}
 	for i := range c.Endpoints {
-		addEndpoint(&f, c, i)
+		addEndpointClientAddress(&f, c, i)
 	}
 
 	if d := c.DNS; d.Zone != "" {
@@ -128,25 +128,25 @@ func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 	return f
 }
 
-// addEndpoint adds to info the address at which clients connect to an endpoint. For most proxies
+// addEndpointClientAddress adds to info the address at which clients connect to an endpoint. For most proxies
 // and cloud addresses, that address is unknown, because the configuration contains only their
 // management address.
-func addEndpoint(f *advise.ClusterInfo, c *config.Config, i int) {
-	endpoint, port := c.Endpoints[i], c.Server.Port
+func addEndpointClientAddress(info *advise.ClusterInfo, c *config.Config, endpointIndex int) {
+	endpoint, port := c.Endpoints[endpointIndex], c.Server.Port
 	name := endpoint.Hostname()
-	switch kind := c.EndpointKindOf(i); {
+	switch kind := c.EndpointKindOf(endpointIndex); {
 	case name != "":
-		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: name, Port: port, Name: true, TTL: c.EndpointTTL(i), What: "a DNS name",
+		info.PrimaryAddresses = append(info.PrimaryAddresses, advise.ConnectAddress{Host: name, Port: port, Name: true, TTL: c.EndpointTTL(endpointIndex), What: "a DNS name",
 			Site: endpoint.Site})
 	case endpoint.AWSSecondaryIP.Address.IsValid():
-		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
+		info.PrimaryAddresses = append(info.PrimaryAddresses, advise.ConnectAddress{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
 			What: "a cloud IP address", Site: endpoint.Site})
 	case endpoint.MySQLRouter.Listen != "":
 		at, _ := netip.ParseAddrPort(endpoint.MySQLRouter.Listen)
-		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: at.Addr().String(), Port: int(at.Port()),
+		info.PrimaryAddresses = append(info.PrimaryAddresses, advise.ConnectAddress{Host: at.Addr().String(), Port: int(at.Port()),
 			What: "MySQL Router, for clients on its host", Site: endpoint.Site})
 	case slices.Contains([]string{"haproxy", "proxysql", "nginx"}, kind):
-		f.Proxies = append(f.Proxies, fmt.Sprintf("%s (%s)", endpoint.Name, kind))
-		f.HasProxySQL = f.HasProxySQL || kind == "proxysql"
+		info.Proxies = append(info.Proxies, fmt.Sprintf("%s (%s)", endpoint.Name, kind))
+		info.HasProxySQL = info.HasProxySQL || kind == "proxysql"
 	}
 }

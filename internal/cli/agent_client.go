@@ -63,7 +63,7 @@ func (e *Env) withAgentClient(f func(ctx context.Context, c *api.Client, args []
 			return err
 		}
 		defer c.Close()
-		if err := e.verifyAgentCluster(cmd.Context(), c); err != nil {
+		if err := e.checkAgentBelongsToCluster(cmd.Context(), c); err != nil {
 			return err
 		}
 		defer e.trackProgressFromStatus(cmd, c)()
@@ -71,8 +71,8 @@ func (e *Env) withAgentClient(f func(ctx context.Context, c *api.Client, args []
 	}
 }
 
-// fetchAndPrintFunc returns a RunE function that fetches a document from the agent and prints it.
-func fetchAndPrintFunc[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
+// newFetchAndPrintRunFunc returns a RunE function that fetches a document from the agent and prints it.
+func newFetchAndPrintRunFunc[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
 	print func(*strings.Builder, T)) runFunc {
 	return e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 		document, err := fetch(c, ctx)
@@ -83,9 +83,9 @@ func fetchAndPrintFunc[T any](e *Env, fetch func(*api.Client, context.Context) (
 	})
 }
 
-// confirm asks the user for confirmation unless yes is set. Without a terminal it returns a usage
+// askForConfirmation asks the user for confirmation unless yes is set. Without a terminal it returns a usage
 // error.
-func (e *Env) confirm(yes bool, question string) error {
+func (e *Env) askForConfirmation(yes bool, question string) error {
 	switch {
 	case yes:
 		return nil

@@ -15,13 +15,13 @@ import (
 )
 
 func newCertificateCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("certificate", "List and renew the nodes' certificates", newCertificateRenewCommand(e))
+	cmd := newParentCommand("certificate", "List and renew the nodes' certificates", newCertificateRenewCommand(e))
 	cmd.Long = `Lists the certificate that each node uses for the connections between agents, for the
 embedded store and, unless http.tls is set, for the web UI.`
 	cmd.Example = "  baton certificate\n  baton certificate renew"
-	cmd.RunE = fetchAndPrintFunc(e, func(c *api.Client, ctx context.Context) ([]api.NodeCertificate, error) {
+	cmd.RunE = newFetchAndPrintRunFunc(e, func(c *api.Client, ctx context.Context) ([]api.NodeCertificate, error) {
 		all, err := c.Certificates(ctx)
-		return all, explainOldAgent(err, "baton certificate")
+		return all, explainAgentTooOld(err, "baton certificate")
 	}, printCertificates)
 	return cmd
 }
@@ -75,14 +75,14 @@ Certificates from your own CA are not renewed: see docs/security.md.`,
 			}
 			o.Now, o.FindAuthority = time.Now(), func(cluster string) (string, error) { return findCADirectory(cluster, caDir) }
 			if dir != "" {
-				return e.printRenewal(renewal.RenewDirectory(dir, o))
+				return e.printRenewalResult(renewal.RenewDirectory(dir, o))
 			}
 			return e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 				report, err := renewal.RenewCluster(ctx, c, o)
 				if errors.Is(err, api.ErrUnreachable) {
 					err = fmt.Errorf("%w. If the agent cannot start because its certificate has expired, renew the files with --dir /etc/baton/tls", err)
 				}
-				return e.printRenewal(report, explainOldAgent(err, "baton certificate renew"))
+				return e.printRenewalResult(report, explainAgentTooOld(err, "baton certificate renew"))
 			})(cmd, args)
 		},
 	}
@@ -95,8 +95,8 @@ Certificates from your own CA are not renewed: see docs/security.md.`,
 	return cmd
 }
 
-// printRenewal prints the result of a renewal, and returns an error if a certificate was not renewed.
-func (e *Env) printRenewal(r renewal.Report, err error) error {
+// printRenewalResult prints the result of a renewal, and returns an error if a certificate was not renewed.
+func (e *Env) printRenewalResult(r renewal.Report, err error) error {
 	switch {
 	case errors.Is(err, renewal.ErrInvalidInput):
 		return UsageErrorf("%w", err)

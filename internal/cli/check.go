@@ -13,7 +13,7 @@ import (
 )
 
 func newCheckCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("check", "Run a health check on this host, for keepalived and scripts",
+	cmd := newParentCommand("check", "Run a health check on this host, for keepalived and scripts",
 		newHealthCheckCommand(e, "primary", "Check whether writers may be routed to this host", `Succeeds only while this node holds the lease and its gate is open. Use it as the
 vrrp_script of keepalived, so that Baton decides which node has the VIP. See also
 `+"`baton config keepalived`"+`.`, "  baton check primary\n  baton check primary --socket /run/baton/shop.sock --timeout 500ms",
@@ -38,7 +38,7 @@ func newCheckReplicaCommand(e *Env) *cobra.Command {
 	var lag time.Duration
 	cmd := newHealthCheckCommand(e, "replica", "Check whether readers may be routed to this host", `Succeeds if this server replicates from the primary and is healthy. With --lag, its
 replication lag must also be within the limit.`, "  baton check replica\n  baton check replica --lag 10s", func() string {
-		return withLagLimit("/replica", lag)
+		return addLagLimitToURL("/replica", lag)
 	})
 	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: no limit)")
 	return cmd
@@ -48,12 +48,12 @@ func newCheckThrottleCommand(e *Env) *cobra.Command {
 	var lag time.Duration
 	cmd := newHealthCheckCommand(e, "throttle", "Check whether a batch job may continue", `Succeeds if a primary is serving and no replica lags by more than the limit. Delayed
 replicas, nodes in maintenance and failed nodes are ignored (docs/load.md).`,
-		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return withLagLimit("/throttle", lag) })
+		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return addLagLimitToURL("/throttle", lag) })
 	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: 2s, or two heartbeat intervals if that is longer)")
 	return cmd
 }
 
-func withLagLimit(path string, lag time.Duration) string {
+func addLagLimitToURL(path string, lag time.Duration) string {
 	if lag == 0 {
 		return path
 	}
@@ -65,14 +65,14 @@ func withLagLimit(path string, lag time.Duration) string {
 var serviceCheckNames = map[string][]string{"primary": {"active"}, "replica": {"standby"}}
 
 // newHealthCheckCommand returns a command that runs one health check.
-func newHealthCheckCommand(e *Env, use, short, long, example string, path func() string) *cobra.Command {
+func newHealthCheckCommand(e *Env, use, short, long, example string, urlPath func() string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: use, Aliases: serviceCheckNames[use], Short: short, Long: long, Example: example, Args: NoArgs,
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			result, err := c.RunHealthCheck(ctx, path())
+			result, err := c.RunHealthCheck(ctx, urlPath())
 			if err != nil {
 				return err
 			}

@@ -21,15 +21,15 @@ type CleanOptions struct {
 
 // CleanResult is the result of `baton clean`.
 type CleanResult struct {
-	DryRun   bool       `json:"dry_run,omitempty"`
-	Removed  []Leftover `json:"removed"`
-	Kept     []Leftover `json:"kept"`
-	ReadOnly bool       `json:"read_only,omitempty"` // True if clients can reach the database server again, but it is read-only.
+	DryRun   bool                    `json:"dry_run,omitempty"`
+	Removed  []LeftoverNetworkObject `json:"removed"`
+	Kept     []LeftoverNetworkObject `json:"kept"`
+	ReadOnly bool                    `json:"read_only,omitempty"` // True if clients can reach the database server again, but it is read-only.
 }
 
-// Leftover is a firewall table, VIP, route or other network object that a dead agent left on this
+// LeftoverNetworkObject is a firewall table, VIP, route or other network object that a dead agent left on this
 // host.
-type Leftover struct {
+type LeftoverNetworkObject struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 	Why  string `json:"why,omitempty"` // The reason why the network object was kept.

@@ -27,12 +27,12 @@ import (
 )
 
 // Main runs a baton command line and returns the exit code.
-func Main(args []string, stdin, stdout, stderr *os.File, w Dependencies) int {
+func Main(args []string, stdin, stdout, stderr *os.File, deps Dependencies) int {
 	commands := func(e *Env) *cobra.Command {
-		e.wiring = w
+		e.wiring = deps
 		return newRootCommand(e)
 	}
-	return Run(commands, rewriteLabArgs(args), stdin, stdout, stderr)
+	return Run(commands, redirectLabHelpAndCompletion(args), stdin, stdout, stderr)
 }
 
 // Run runs a command line against the given command tree and returns the exit code.
@@ -65,14 +65,14 @@ func terminalWidth(f *os.File) int {
 type Env struct {
 	in          io.Reader
 	Out, Err    io.Writer
-	interactive bool       // True if the user can be prompted on a terminal.
-	IsTerminal  bool       // True if standard output is a terminal.
-	noColor     bool       // True if NO_COLOR disables colored output (https://no-color.org).
-	utf8        bool       // the terminal supports UTF-8
-	width       func() int // The width of standard output in columns, or 0 if it is unknown.
-	height      func() int // The height of standard output in lines, or 0 if it is unknown.
-	barWidth    func() int // The width of standard error in columns, or 0 if it cannot show a progress bar.
-	progress    *progress  // The progress display is nil unless the command shows its progress.
+	interactive bool             // True if the user can be prompted on a terminal.
+	IsTerminal  bool             // True if standard output is a terminal.
+	noColor     bool             // True if NO_COLOR disables colored output (https://no-color.org).
+	utf8        bool             // the terminal supports UTF-8
+	width       func() int       // The width of standard output in columns, or 0 if it is unknown.
+	height      func() int       // The height of standard output in lines, or 0 if it is unknown.
+	barWidth    func() int       // The width of standard error in columns, or 0 if it cannot show a progress bar.
+	progress    *progressDisplay // The progress display is nil unless the command shows its progress.
 	wiring      Dependencies
 
 	// The following fields hold the global flags.
@@ -120,10 +120,10 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 	}
 
 	AddCommandGroup(root, "Inspect the cluster",
-		newStatusCommand(e), newUICommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newActionsCommand(e),
-		newLostTransactionsCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
+		newStatusCommand(e), newUICommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newAuditLogCommand(e),
+		newLostTransactionsCommand(e), newConnectionsCommand(e), newCheckCommand(e), newExportCommand(e))
 	AddCommandGroup(root, "Operate the cluster",
-		e.skipSwitchoverForOtherUnits(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
+		e.skipSwitchoverIfOtherUnitStops(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e), newRecoverCommand(e))
 	AddCommandGroup(root, "Many clusters", newFleetCommand(e))
 	AddCommandGroup(root, "Set up and configure the cluster",
@@ -132,10 +132,10 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 	AddCommandGroup(root, "Run the agent on this host",
 		newRunCommand(e), newRestartCommand(e), newCleanCommand(e), newHookCommand(e))
 	AddCommandGroup(root, "Test failover and notifications", newDrillCommand(e), newNotifyCommand(e), newLabCommand())
-	root.AddCommand(newVersionCommand(e), newExitCodesTopic(e))
+	root.AddCommand(newVersionCommand(e), newExitCodesHelpTopic(e))
 
 	e.registerClusterFlag(root)
-	e.Prepare(root)
+	e.PrepareRootCommand(root)
 	return root
 }
 
@@ -148,9 +148,9 @@ func AddCommandGroup(root *cobra.Command, title string, commands ...*cobra.Comma
 	root.AddCommand(commands...)
 }
 
-// Prepare adds the global flags and the common error handling to a root command. All subcommands
+// PrepareRootCommand adds the global flags and the common error handling to a root command. All subcommands
 // must have been added before.
-func (e *Env) Prepare(root *cobra.Command) {
+func (e *Env) PrepareRootCommand(root *cobra.Command) {
 	root.Version = Version()
 	root.SetVersionTemplate(currentBuild().String() + "\n")
 	root.SilenceUsage, root.SilenceErrors, root.SuggestionsMinimumDistance = true, true, 2
@@ -166,25 +166,25 @@ func (e *Env) Prepare(root *cobra.Command) {
 	flags.StringVar(&e.config, "config", installed.DefaultConfigFile(), "configuration `file`")
 	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the agent (default: from the configuration)")
 	e.remote.registerFlags(flags)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })
-	e.wrapCommands(root)
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageErrorWithHelpHint(cmd, err) })
+	e.addChecksToCommandTree(root)
 }
 
 // extraFormatAnnotation is the annotation key of a command that supports an additional output
 // format.
 const extraFormatAnnotation = "format"
 
-// wrapCommands wraps the RunE function of cmd and of all its subcommands. The wrapper validates the
+// addChecksToCommandTree wraps the RunE function of cmd and of all its subcommands. The wrapper validates the
 // global flags, and then records that the command line was parsed. From then on, an error is no
 // longer a usage error by default.
-func (e *Env) wrapCommands(cmd *cobra.Command) {
+func (e *Env) addChecksToCommandTree(cmd *cobra.Command) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(append(strings.Fields(cmd.Annotations[extraFormatAnnotation]), "table", "json"), e.output) {
 				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output,
 					strings.ReplaceAll(cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"), " ", ", "))
 			}
-			if err := e.selectTarget(cmd, args); err != nil {
+			if err := e.selectAgentAndCluster(cmd, args); err != nil {
 				return err
 			}
 			e.commandStarted = true
@@ -196,13 +196,13 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 		}
 	}
 	for _, sub := range cmd.Commands() {
-		e.wrapCommands(sub)
+		e.addChecksToCommandTree(sub)
 	}
 }
 
-// selectTarget selects the agent and the cluster that a command acts on. For a `baton fleet`
+// selectAgentAndCluster selects the agent and the cluster that a command acts on. For a `baton fleet`
 // command, it only checks the flags.
-func (e *Env) selectTarget(cmd *cobra.Command, args []string) error {
+func (e *Env) selectAgentAndCluster(cmd *cobra.Command, args []string) error {
 	if isFleetCommand(cmd) {
 		return checkFleetFlags(cmd)
 	}
@@ -212,8 +212,8 @@ func (e *Env) selectTarget(cmd *cobra.Command, args []string) error {
 	return e.selectCluster(cmd, args)
 }
 
-// newGroupCommand returns a command that only groups subcommands.
-func newGroupCommand(use, short string, commands ...*cobra.Command) *cobra.Command {
+// newParentCommand returns a command that only groups subcommands.
+func newParentCommand(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: NoArgs, SuggestionsMinimumDistance: 2,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(commands...)
@@ -222,10 +222,10 @@ func newGroupCommand(use, short string, commands ...*cobra.Command) *cobra.Comma
 
 // argCountValidator returns a validator for the number of arguments. The error message is
 // errorFormat, formatted with the command's path and the actual number of arguments.
-func argCountValidator(least, most int, format string) cobra.PositionalArgs {
+func argCountValidator(minArgs, maxArgs int, errorFormat string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) < least || len(args) > most {
-			return UsageErrorf(format, cmd.CommandPath(), len(args))
+		if len(args) < minArgs || len(args) > maxArgs {
+			return UsageErrorf(errorFormat, cmd.CommandPath(), len(args))
 		}
 		return nil
 	}
@@ -246,15 +246,15 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 	return UsageErrorf("%s takes no argument, got %q; see `%s --help`", cmd.CommandPath(), args[0], cmd.CommandPath())
 }
 
-func usageError(cmd *cobra.Command, err error) error {
+func usageErrorWithHelpHint(cmd *cobra.Command, err error) error {
 	return UsageErrorf("%w; see `%s --help`", err, cmd.CommandPath())
 }
 
 // isInterrupted reports whether the process received Ctrl-C or a termination signal.
 func isInterrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
 
-// Commands returns the command tree, for generating and checking documentation.
-func Commands() *cobra.Command { return newRootCommand(&Env{Out: io.Discard, Err: io.Discard}) }
+// CommandTree returns the command tree, for generating and checking documentation.
+func CommandTree() *cobra.Command { return newRootCommand(&Env{Out: io.Discard, Err: io.Discard}) }
 
 // Dependencies holds the functions that commands need from other packages. Package cli is not
 // allowed to import those packages, so that the command line itself cannot harm a database.

@@ -83,9 +83,9 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	case len(all) == 0, path == "baton run": // baton.service must never start another cluster's agent
 	case len(all) == 1:
 		e.config = all[0].File
-	case hasDefault && stoppingUnitPID(cmd) != 0: // the systemd drop-in checks later which cluster's server is stopping
+	case hasDefault && mainPIDOfStoppingUnit(cmd) != 0: // the systemd drop-in checks later which cluster's server is stopping
 	case hasDefault && slices.Contains(readOnlyCommands, path):
-		e.setClusterForCommandHints(cmd, all[0])
+		e.setClusterForSuggestedCommands(cmd, all[0])
 		if e.interactive {
 			e.warn("this host has the clusters %s; showing %s. Select another with --cluster", joinClusterNames(all), DashIfEmpty(all[0].Name))
 		}
@@ -95,7 +95,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, name string, isFlag bool) error {
+func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, name string, isNameFromFlag bool) error {
 	if !config.IsClusterName(name) {
 		return UsageErrorf("%q is not a valid cluster name; check --cluster and %s", name, installed.ClusterEnv)
 	}
@@ -114,8 +114,8 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 		}
 	}
 	e.config, e.cluster.name = selected.File, name
-	if isFlag && len(all) > 1 {
-		e.setClusterForCommandHints(cmd, selected)
+	if isNameFromFlag && len(all) > 1 {
+		e.setClusterForSuggestedCommands(cmd, selected)
 	}
 	return nil
 }
@@ -124,23 +124,23 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 // addClusterToCommandHints never inserts --cluster into their output.
 var verbatimCommands = []string{"baton config history", "baton config keepalived", "baton config show", "baton export", "baton lost"}
 
-func (e *Env) setClusterForCommandHints(cmd *cobra.Command, c installed.Cluster) {
+func (e *Env) setClusterForSuggestedCommands(cmd *cobra.Command, c installed.Cluster) {
 	if !slices.Contains(verbatimCommands, cmd.CommandPath()) {
 		e.cluster.hint = c
 	}
 }
 
-// selectInstalledCluster selects the cluster that `baton setup` or `baton join` has just installed.
-func (e *Env) selectInstalledCluster(r SetupResult) {
+// selectNewlyInstalledCluster selects the cluster that `baton setup` or `baton join` has just installed.
+func (e *Env) selectNewlyInstalledCluster(r SetupResult) {
 	e.config = cmp.Or(r.Config, e.config)
 	if len(installed.List().Without(r.Cluster)) > 0 {
 		e.cluster.hint = installed.Cluster{Name: r.Cluster, File: e.config}
 	}
 }
 
-// verifyAgentCluster returns an error if the agent does not belong to the cluster that --cluster
+// checkAgentBelongsToCluster returns an error if the agent does not belong to the cluster that --cluster
 // names. The check applies only if the user selected the agent by its address or socket.
-func (e *Env) verifyAgentCluster(ctx context.Context, c *api.Client) error {
+func (e *Env) checkAgentBelongsToCluster(ctx context.Context, c *api.Client) error {
 	if e.cluster.flag == "" || e.cluster.name != "" || e.socket == "" && e.remote.server == "" {
 		return nil
 	}
@@ -160,8 +160,8 @@ func clusterNames(all installed.Clusters) (names []string) {
 
 func joinClusterNames(all installed.Clusters) string { return strings.Join(clusterNames(all), ", ") }
 
-// addClusterToCommandHints adds the selected cluster to the baton commands that a message suggests.
+// addClusterToSuggestedCommands adds the selected cluster to the baton commands that a message suggests.
 // The agents write many of these messages, and do not know whether the user's host needs --cluster.
-func (e *Env) addClusterToCommandHints(text string) string {
+func (e *Env) addClusterToSuggestedCommands(text string) string {
 	return e.cluster.hint.AddToCommands(text)
 }

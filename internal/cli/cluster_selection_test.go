@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/config/installed"
 )
 
-func TestClusterSelection_ListsOnlyExistingCommands(t *testing.T) {
+func TestClusterSelection_CommandListsNameOnlyExistingCommands(t *testing.T) {
 	for _, path := range slices.Concat(readOnlyCommands, commandsWithoutCluster, verbatimCommands) {
-		if cmd, _, err := Commands().Find(strings.Fields(path)[1:]); err != nil || cmd.CommandPath() != path {
+		if cmd, _, err := CommandTree().Find(strings.Fields(path)[1:]); err != nil || cmd.CommandPath() != path {
 			t.Errorf("there is no command %q", path)
 		}
 	}
@@ -27,7 +27,7 @@ func TestSuggestedCommands_IncludeClusterName(t *testing.T) {
 		"the baton agent, created by `baton init`":  "the baton agent, created by `baton init`",
 		"command: /usr/local/bin/baton status json": "command: /usr/local/bin/baton status json",
 	} {
-		if got := e.addClusterToCommandHints(text); got != want {
+		if got := e.addClusterToSuggestedCommands(text); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func newConfigCommand(e *Env) *cobra.Command {
-	return newGroupCommand("config", "Check and show the configuration, and change the shared settings",
+	return newParentCommand("config", "Check and show the configuration, and change the shared settings",
 		newConfigCheckCommand(e), newConfigShowCommand(e), newConfigEditCommand(e), newConfigSetCommand(e),
 		newConfigHistoryCommand(e), newConfigUndoCommand(e), newConfigKeepalivedCommand(e))
 }
@@ -45,17 +45,17 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	if c != nil && !fileOnly {
 		found = append(found, e.wiring.Check(ctx, c)...)
 	}
-	return e.reportFindings(found.WithStrictSeverity())
+	return e.reportConfigFindings(found.WithStrictSeverity())
 }
 
-// reportFindings prints the errors and warnings of a configuration check. If there is an error, the
+// reportConfigFindings prints the errors and warnings of a configuration check. If there is an error, the
 // command exits with code 2.
-func (e *Env) reportFindings(found config.Findings) error {
+func (e *Env) reportConfigFindings(found config.Findings) error {
 	if found == nil {
 		found = config.Findings{} // Use an empty slice, so that the JSON is [] and not null.
 	}
 	err := e.printResult(found, func(b *strings.Builder) {
-		e.printFindings(b, found)
+		e.printConfigFindings(b, found)
 		if len(found) == 0 {
 			fmt.Fprintf(b, "%s: no problems found\n", e.config)
 		}
@@ -64,7 +64,7 @@ func (e *Env) reportFindings(found config.Findings) error {
 		return err
 	}
 	if errorCount := len(found.Errors()); errorCount > 0 {
-		return UsageErrorf("%s: %s", e.config, pluralize(errorCount, "error"))
+		return UsageErrorf("%s: %s", e.config, formatCountWithNoun(errorCount, "error"))
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ files, and only the file names are shown.`,
 	return cmd
 }
 
-func (e *Env) printFindings(w io.Writer, found config.Findings) {
+func (e *Env) printConfigFindings(w io.Writer, found config.Findings) {
 	for _, f := range found {
 		color := red
 		if f.Severity == config.Warning {
@@ -126,11 +126,11 @@ func (e *Env) loadConfig() (*config.Config, error) {
 	return c, nil
 }
 
-func pluralize(n int, what string) string {
+func formatCountWithNoun(n int, noun string) string {
 	if n == 1 {
-		return "1 " + what
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func newConfigKeepalivedCommand(e *Env) *cobra.Command {

@@ -66,7 +66,7 @@ func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settings
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	if err := e.awaitSettings(ctx, c, plan); err != nil {
+	if err := e.waitUntilNodesUseSettings(ctx, c, plan); err != nil {
 		return err
 	}
 	if e.IsJSONOutput() {
@@ -77,13 +77,13 @@ func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settings
 
 // printSettingsPlan prints the changes that all nodes have in common, then the changes specific to
 // each node.
-func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, becomes string) {
+func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, verb string) {
 	included := slices.DeleteFunc(slices.Clone(plan.Nodes), func(n api.SettingsEffect) bool { return n.Skipped })
 	if !slices.ContainsFunc(included, func(n api.SettingsEffect) bool { return len(n.Changes) > 0 }) {
 		fmt.Fprintf(b, "nothing to change: version %d already has these settings\n", plan.Version)
 		return
 	}
-	fmt.Fprintf(b, "this %s version %d of the cluster's settings:\n", becomes, plan.Version)
+	fmt.Fprintf(b, "this %s version %d of the cluster's settings:\n", verb, plan.Version)
 	common := included[0].Changes
 	for _, n := range included {
 		common = slices.DeleteFunc(slices.Clone(common), func(c string) bool { return !slices.Contains(n.Changes, c) })
@@ -124,9 +124,9 @@ func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, becomes string
 // reads from the store.
 const settingsPollInterval = 250 * time.Millisecond
 
-// awaitSettings waits until all nodes, except the skipped ones, use the new version of the
+// waitUntilNodesUseSettings waits until all nodes, except the skipped ones, use the new version of the
 // settings. It tolerates connection errors, because the agent that it queries may also restart.
-func (e *Env) awaitSettings(ctx context.Context, c *api.Client, plan api.SettingsPlan) error {
+func (e *Env) waitUntilNodesUseSettings(ctx context.Context, c *api.Client, plan api.SettingsPlan) error {
 	tick := time.NewTicker(settingsPollInterval)
 	defer tick.Stop()
 	behind := "the nodes have not reported"
@@ -208,7 +208,7 @@ goes further back. Version 0 means the settings in the nodes' own files.`,
 			if err != nil {
 				return err
 			}
-			back := undoTarget(now.Version, versions)
+			back := versionToRestoreOnUndo(now.Version, versions)
 			if len(args) > 0 {
 				if _, err := fmt.Sscan(args[0], &back); err != nil || back < 0 {
 					return UsageErrorf("%q is not a version number: `baton config history` lists the versions", args[0])
@@ -225,11 +225,11 @@ goes further back. Version 0 means the settings in the nodes' own files.`,
 	return cmd
 }
 
-// undoTarget returns the version of the settings that `baton config undo` restores when the given
+// versionToRestoreOnUndo returns the version of the settings that `baton config undo` restores when the given
 // version is current. It returns -1 if no change is left to undo. Earlier undos do not count as
 // changes, so repeated undos go further back. Restoring any other version does count as a change.
 // versions is sorted newest first.
-func undoTarget(version int, versions []api.SettingsVersion) int {
+func versionToRestoreOnUndo(version int, versions []api.SettingsVersion) int {
 	targets := map[int]int{}
 	targetOf := func(v int) int {
 		if target, isUndo := targets[v]; isUndo {
@@ -251,7 +251,7 @@ func newConfigHistoryCommand(e *Env) *cobra.Command {
 		Long:    "Lists the versions of the shared settings, newest first. `-o json` also includes their text.",
 		Example: "  baton config history",
 		Args:    NoArgs,
-		RunE: fetchAndPrintFunc(e, (*api.Client).SettingsVersions, func(b *strings.Builder, all []api.SettingsVersion) {
+		RunE: newFetchAndPrintRunFunc(e, (*api.Client).SettingsVersions, func(b *strings.Builder, all []api.SettingsVersion) {
 			if len(all) == 0 {
 				fmt.Fprintln(b, "the cluster has no shared settings yet: only the nodes' files are in use")
 				return
@@ -381,15 +381,15 @@ var findingLinePattern = regexp.MustCompile(`new settings:(\d+): `)
 
 // editorComments returns the comment lines that the editor shows above the settings. They explain
 // why the previous edit was rejected, or give an introduction if there was no rejection.
-func editorComments(version int, why string) string {
+func editorComments(version int, rejectionReason string) string {
 	var b strings.Builder
-	if why = strings.TrimSpace(why); why != "" {
-		above := strings.Count(why, "\n") + 3 // Count the comment lines that precede the settings.
-		why = findingLinePattern.ReplaceAllStringFunc(why, func(at string) string {
+	if rejectionReason = strings.TrimSpace(rejectionReason); rejectionReason != "" {
+		above := strings.Count(rejectionReason, "\n") + 3 // Count the comment lines that precede the settings.
+		rejectionReason = findingLinePattern.ReplaceAllStringFunc(rejectionReason, func(at string) string {
 			line, _ := strconv.Atoi(findingLinePattern.FindStringSubmatch(at)[1])
 			return fmt.Sprintf("line %d: ", line+above)
 		})
-		for line := range strings.Lines(why) {
+		for line := range strings.Lines(rejectionReason) {
 			b.WriteString(editorCommentPrefix + strings.TrimRight(line, "\n") + "\n")
 		}
 		b.WriteString(editorCommentPrefix + "\n" + editorCommentPrefix + "Fix the error and save, or exit without saving to keep your text in a file.\n")

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 )
 
-func TestEditSettings_ErrorCommentsHaveAdjustedLineNumbers(t *testing.T) {
+func TestEditSettings_ErrorLineNumbersMatchTextInEditor(t *testing.T) {
 	got := editorComments(3, "nothing was changed:\n  db2: new settings:1: timing.leese: there is no such key")
 	const want = `#: nothing was changed:
 #:   db2: line 5: timing.leese: there is no such key

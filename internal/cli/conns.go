@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-func newConnsCommand(e *Env) *cobra.Command {
+func newConnectionsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "conns", Short: "List the client connections to the primary",
 		Long: `Lists the client connections to the VIPs. The primary's agent reads them about once a
@@ -22,7 +22,7 @@ AGE is how long a connection has been in the table, which is at most the uptime
 of the agent on its node. Connections newer than the table may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
-		RunE:    fetchAndPrintFunc(e, (*api.Client).ConnectionTable, printConnectionTable),
+		RunE:    newFetchAndPrintRunFunc(e, (*api.Client).ConnectionTable, printConnectionTable),
 	}
 }
 

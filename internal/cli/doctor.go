@@ -36,43 +36,43 @@ behavior of switches, routers and other systems is not measured, and is shown on
 --all, with its source. Nothing is changed.`,
 		Example: "  baton doctor\n  baton doctor --all\n  baton doctor -o json | jq '.advice[0]'",
 		Args:    NoArgs,
-		RunE:    fetchAndPrintFunc(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),
+		RunE:    newFetchAndPrintRunFunc(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),
 	}
 
 	cmd.Flags().BoolVar(&all, "all", false, "also show settings that need no change, and the typical behavior of systems that cannot be inspected")
 	return cmd
 }
 
-func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all bool) {
+func (e *Env) printOutageEstimate(b *strings.Builder, estimate api.OutageEstimate, showAll bool) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
-		e.colorize(bold, fmt.Sprintf("%s: estimated outage time", StripControlChars(x.Cluster))), x.Epoch, x.Node)
-	if len(x.Advice) > 0 && x.Advice[0].Saves > 0 {
-		fmt.Fprintf(b, "Largest possible saving: %s\n", adviceText(x.Advice[0]))
+		e.colorize(bold, fmt.Sprintf("%s: estimated outage time", StripControlChars(estimate.Cluster))), estimate.Epoch, estimate.Node)
+	if len(estimate.Advice) > 0 && estimate.Advice[0].Saves > 0 {
+		fmt.Fprintf(b, "Largest possible saving: %s\n", adviceText(estimate.Advice[0]))
 	}
-	if len(x.Scenarios) == 0 {
+	if len(estimate.Scenarios) == 0 {
 		printLabeledItem(b, "", "no node can be promoted now: see `baton explain`")
 	}
-	for _, w := range x.Scenarios {
-		e.printScenario(b, x.DescribeScenario(w.Name), w)
+	for _, w := range estimate.Scenarios {
+		e.printOutageScenario(b, estimate.DescribeScenario(w.Name), w)
 	}
-	e.printSiteTiming(b, x)
-	e.printEndpointDelays(b, x.Endpoints)
-	e.printClientDelays(b, x.ClientDelays)
-	e.printHostNetworkSettings(b, x, all)
-	if len(x.RecentSwitches) > 0 {
+	e.printSiteRoundTrips(b, estimate)
+	e.printEndpointDelays(b, estimate.Endpoints)
+	e.printClientDelays(b, estimate.ClientDelays)
+	e.printHostNetworkSettings(b, estimate, showAll)
+	if len(estimate.RecentSwitches) > 0 {
 		e.printTitle(b, "Recent switches")
 		t := NewTable(b)
-		for _, l := range x.RecentSwitches {
+		for _, l := range estimate.RecentSwitches {
 			fmt.Fprintf(t, "  epoch %d\t%s\t%s\t%s\n", l.Epoch, l.Kind, timeline.FormatDuration(l.Took.Duration()), l.Reason)
 		}
 		t.Flush()
 	}
 
 	e.printTitle(b, "How to reduce the outage time")
-	for i, a := range x.Advice {
+	for i, a := range estimate.Advice {
 		fmt.Fprintf(b, "  %d. %s\n", i+1, adviceText(a))
 	}
-	if len(x.Advice) == 0 {
+	if len(estimate.Advice) == 0 {
 		fmt.Fprintln(b, "  no suggestions")
 	}
 }
@@ -88,28 +88,28 @@ func adviceText(a api.Advice) string {
 	return text + ": " + StripControlChars(a.Text)
 }
 
-// printScenario prints the phases of one outage scenario and compares them with the last outage of
+// printOutageScenario prints the phases of one outage scenario and compares them with the last outage of
 // that kind.
-func (e *Env) printScenario(b *strings.Builder, cause string, w api.OutageScenario) {
-	e.printTitle(b, fmt.Sprintf("If %s: %s", cause, scenarioTotalText(w)))
+func (e *Env) printOutageScenario(b *strings.Builder, cause string, scenario api.OutageScenario) {
+	e.printTitle(b, fmt.Sprintf("If %s: %s", cause, formatTotalOutageTime(scenario)))
 	t := NewTable(b)
-	if w.Last != nil {
+	if scenario.Last != nil {
 		fmt.Fprintln(t, "  \texpected\tlast time")
 	}
-	for _, p := range w.Phases {
+	for _, p := range scenario.Phases {
 		then := ""
-		if w.Last != nil {
-			then = durationOrUnknown(w.Last.PhaseByName(p.Name).Took) + "\t"
+		if scenario.Last != nil {
+			then = durationOrUnknown(scenario.Last.PhaseByName(p.Name).Took) + "\t"
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, durationOrUnknown(p.Duration), then, StripControlChars(estimateSourceText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, durationOrUnknown(p.Duration), then, StripControlChars(formatSourceOfEstimate(p)))
 	}
 
 	t.Flush()
-	if w.Measured.Runs > 0 {
-		fmt.Fprintf(b, "  measured %s, %s\n", timeline.FormatDuration(w.Measured.Median.Duration()), measuredDurationText(w.Measured))
+	if scenario.Measured.Runs > 0 {
+		fmt.Fprintf(b, "  measured %s, %s\n", timeline.FormatDuration(scenario.Measured.Median.Duration()), describeMeasurementBasis(scenario.Measured))
 	}
-	if w.Last != nil {
-		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastOutageText(*w.Last))
+	if scenario.Last != nil {
+		fmt.Fprintf(b, "  last time, epoch %d: %s\n", scenario.Last.Epoch, lastOutageText(*scenario.Last))
 	}
 }
 
@@ -145,7 +145,7 @@ func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 		if p.Duration != nil && p.Duration.Duration() >= 10*time.Second {
 			takes = config.FormatDuration(p.Duration.Duration().Round(time.Second))
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, StripControlChars(estimateSourceText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, StripControlChars(formatSourceOfEstimate(p)))
 	}
 	t.Flush()
 }
@@ -159,7 +159,7 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	for _, r := range endpoints {
 		delay := "not known: no update in the history"
 		if r.UpdateTime.Runs > 0 {
-			delay = fmt.Sprintf("%s (%s)", timeline.FormatDuration(r.UpdateTime.Median.Duration()), measuredDurationText(r.UpdateTime))
+			delay = fmt.Sprintf("%s (%s)", timeline.FormatDuration(r.UpdateTime.Median.Duration()), describeMeasurementBasis(r.UpdateTime))
 		}
 		if r.CacheTTL != nil {
 			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.Duration().Round(time.Millisecond)))
@@ -171,7 +171,7 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 			delay += "; only in site " + StripControlChars(r.Site)
 		}
 		if r.Calls != nil {
-			delay += "; " + endpointCallsText(*r.Calls)
+			delay += "; " + formatEndpointLatency(*r.Calls)
 		}
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", StripControlChars(r.Name), r.Kind, delay)
 	}
@@ -179,9 +179,9 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	t.Flush()
 }
 
-// endpointCallsText formats how long the updates and checks of an endpoint took, as measured by an
+// formatEndpointLatency formats how long the updates and checks of an endpoint took, as measured by an
 // agent since it started.
-func endpointCallsText(c convergence.EndpointLatency) string {
+func formatEndpointLatency(c convergence.EndpointLatency) string {
 	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {
 			return ""
@@ -198,10 +198,10 @@ func endpointCallsText(c convergence.EndpointLatency) string {
 	return "since the agent started, " + strings.Join(parts, ", ")
 }
 
-func scenarioTotalText(w api.OutageScenario) string {
-	if w.Total == nil {
+func formatTotalOutageTime(scenario api.OutageScenario) string {
+	if scenario.Total == nil {
 		var known time.Duration
-		for _, p := range w.Phases {
+		for _, p := range scenario.Phases {
 			if p.Duration != nil {
 				known += p.Duration.Duration()
 			}
@@ -211,7 +211,7 @@ func scenarioTotalText(w api.OutageScenario) string {
 		}
 		return fmt.Sprintf("at least %s; some phases are unknown", timeline.FormatDuration(known))
 	}
-	return "about " + timeline.FormatDuration(w.Total.Duration())
+	return "about " + timeline.FormatDuration(scenario.Total.Duration())
 }
 
 func durationOrUnknown(m *timeline.Millis) string {
@@ -221,14 +221,14 @@ func durationOrUnknown(m *timeline.Millis) string {
 	return timeline.FormatDuration(m.Duration())
 }
 
-func estimateSourceText(p api.OutagePhase) string {
+func formatSourceOfEstimate(p api.OutagePhase) string {
 	if p.Worst != nil {
 		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.FormatDuration(p.Worst.Duration()))
 	}
 	return p.Source
 }
 
-func measuredDurationText(t timeline.DurationStats) string {
+func describeMeasurementBasis(t timeline.DurationStats) string {
 	if t.Runs == 1 {
 		return "the only occurrence in the history"
 	}

@@ -15,7 +15,7 @@ func (e *Env) printHostNetworkSettings(b *strings.Builder, x api.OutageEstimate,
 	if len(x.Hosts) == 0 {
 		return
 	}
-	e.printHosts(b, x.Hosts)
+	e.printHostRoutesToVIPs(b, x.Hosts)
 	var shown []convergence.Note
 	for _, n := range x.Notes {
 		if all || n.Recommendation != "" {
@@ -30,7 +30,7 @@ func (e *Env) printHostNetworkSettings(b *strings.Builder, x api.OutageEstimate,
 	if len(shown) > 0 {
 		e.printTitle(b, title)
 	}
-	for _, g := range groupHostSettings(shown) {
+	for _, g := range groupHostSettingNotes(shown) {
 		fmt.Fprintf(b, "  %s = %s on %s\n", g.Setting, g.Value, strings.Join(g.nodes, ", "))
 		printLabeledItem(b, "", g.Effect)
 		if g.Recommendation != "" {
@@ -49,8 +49,8 @@ func (e *Env) printHostNetworkSettings(b *strings.Builder, x api.OutageEstimate,
 	}
 }
 
-// printHosts prints how each host reaches the VIPs, and which hosts could not be inspected.
-func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
+// printHostRoutesToVIPs prints how each host reaches the VIPs, and which hosts could not be inspected.
+func (e *Env) printHostRoutesToVIPs(b *strings.Builder, hosts []convergence.Host) {
 	e.printTitle(b, "Hosts, as just inspected by their agents")
 	t := NewTable(b)
 	for _, h := range hosts {
@@ -60,7 +60,7 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 		}
 		name := string(h.Node)
 		for _, p := range h.Paths {
-			fmt.Fprintf(t, "  %s\t%s\n", name, StripControlChars(vipRouteText(p)))
+			fmt.Fprintf(t, "  %s\t%s\n", name, StripControlChars(describeRouteToVIP(p)))
 			name = ""
 		}
 		if len(h.Paths) == 0 {
@@ -74,7 +74,7 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 	t.Flush()
 }
 
-func vipRouteText(p convergence.AddressPath) string {
+func describeRouteToVIP(p convergence.AddressPath) string {
 	switch {
 	case p.ReadError != "":
 		return fmt.Sprintf("%s: %s", p.Address, p.ReadError)
@@ -91,21 +91,21 @@ func vipRouteText(p convergence.AddressPath) string {
 	return fmt.Sprintf("%s is a neighbour on %s, %s (%s)", p.Address, p.Interface, p.MAC, p.Entry)
 }
 
-// hostSettingGroup is a remark about a host setting, with all the nodes that it applies to.
-type hostSettingGroup struct {
+// hostSettingNoteWithNodes is a remark about a host setting, with all the nodes that it applies to.
+type hostSettingNoteWithNodes struct {
 	convergence.Note
 	nodes []string
 }
 
-// groupHostSettings groups identical remarks about host settings, in order of first appearance.
-func groupHostSettings(notes []convergence.Note) (all []hostSettingGroup) {
+// groupHostSettingNotes groups identical remarks about host settings, in order of first appearance.
+func groupHostSettingNotes(notes []convergence.Note) (all []hostSettingNoteWithNodes) {
 	for _, n := range notes {
-		i := slices.IndexFunc(all, func(g hostSettingGroup) bool {
+		i := slices.IndexFunc(all, func(g hostSettingNoteWithNodes) bool {
 			return g.Setting == n.Setting && g.Value == n.Value && g.Effect == n.Effect && g.Recommendation == n.Recommendation
 		})
 		if i < 0 {
 			i = len(all)
-			all = append(all, hostSettingGroup{Note: n})
+			all = append(all, hostSettingNoteWithNodes{Note: n})
 		}
 		all[i].nodes = append(all[i].nodes, string(n.Node))
 	}

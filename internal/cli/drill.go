@@ -83,7 +83,7 @@ cluster is healthy. A separate process reverts the fault even if this command di
 			if o.Config, err = e.loadConfig(); err != nil {
 				return err
 			}
-			if o.Password, err = drillPassword(passwordFile); err != nil {
+			if o.Password, err = readDrillPassword(passwordFile); err != nil {
 				return UsageErrorf("%w", err)
 			}
 			return e.runDrill(ctx, o, report, yes)
@@ -106,7 +106,7 @@ cluster is healthy. A separate process reverts the fault even if this command di
 	return cmd
 }
 
-func drillPassword(file string) (config.Secret, error) {
+func readDrillPassword(file string) (config.Secret, error) {
 	if file == "" {
 		return config.NewSecret(os.Getenv("MYSQL_PWD")), nil
 	}
@@ -116,7 +116,7 @@ func drillPassword(file string) (config.Secret, error) {
 // maxFaultDuration is the longest time for which a drill may keep a fault active.
 const maxFaultDuration = 10 * time.Minute
 
-func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes bool) error {
+func (e *Env) runDrill(ctx context.Context, o DrillOptions, reportPath string, yes bool) error {
 	switch {
 	case o.Cluster == "":
 		return UsageErrorf("specify the cluster's name: --cluster %s", o.Config.Cluster)
@@ -134,7 +134,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 		e.warn("--user and --write have no effect without --connect")
 	}
 
-	page, err := openReportFile(report)
+	page, err := openReportFile(reportPath)
 	if err != nil {
 		return UsageErrorf("%w", err)
 	}
@@ -142,7 +142,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	o.Progress = func(line string) { fmt.Fprintln(e.Err, StripControlChars(line)) }
 	o.Confirm = func(what string) error {
 		fmt.Fprint(e.Err, what)
-		return e.confirm(yes, "Start the drill?")
+		return e.askForConfirmation(yes, "Start the drill?")
 	}
 
 	r, err := e.wiring.Drill(ctx, o)
@@ -153,7 +153,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	if e.IsJSONOutput() {
 		err = errors.Join(err, e.PrintJSON(r))
 	} else {
-		err = errors.Join(err, e.printText(r.Text(e.timelineStyle())))
+		err = errors.Join(err, e.printText(r.Text(e.timelineRenderer())))
 	}
 	if err == nil && r.Failed() {
 		err = exitErrorf(exitFailed, "the state from before the drill was not fully restored; see the report and `baton status`")

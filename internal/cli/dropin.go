@@ -13,9 +13,9 @@ import (
 // database server stops.
 const dropInReason = "the database server is being stopped"
 
-// stoppingUnitPID returns the main PID of the systemd unit that is being stopped, if cmd is the
+// mainPIDOfStoppingUnit returns the main PID of the systemd unit that is being stopped, if cmd is the
 // switchover that Baton's systemd drop-in requests. For any other command it returns 0.
-func stoppingUnitPID(cmd *cobra.Command) int {
+func mainPIDOfStoppingUnit(cmd *cobra.Command) int {
 	if why := cmd.Flag("why"); why == nil || why.Value.String() != dropInReason || cmd.Name() != "switchover" {
 		return 0
 	}
@@ -23,14 +23,14 @@ func stoppingUnitPID(cmd *cobra.Command) int {
 	return pid
 }
 
-// skipSwitchoverForOtherUnits wraps the switchover command. When Baton's systemd drop-in runs the
+// skipSwitchoverIfOtherUnitStops wraps the switchover command. When Baton's systemd drop-in runs the
 // command, the wrapper checks that the stopping unit runs this cluster's database server, and
 // otherwise skips the switchover. The check is here and not in the drop-in, because earlier Baton
 // versions have copied the drop-in to other units.
-func (e *Env) skipSwitchoverForOtherUnits(cmd *cobra.Command) *cobra.Command {
+func (e *Env) skipSwitchoverIfOtherUnitStops(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		mainPID := stoppingUnitPID(cmd)
+		mainPID := mainPIDOfStoppingUnit(cmd)
 		if mainPID == 0 {
 			return run(cmd, args)
 		}

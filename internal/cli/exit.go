@@ -43,7 +43,7 @@ var exitCodes = [...]struct {
 	{exitInterrupted, "interrupted; the operation may continue, see `baton status`"},
 }
 
-func newExitCodesTopic(*Env) *cobra.Command {
+func newExitCodesHelpTopic(*Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "exit-codes", Short: "Meaning of the exit codes"}
 	// This is a help topic and not a command: `baton help exit-codes` shows it.
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
@@ -99,14 +99,14 @@ func (e *Env) exitCodeOf(err error) exitCode {
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
 	case errors.As(err, &apiErr):
-		return exitCodeForStatus(apiErr.Status)
+		return exitCodeForHTTPStatus(apiErr.Status)
 	case !e.commandStarted:
 		return exitUsage // the command line could not be parsed
 	}
 	return exitFailed
 }
 
-func exitCodeForStatus(status int) exitCode {
+func exitCodeForHTTPStatus(status int) exitCode {
 	switch status {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestEntityTooLarge:
 		return exitUsage
@@ -128,7 +128,7 @@ func (e *Env) reportErrorAndGetExitCode(err error) int {
 		}{err.Error(), int(code)})
 		fmt.Fprintf(e.Err, "%s\n", b)
 	default:
-		fmt.Fprintf(e.Err, "baton: %s\n", e.addClusterToCommandHints(err.Error()))
+		fmt.Fprintf(e.Err, "baton: %s\n", e.addClusterToSuggestedCommands(err.Error()))
 	}
 	return int(code)
 }

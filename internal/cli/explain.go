@@ -29,21 +29,21 @@ backlog. In a healthy cluster nodes report their positions once per timing.beat,
 positions may be that old. Nothing is changed.`,
 		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
-		RunE:    fetchAndPrintFunc(e, (*api.Client).Explain, e.printExplanation),
+		RunE:    newFetchAndPrintRunFunc(e, (*api.Client).Explain, e.printExplanation),
 	}
 }
 
 func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
 		e.colorize(bold, fmt.Sprintf("%s: %s", StripControlChars(x.Cluster), x.Headline)), x.Epoch, x.Node)
-	e.printVerdict(b, x)
+	e.printWhyNoFailover(b, x)
 	if x.Forecast != nil {
 		e.printFailoverForecast(b, x)
 	} else if x.Readiness != nil {
 		e.printTitle(b, "Failover readiness")
 		printLabeledItem(b, "failover", readinessLines(x.Readiness, x.Service)...)
 	}
-	e.printSiteForecasts(b, x)
+	e.printSiteLossForecasts(b, x)
 	if x.Switchover != nil {
 		e.printSwitchoverForecast(b, x)
 	}
@@ -61,7 +61,7 @@ func printLabeledItem(b *strings.Builder, name string, lines ...string) {
 	}
 }
 
-func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
+func (e *Env) printWhyNoFailover(b *strings.Builder, x api.Explanation) {
 	title := "Why there is no failover now"
 	if x.Primary == "" {
 		title = cluster.TerminologyFor(x.Service).Text("Why there is no primary now")
@@ -163,7 +163,7 @@ func durationEstimateText(t api.DurationEstimate, kind cluster.RequestKind) stri
 			then = "then "
 		}
 		parts = append(parts, fmt.Sprintf("%s%s, the median of %s in the history (worst %s)", then,
-			timeline.FormatDuration(h.Median.Duration()), pluralize(h.Runs, string(kind)), timeline.FormatDuration(h.Worst.Duration())))
+			timeline.FormatDuration(h.Median.Duration()), formatCountWithNoun(h.Runs, string(kind)), timeline.FormatDuration(h.Worst.Duration())))
 	}
 
 	switch {

@@ -19,11 +19,11 @@ strings. Unknown values are empty. New fields are added at the end.`,
 		Example:     "  baton export >shop.csv\n  baton export -o json",
 		Args:        NoArgs,
 		Annotations: map[string]string{extraFormatAnnotation: "csv"},
-		RunE:        fetchAndPrintFunc(e, (*api.Client).Inventory, printInventory),
+		RunE:        newFetchAndPrintRunFunc(e, (*api.Client).Inventory, printInventoryCSV),
 	}
 }
 
-func printInventory(b *strings.Builder, items []api.Item) {
+func printInventoryCSV(b *strings.Builder, items []api.Item) {
 	w, form := csv.NewWriter(b), reflect.TypeFor[api.Item]()
 	line := make([]string, form.NumField())
 	for i := range line {

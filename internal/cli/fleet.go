@@ -34,7 +34,7 @@ type fleetFlags struct {
 
 func newFleetCommand(e *Env) *cobra.Command {
 	f := &fleetFlags{env: e}
-	cmd := newGroupCommand("fleet", "View and operate many clusters",
+	cmd := newParentCommand("fleet", "View and operate many clusters",
 		newFleetStatusCommand(e, f), newFleetAddCommand(e, f), newFleetServeCommand(e, f), newFleetExportCommand(e, f),
 		newFleetHistoryCommand(e, f), newFleetEvacuateCommand(e, f), newFleetReturnCommand(e, f), newFleetRollCommand(e, f),
 		newFleetPauseCommand(e, f), newFleetResumeCommand(e, f),
@@ -94,13 +94,13 @@ func (f *fleetFlags) withFleet(run func(ctx context.Context, all *fleet.Fleet, f
 		}
 		all := fleet.New(f.sources())
 		defer all.Close()
-		return asFleetUsageError(run(cmd.Context(), all, filter, args))
+		return wrapFleetInputError(run(cmd.Context(), all, filter, args))
 	}
 }
 
-// asFleetUsageError turns a fleet.InputError into a usage error (exit code 2). It returns other
+// wrapFleetInputError turns a fleet.InputError into a usage error (exit code 2). It returns other
 // errors unchanged.
-func asFleetUsageError(err error) error {
+func wrapFleetInputError(err error) error {
 	if _, ok := errors.AsType[*fleet.InputError](err); ok {
 		return UsageErrorf("%w", err)
 	}

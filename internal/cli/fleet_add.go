@@ -34,7 +34,7 @@ certificate of --ca into the directory ca next to the fleet file, and records th
 			if errors.Is(err, fleet.ErrNameInUse) {
 				return exitErrorf(exitRefused, "%w", err)
 			} else if err != nil {
-				return asFleetUsageError(err)
+				return wrapFleetInputError(err)
 			}
 			return e.printResult(added, func(b *strings.Builder) {
 				action := "added to"

@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/fleet/fleettest"
 )
 
-func TestFleetAdd_WritesAllAgentsAndKeepsTheFile(t *testing.T) {
+func TestFleetAdd_AddsAllAgentsAndKeepsExistingFileContent(t *testing.T) {
 	f := fleettest.New(t)
 	shop, crm, twin := f.Add("shop", apitest.HealthyCluster()), f.Add("crm", apitest.HealthyCluster()), f.Add("shop", apitest.HealthyCluster())
 	second := shop.AddAgent(apitest.HealthyCluster())

@@ -27,14 +27,14 @@ If the command stops, run it again to continue. ` + "`baton fleet return`" + ` e
   baton fleet evacuate --site idc1 --parallel 2 --pause 10s --why 'power work'
   baton fleet evacuate --host 10.0.0.11 --skip orders`,
 		RunE: f.withFleet(func(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, _ []string) error {
-			if err := o.validateFlags(checkEvacuatedPlace(filter)...); err != nil {
+			if err := o.validateFlags(checkSiteOrHostGiven(filter)...); err != nil {
 				return err
 			}
 			goal.Place, goal.MaxLag, o.showsSurvival = filter, o.maxLag, !goal.PrimariesOnly
 			return o.selectAndRun(ctx, all, filter, goal)
 		}),
 	}
-	o.registerPaceFlags(cmd)
+	o.registerRolloutFlags(cmd)
 	cmd.Flags().BoolVar(&goal.PrimariesOnly, "primaries-only", false, "only move the primaries, without maintenance mode and without checking that each cluster survives the loss of the nodes; the nodes must stay up")
 	cmd.Flags().StringVar(&goal.Why, "why", "", "reason `text` to show in the status and the history")
 	return cmd
@@ -49,18 +49,18 @@ waits until the nodes are healthy and have caught up. Maintenance for any other 
 continues. No primary moves.`,
 		Example: "  baton fleet return --site idc1\n  baton fleet return --host 10.0.0.11 --parallel 8 --yes",
 		RunE: f.withFleet(func(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, _ []string) error {
-			if err := o.validateFlags(checkEvacuatedPlace(filter)...); err != nil {
+			if err := o.validateFlags(checkSiteOrHostGiven(filter)...); err != nil {
 				return err
 			}
 			return o.selectAndRun(ctx, all, filter, operation.Return{Place: filter, MaxLag: o.maxLag})
 		}),
 	}
-	o.registerPaceFlags(cmd)
+	o.registerRolloutFlags(cmd)
 	return cmd
 }
 
-// checkEvacuatedPlace returns an error message unless exactly one of --site and --host is given.
-func checkEvacuatedPlace(filter fleet.Filter) []string {
+// checkSiteOrHostGiven returns an error message unless exactly one of --site and --host is given.
+func checkSiteOrHostGiven(filter fleet.Filter) []string {
 	if (filter.Site == "") == (filter.Host == "") {
 		return []string{"name either a site with --site NAME, or a host with --host ADDRESS"}
 	}

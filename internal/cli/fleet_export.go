@@ -51,15 +51,15 @@ The exit code is 4 if the state of a cluster is unknown. The output is complete 
 		if err != nil {
 			return err
 		}
-		return unknownClustersError(observations)
+		return errorForUnknownClusterStates(observations)
 	})
 	cmd.Flags().StringVar(&table, "table", catalogue.DefaultTable, "`name` of the table for -o sql, as TABLE or DATABASE.TABLE")
 	cmd.Flags().BoolVar(&noCreate, "no-create-table", false, "omit CREATE TABLE IF NOT EXISTS, for an account that may not create tables")
 	return cmd
 }
 
-// unknownClustersError returns an error that names every cluster whose state is unknown, or nil.
-func unknownClustersError(all []fleet.Observation) error {
+// errorForUnknownClusterStates returns an error that names every cluster whose state is unknown, or nil.
+func errorForUnknownClusterStates(all []fleet.Observation) error {
 	var lines string
 	for _, o := range all {
 		if !o.IsCurrent() {

@@ -18,10 +18,10 @@ import (
 type fleetHistory struct {
 	Outages []clusterOutage `json:"outages"`
 	// Unknown lists the clusters whose history could not be read.
-	Unknown []unknownHistory `json:"unknown,omitempty"`
+	Unknown []historyReadFailure `json:"unknown,omitempty"`
 }
 
-type unknownHistory struct {
+type historyReadFailure struct {
 	Cluster string `json:"cluster"`
 	Problem string `json:"problem"`
 }
@@ -76,7 +76,7 @@ func readFleetHistory(ctx context.Context, clusters []fleet.Observation, since t
 	history := fleetHistory{Outages: []clusterOutage{}}
 	for i, c := range clusters {
 		if errs[i] != nil {
-			history.Unknown = append(history.Unknown, unknownHistory{c.Cluster.Name, errs[i].Error()})
+			history.Unknown = append(history.Unknown, historyReadFailure{c.Cluster.Name, errs[i].Error()})
 		}
 		for _, outage := range outages[i] {
 			history.Outages = append(history.Outages, clusterOutage{c.Cluster.Name, outage})

@@ -38,8 +38,8 @@ func (o *fleetOperation) registerFlags(cmd *cobra.Command, timeout time.Duration
 	flags.DurationVar(&o.options.Timeout, "timeout", timeout, "how long to wait for a step that makes no progress")
 }
 
-// registerPaceFlags adds the flags of an operation that changes one cluster after another.
-func (o *fleetOperation) registerPaceFlags(cmd *cobra.Command) {
+// registerRolloutFlags adds the flags of an operation that changes one cluster after another.
+func (o *fleetOperation) registerRolloutFlags(cmd *cobra.Command) {
 	o.registerFlags(cmd, 10*time.Minute)
 	flags := cmd.Flags()
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
@@ -125,13 +125,13 @@ func (o *fleetOperation) run(ctx context.Context, selected []fleet.Observation, 
 	}
 
 	planned := countResults(plan, func(r operation.Result) bool { return r.State == operation.StatePlanned })
-	blocked := o.whyPlanIsBlocked(plan)
+	blocked := o.checkPlanCanStart(plan)
 	if o.dryRun || blocked != nil || planned == 0 && !o.options.Independent {
-		report := fleetReport{Operation: o.name, DryRun: o.dryRun, Skipped: o.skip, Clusters: plan}
+		report := fleetOperationReport{Operation: o.name, DryRun: o.dryRun, Skipped: o.skip, Clusters: plan}
 		if err := o.env.printResult(report, func(b *strings.Builder) { o.printPlan(b, plan) }); err != nil || blocked != nil {
 			return errors.Join(err, blocked)
 		}
-		return fleetProblemsError(plan)
+		return errorForClusterProblems(plan)
 	}
 	if !o.yes || !o.options.Independent && !o.env.IsJSONOutput() {
 		var b strings.Builder
@@ -140,37 +140,37 @@ func (o *fleetOperation) run(ctx context.Context, selected []fleet.Observation, 
 			return err
 		}
 	}
-	if err := o.env.confirm(o.yes, fmt.Sprintf("Change %d of %d clusters?", planned, len(plan))); err != nil {
+	if err := o.env.askForConfirmation(o.yes, fmt.Sprintf("Change %d of %d clusters?", planned, len(plan))); err != nil {
 		return err
 	}
 
 	results := run.Execute(ctx)
-	report := fleetReport{Operation: o.name, Executed: true, Skipped: o.skip, Clusters: results}
+	report := fleetOperationReport{Operation: o.name, Executed: true, Skipped: o.skip, Clusters: results}
 	if err := o.env.printResult(report, func(b *strings.Builder) { o.printReport(b, results) }); err != nil {
 		return err
 	}
 	if isInterrupted(ctx) {
 		return exitErrorf(exitInterrupted, "interrupted; run the same command again to continue")
 	}
-	return fleetProblemsError(results)
+	return errorForClusterProblems(results)
 }
 
-// whyPlanIsBlocked returns an error if the plan has problems that prevent any change.
-func (o *fleetOperation) whyPlanIsBlocked(plan []operation.Result) error {
+// checkPlanCanStart returns an error if the plan has problems that prevent any change.
+func (o *fleetOperation) checkPlanCanStart(plan []operation.Result) error {
 	if o.options.Independent {
 		return nil
 	}
 	if i := slices.IndexFunc(plan, func(r operation.Result) bool { return r.Cluster == o.options.Canary }); i >= 0 && plan[i].State.IsProblem() {
-		return fmt.Errorf("nothing was changed, because the canary cannot start: %w", fleetProblemsError(plan))
+		return fmt.Errorf("nothing was changed, because the canary cannot start: %w", errorForClusterProblems(plan))
 	}
-	if err := fleetProblemsError(plan); err != nil && !o.skipRefused {
+	if err := errorForClusterProblems(plan); err != nil && !o.skipRefused {
 		return fmt.Errorf("nothing was changed: %w; to leave clusters out, add --skip NAME or --skip-refused", err)
 	}
 	return nil
 }
 
-// fleetProblemsError returns an error that names the clusters with a problem, or nil if there is none.
-func fleetProblemsError(results []operation.Result) error {
+// errorForClusterProblems returns an error that names the clusters with a problem, or nil if there is none.
+func errorForClusterProblems(results []operation.Result) error {
 	namesByState := map[operation.State][]string{}
 	changed := false
 	for _, r := range results {

@@ -13,8 +13,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// fleetReport is the JSON output of an operation on many clusters.
-type fleetReport struct {
+// fleetOperationReport is the JSON output of an operation on many clusters.
+type fleetOperationReport struct {
 	Operation string `json:"operation"`
 	DryRun    bool   `json:"dry_run,omitempty"`
 	// Executed is false if the command only showed the plan.

@@ -67,7 +67,7 @@ func TestFleetOperations_RejectInvalidFlagsWithoutChanges(t *testing.T) {
 	assertNoRequests(t, f.Clusters...)
 }
 
-func TestFleetEvacuate_ChangesNothingUnlessProblemsAreSkipped(t *testing.T) {
+func TestFleetEvacuate_ChangesNothingUnlessProblemClustersAreSkipped(t *testing.T) {
 	f := fleettest.New(t)
 	busy := apitest.HealthyCluster()
 	busy.Record = busy.Record.WithMaintenance(cluster.Maintenance{Node: "w1", By: "ann", Why: "new\tdisk\x1b[2J"})
@@ -85,7 +85,7 @@ func TestFleetEvacuate_ChangesNothingUnlessProblemsAreSkipped(t *testing.T) {
 	}
 
 	code, out, _ = runFleetOperation(t.Context(), f, append(args, "--skip", "orders", "--skip-refused", "-o", "json")...)
-	var report fleetReport
+	var report fleetOperationReport
 	if err := json.Unmarshal([]byte(out), &report); err != nil || code != exitUnreachable || !report.Executed || !slices.Equal(report.Skipped, []string{"orders"}) ||
 		!slices.ContainsFunc(report.Clusters, func(r operation.Result) bool { return r.Cluster == "shop" && r.State == operation.StateDone }) {
 		t.Errorf("exit code %d, %v: %s", code, err, out)
@@ -140,7 +140,7 @@ func TestFleetRoll_ReportsCommandThatFailsOrHangs(t *testing.T) {
 	}
 }
 
-func TestFleetResume_NeedsReasonIfPausesDiffer(t *testing.T) {
+func TestFleetResume_RequiresWhyFlagIfPauseReasonsDiffer(t *testing.T) {
 	f := fleettest.New(t)
 	billing, shop := f.Add("billing", apitest.HealthyCluster()), f.Add("shop", apitest.HealthyCluster())
 	for _, tt := range []struct {

@@ -11,15 +11,15 @@ import (
 	"github.com/baton-db/baton/internal/fleet/operation"
 )
 
-// newIndependentOperation returns an operation that changes all clusters at once and without
+// newAllAtOnceOperation returns an operation that changes all clusters at once and without
 // confirmation, even if some of them have a problem.
-func newIndependentOperation(e *Env, name string) *fleetOperation {
+func newAllAtOnceOperation(e *Env, name string) *fleetOperation {
 	return &fleetOperation{env: e, name: name, yes: true,
 		options: operation.Options{Independent: true, Parallel: operation.MaxConcurrentClusters}}
 }
 
 func newFleetPauseCommand(e *Env, f *fleetFlags) *cobra.Command {
-	o := newIndependentOperation(e, "pause")
+	o := newAllAtOnceOperation(e, "pause")
 	var goal operation.Pause
 	cmd := &cobra.Command{
 		Use: "pause", Short: "Pause automatic failover in many clusters", Args: NoArgs,
@@ -40,7 +40,7 @@ and does not affect the others.`,
 }
 
 func newFleetResumeCommand(e *Env, f *fleetFlags) *cobra.Command {
-	o := newIndependentOperation(e, "resume")
+	o := newAllAtOnceOperation(e, "resume")
 	var goal operation.Resume
 	cmd := &cobra.Command{
 		Use: "resume", Short: "End the pauses that `baton fleet pause` set", Args: NoArgs,

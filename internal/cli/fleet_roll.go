@@ -44,7 +44,7 @@ again for the unfinished node, so it must be safe to repeat.`,
 	}
 	cmd.RunE = f.withFleet(func(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, _ []string) (err error) {
 		goal.Place, goal.MaxLag = filter, o.maxLag
-		if err := o.validateFlags(r.completeGoal(cmd, &goal)...); err != nil {
+		if err := o.validateFlags(r.parseAndValidateInto(cmd, &goal)...); err != nil {
 			return err
 		}
 		if goal.Owner, err = operation.CurrentOwner(); err != nil {
@@ -61,7 +61,7 @@ again for the unfinished node, so it must be safe to repeat.`,
 		}
 		return o.selectAndRun(ctx, all, filter, goal)
 	})
-	o.registerPaceFlags(cmd)
+	o.registerRolloutFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&goal.Command.Text, "run", "", "the shell `command` to run for each node")
 	flags.DurationVar(&goal.Command.Timeout, "command-timeout", 30*time.Minute, "how long the command may run for one node")
@@ -75,21 +75,21 @@ again for the unfinished node, so it must be safe to repeat.`,
 
 var serverVersionPattern = regexp.MustCompile(`^[1-9][0-9]{0,3}(\.[0-9]{1,4}){1,2}$`)
 
-// completeGoal parses the flags that need conversion and stores them in roll. It returns an error
+// parseAndValidateInto parses the flags that need conversion and stores them in roll. It returns an error
 // message for each invalid flag of the roll.
-func (r rollFlags) completeGoal(cmd *cobra.Command, goal *operation.Roll) (problems []string) {
-	if err := goal.Command.Validate(cmd.Context()); err != nil {
+func (r rollFlags) parseAndValidateInto(cmd *cobra.Command, roll *operation.Roll) (problems []string) {
+	if err := roll.Command.Validate(cmd.Context()); err != nil {
 		problems = append(problems, "--run: "+err.Error())
 	}
-	if goal.Command.Timeout <= 0 {
+	if roll.Command.Timeout <= 0 {
 		problems = append(problems, "--command-timeout must be positive, such as 30m")
 	}
-	if cmd.Flags().Changed("until-version") && !serverVersionPattern.MatchString(goal.UntilVersion) {
-		problems = append(problems, fmt.Sprintf("--until-version: %q is not a version such as 11.8 or 8.4.6", goal.UntilVersion))
+	if cmd.Flags().Changed("until-version") && !serverVersionPattern.MatchString(roll.UntilVersion) {
+		problems = append(problems, fmt.Sprintf("--until-version: %q is not a version such as 11.8 or 8.4.6", roll.UntilVersion))
 	}
 	if cmd.Flags().Changed("not-restarted-since") {
 		var err error
-		if goal.RestartedSince, err = parsePastTime(r.restartedSince, time.Now()); err != nil {
+		if roll.RestartedSince, err = parsePastTime(r.restartedSince, time.Now()); err != nil {
 			problems = append(problems, "--not-restarted-since: "+err.Error())
 		}
 	}

@@ -103,7 +103,7 @@ func (s servedFleet) waitForHealth(want string) {
 	})
 }
 
-func TestFleetServe_ShowsWorstClusterFirstAndNoOldState(t *testing.T) {
+func TestFleetServe_ShowsWorstClusterFirstAndHidesStaleState(t *testing.T) {
 	f := fleettest.New(t)
 	f.Add("auth", apitest.HealthyCluster(), "note="+markup)
 	shop := f.Add("shop", apitest.HealthyService())
@@ -176,7 +176,7 @@ func TestFleetServe_AuthenticatesWithTokensOfOneCluster(t *testing.T) {
 	s.wantStatus(http.StatusUnauthorized, http.MethodGet, "/v1/clusters", session...)
 }
 
-func TestFleetServe_RequireLoginRefusesAnonymousUsers(t *testing.T) {
+func TestFleetServe_RefusesAnonymousUsersIfLoginIsRequired(t *testing.T) {
 	f := fleettest.New(t)
 	f.Add("shop", apitest.HealthyCluster())
 	content, _ := os.ReadFile(f.WriteFile())
@@ -190,14 +190,14 @@ func TestFleetServe_RequireLoginRefusesAnonymousUsers(t *testing.T) {
 }
 
 // An agent's socket identifies the caller by its user ID, so it would accept any token.
-func TestFleetServe_DoesNotCheckTokensThroughSocket(t *testing.T) {
+func TestFleetServe_DoesNotVerifyTokensOverUnixSocket(t *testing.T) {
 	f := fleettest.New(t)
 	f.Add("shop", apitest.HealthyCluster())
 	s := startFleetServe(t, "--sockets", f.Dir, "--token-cluster", "shop")
 	wantContains(t, s.wantStatus(http.StatusUnauthorized, http.MethodGet, "/v1/clusters", "Authorization", "Bearer baton_"+strings.Repeat("a", 26)), "has no https address")
 }
 
-func TestFleetServe_KeepsTargetsOfUnreachableCluster(t *testing.T) {
+func TestFleetServe_KeepsPrometheusTargetsOfUnreachableCluster(t *testing.T) {
 	f := fleettest.New(t)
 	shop, old := f.Add("shop", apitest.HealthyCluster(), "tier=gold"), f.Add("old", apitest.HealthyCluster())
 	simulateEarlierVersion(old.Agent)
@@ -221,7 +221,7 @@ func TestFleetServe_KeepsTargetsOfUnreachableCluster(t *testing.T) {
 }
 
 // An older agent refuses all requests from an address that has sent ten invalid tokens in a minute.
-func TestFleetServe_DoesNotRepeatRefusedToken(t *testing.T) {
+func TestFleetServe_DoesNotResendRejectedToken(t *testing.T) {
 	f := fleettest.New(t)
 	shop, revoked := f.Add("shop", apitest.HealthyCluster()), f.Add("revoked", apitest.HealthyCluster())
 	if err := revoked.Server.Tokens.Revoke(t.Context(), "fleet"); err != nil {

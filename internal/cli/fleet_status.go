@@ -42,7 +42,7 @@ every cluster that changes, or with -o json the whole list as one line per round
 			if watch {
 				return e.watchFleet(ctx, all, filter, report, interval)
 			}
-			if err := e.printResult(report, func(b *strings.Builder) { e.printFleet(b, report, 0) }); err != nil {
+			if err := e.printResult(report, func(b *strings.Builder) { e.printFleetStatus(b, report, 0) }); err != nil {
 				return err
 			}
 			switch {
@@ -62,15 +62,15 @@ every cluster that changes, or with -o json the whole list as one line per round
 // maxProblemsPerCluster is the number of a cluster's problems that are listed below the table.
 const maxProblemsPerCluster = 3
 
-// printFleet prints the table of clusters and their problems. If maxLines is positive, it omits
+// printFleetStatus prints the table of clusters and their problems. If maxLines is positive, it omits
 // the lines that do not fit, so that the worst clusters stay on the screen.
-func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
+func (e *Env) printFleetStatus(b *strings.Builder, r fleet.Report, maxLines int) {
 	var table strings.Builder
 	w := NewTable(&table)
 	fmt.Fprintln(w, "CLUSTER\tHEALTH\tSTATE\tFAILOVER\tPRIMARY\tSITE\tNODES\tLAG\tSERVER\tBATON\tLAST SWITCH")
 	var problems []string
 	for _, s := range r.Clusters {
-		nodes, server := "", versionNumbers(s.ServerVersions)
+		nodes, server := "", joinShortVersions(s.ServerVersions)
 		if s.Nodes > 0 {
 			nodes = fmt.Sprintf("%d/%d", s.Online, s.Nodes)
 		}
@@ -78,7 +78,7 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 			server = s.Kind
 		}
 		cells := []string{s.Name, string(s.Health), s.State, string(s.Readiness), string(s.Primary), s.Site, nodes, s.LagText(),
-			server, strings.Join(s.BatonVersions, ","), lastSwitchText(s)}
+			server, strings.Join(s.BatonVersions, ","), formatLastPrimaryChange(s)}
 		for i := range cells {
 			cells[i] = DashIfEmpty(cells[i])
 		}
@@ -102,8 +102,8 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 		problems = slices.Insert(problems, 0, "", e.colorize(bold, "needs attention"))
 	}
 	if maxLines > 0 {
-		problems = firstLines(problems, max(maxLines/3, maxLines-len(lines)-2))
-		lines = firstLines(lines, maxLines-len(problems)-2)
+		problems = truncateLines(problems, max(maxLines/3, maxLines-len(lines)-2))
+		lines = truncateLines(lines, maxLines-len(problems)-2)
 	}
 	for _, line := range slices.Concat(lines, problems) {
 		fmt.Fprintln(b, line)
@@ -113,18 +113,18 @@ func (e *Env) printFleet(b *strings.Builder, r fleet.Report, maxLines int) {
 
 var healthColors = map[fleet.Health]string{fleet.HealthCritical: red, fleet.HealthUnknown: red, fleet.HealthWarning: yellow}
 
-// firstLines returns at most limit lines. If lines are omitted, the last returned line says how
+// truncateLines returns at most limit lines. If lines are omitted, the last returned line says how
 // many.
-func firstLines(lines []string, limit int) []string {
+func truncateLines(lines []string, limit int) []string {
 	if limit = max(limit, 2); len(lines) <= limit {
 		return lines
 	}
 	return append(lines[:limit-1:limit-1], fmt.Sprintf("(%d more lines)", len(lines)-limit+1))
 }
 
-// versionNumbers lists sorted server versions without their suffixes, such as -MariaDB-0+deb12u1-log,
+// joinShortVersions lists sorted server versions without their suffixes, such as -MariaDB-0+deb12u1-log,
 // which would make the table too wide.
-func versionNumbers(versions []string) string {
+func joinShortVersions(versions []string) string {
 	numbers := make([]string, len(versions))
 	for i, version := range versions {
 		numbers[i], _, _ = strings.Cut(version, "-")
@@ -132,8 +132,8 @@ func versionNumbers(versions []string) string {
 	return strings.Join(slices.Compact(numbers), ",")
 }
 
-// lastSwitchText returns the kind, the start time and the duration of the last failover or switchover.
-func lastSwitchText(s fleet.Summary) string {
+// formatLastPrimaryChange returns the kind, the start time and the duration of the last failover or switchover.
+func formatLastPrimaryChange(s fleet.Summary) string {
 	last := s.LastSwitch
 	if last == nil {
 		return ""
@@ -159,7 +159,7 @@ func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Fil
 			if surveyErr != nil {
 				fmt.Fprintln(&b, e.colorize(red, StripControlChars(surveyErr.Error())))
 			} else {
-				e.printFleet(&b, report, max(e.height()-2, 0))
+				e.printFleetStatus(&b, report, max(e.height()-2, 0))
 			}
 			err = e.printText(b.String())
 		default:

@@ -102,7 +102,7 @@ func TestFleetStatus_FiltersKeepClustersThatCannotBeEvaluated(t *testing.T) {
 	wantContains(t, r.Clusters[1].Attention[0].Detail, "unknown whether the cluster has a node on 10.77.3.1")
 }
 
-func TestFleetStatus_NamesBadInputPerCluster(t *testing.T) {
+func TestFleetStatus_ReportsInvalidInputForEachCluster(t *testing.T) {
 	f := fleettest.New(t)
 	good := f.Add("good", apitest.HealthyCluster())
 	add := func(name string) *fleettest.Cluster { return f.Add(name, apitest.HealthyCluster()) }

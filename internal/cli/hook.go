@@ -25,8 +25,8 @@ import (
 // newHookCommand returns the command `baton hook`, which runs the scripts of another failover
 // manager. `baton import` generates hooks that call this command.
 func newHookCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("hook", "Run another failover manager's script from a Baton hook",
-		newOrchestratorHook(e), newMHAHook(e), newKeepalivedHook(e), newReplicationManagerHook(e))
+	cmd := newParentCommand("hook", "Run another failover manager's script from a Baton hook",
+		newOrchestratorHookCommand(e), newMHAHookCommand(e), newKeepalivedHookCommand(e), newReplicationManagerHookCommand(e))
 	cmd.Long = `Use this command in a hook to call a script of another failover manager with the
 arguments, placeholders and environment that it expects. ` + "`baton import`" + ` generates such hooks.
 
@@ -42,7 +42,7 @@ func addHostsFlag(cmd *cobra.Command, hosts *[]string) {
 		"host names to pass to scripts, as `NODE=HOST`,… (default: the node names)")
 }
 
-func newOrchestratorHook(e *Env) *cobra.Command {
+func newOrchestratorHookCommand(e *Env) *cobra.Command {
 	var hosts []string
 	var shell string
 	cmd := &cobra.Command{
@@ -51,9 +51,9 @@ func newOrchestratorHook(e *Env) *cobra.Command {
 Placeholders such as {failedHost} and {successorHost} are replaced, and the environment has
 ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & is not waited for.`,
 		Example: "  baton hook orchestrator PostFailoverProcesses 'logger {failedHost} failed, {successorHost} took over'",
-		Args:    hookArgs(legacyhook.OrchestratorHookNames(), 1000),
+		Args:    newHookArgsValidator(legacyhook.OrchestratorHookNames(), 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
+			return e.runOtherToolScripts(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				host, err := os.Hostname()
 				return legacyhook.OrchestratorScriptCalls(event, host, args[0], shell, args[1:]), err
 			})
@@ -64,7 +64,7 @@ ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & i
 	return cmd
 }
 
-func newMHAHook(e *Env) *cobra.Command {
+func newMHAHookCommand(e *Env) *cobra.Command {
 	var hosts []string
 	var m legacyhook.MHA
 	var passwordFile string
@@ -74,9 +74,9 @@ func newMHAHook(e *Env) *cobra.Command {
 The script gets --command=…, --orig_master_host=…, --new_master_host=… and the others. With
 --password-file it also gets the credentials, which other users on this host can see while it runs.`,
 		Example: "  baton hook mha master_ip_failover_script /usr/local/bin/master_ip_failover",
-		Args:    hookArgs(legacyhook.MHAScripts(), 1),
+		Args:    newHookArgsValidator(legacyhook.MHAScripts(), 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
+			return e.runOtherToolScripts(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				if passwordFile != "" {
 					password, err := config.ReadPasswordFile(passwordFile)
 					if err != nil {
@@ -85,7 +85,7 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 					m.Password = password.Reveal()
 				}
 				m.Conf = e.config
-				m.IsReachable = acceptsTCP
+				m.IsReachable = acceptsTCPConnections
 				return m.ScriptCalls(event, args[0], args[1]), nil
 			})
 		},
@@ -103,8 +103,8 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 	return cmd
 }
 
-// acceptsTCP reports whether the address accepts TCP connections.
-func acceptsTCP(address string) bool {
+// acceptsTCPConnections reports whether the address accepts TCP connections.
+func acceptsTCPConnections(address string) bool {
 	conn, err := net.DialTimeout("tcp", address, 2*time.Second)
 	if err != nil {
 		return false
@@ -113,7 +113,7 @@ func acceptsTCP(address string) bool {
 	return true
 }
 
-func newKeepalivedHook(e *Env) *cobra.Command {
+func newKeepalivedHookCommand(e *Env) *cobra.Command {
 	var k legacyhook.Keepalived
 	keywords := []string{"notify", "notify_master", "notify_backup"}
 	cmd := &cobra.Command{
@@ -121,9 +121,9 @@ func newKeepalivedHook(e *Env) *cobra.Command {
 		Long: `KEYWORD is notify, notify_master or notify_backup. The new primary is MASTER, and the old
 primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the priority.`,
 		Example: "  baton hook keepalived notify --instance VI_1 /etc/keepalived/notify.sh",
-		Args:    hookArgs(keywords, 1),
+		Args:    newHookArgsValidator(keywords, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
+			return e.runOtherToolScripts(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				return k.ScriptCalls(event, args[0], args[1]), nil
 			})
 		},
@@ -134,7 +134,7 @@ primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the pr
 	return cmd
 }
 
-func newReplicationManagerHook(e *Env) *cobra.Command {
+func newReplicationManagerHookCommand(e *Env) *cobra.Command {
 	var hosts []string
 	scripts := []string{"failover-pre-script", "failover-post-script"}
 	cmd := &cobra.Command{
@@ -142,9 +142,9 @@ func newReplicationManagerHook(e *Env) *cobra.Command {
 		Long: `PARAMETER is failover-pre-script or failover-post-script. The script gets the old and the new
 host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 		Example: "  baton hook replication-manager failover-post-script /usr/local/bin/after",
-		Args:    hookArgs(scripts, 1),
+		Args:    newHookArgsValidator(scripts, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
+			return e.runOtherToolScripts(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				return legacyhook.ReplicationManagerScriptCalls(event, args[1]), nil
 			})
 		},
@@ -153,11 +153,11 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 	return cmd
 }
 
-// hookArgs returns a validator for the arguments of a `baton hook` subcommand. The first argument
+// newHookArgsValidator returns a validator for the arguments of a `baton hook` subcommand. The first argument
 // must be one of names. Between 1 and maxCommands commands must follow.
-func hookArgs(names []string, most int) cobra.PositionalArgs {
+func newHookArgsValidator(names []string, maxCommands int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) < 2 || len(args) > most+1 || !slices.Contains(names, args[0]) {
+		if len(args) < 2 || len(args) > maxCommands+1 || !slices.Contains(names, args[0]) {
 			return UsageErrorf("%s needs one of %s, followed by the command to run; see `%s --help`", cmd.CommandPath(),
 				strings.Join(names, ", "), cmd.CommandPath())
 		}
@@ -165,13 +165,13 @@ func hookArgs(names []string, most int) cobra.PositionalArgs {
 	}
 }
 
-// runLegacyHook reads the hook's event and runs the scripts for that event in order.
-func (e *Env) runLegacyHook(ctx context.Context, hosts []string, calls func(legacyhook.Event) ([]legacyhook.ScriptCall, error)) error {
+// runOtherToolScripts reads the hook's event and runs the scripts for that event in order.
+func (e *Env) runOtherToolScripts(ctx context.Context, hosts []string, buildCalls func(legacyhook.Event) ([]legacyhook.ScriptCall, error)) error {
 	event, err := e.readHookEvent(hosts)
 	if err != nil {
 		return err
 	}
-	all, err := calls(event)
+	all, err := buildCalls(event)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ docs/migration.md describes the next steps.`,
 			if len(files) == 0 {
 				return UsageErrorf("%s needs the files of the other tool, such as /etc/orchestrator.conf.json", cmd.CommandPath())
 			}
-			o, err := n.options()
+			o, err := n.generatorOptions()
 			if err != nil {
 				return err
 			}
@@ -135,9 +135,9 @@ func (e *Env) printImportResult(result importer.Result, out string) error {
 		if err := e.printText(string(result.Text)); err != nil {
 			return err
 		}
-		fmt.Fprint(e.Err, "\n"+importReport(result.Settings))
+		fmt.Fprint(e.Err, "\n"+formatImportReport(result.Settings))
 	default:
-		if err := e.printText(importReport(result.Settings) + "\nWrote " + strings.Join(files, ", ") + ".\n"); err != nil {
+		if err := e.printText(formatImportReport(result.Settings) + "\nWrote " + strings.Join(files, ", ") + ".\n"); err != nil {
 			return err
 		}
 	}
@@ -152,17 +152,17 @@ func (e *Env) printImportResult(result importer.Result, out string) error {
 	}
 	if !e.IsJSONOutput() {
 		fmt.Fprintln(e.Err)
-		e.printFindings(e.Err, missing)
+		e.printConfigFindings(e.Err, missing)
 		if out != "" {
 			fmt.Fprintf(e.Err, "Edit %s, or delete the written files and import again with these flags.\n", out)
 		}
 	}
-	return UsageErrorf("the configuration is not complete: %s", pluralize(len(missing), "error"))
+	return UsageErrorf("the configuration is not complete: %s", formatCountWithNoun(len(missing), "error"))
 }
 
-// importReport formats the settings of the other failover manager, grouped by the result of their
+// formatImportReport formats the settings of the other failover manager, grouped by the result of their
 // conversion. The settings that need the operator's attention come first.
-func importReport(settings []importer.Setting) string {
+func formatImportReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {
 		outcome importer.Outcome
@@ -191,7 +191,7 @@ func importReport(settings []importer.Setting) string {
 		}
 	}
 	if defaults := slices.DeleteFunc(slices.Clone(settings), func(s importer.Setting) bool { return !s.IsDefault }); len(defaults) > 0 {
-		fmt.Fprintf(&b, "\nNot shown: %s with an empty or default value; -o json lists all settings.\n", pluralize(len(defaults), "setting"))
+		fmt.Fprintf(&b, "\nNot shown: %s with an empty or default value; -o json lists all settings.\n", formatCountWithNoun(len(defaults), "setting"))
 	}
 	return strings.TrimPrefix(b.String(), "\n")
 }

@@ -82,7 +82,7 @@ the certificates. Keep it in a safe place, not on the nodes.`,
 		"server-unit"} {
 		cmd.MarkFlagsMutuallyExclusive("from", other)
 	}
-	n.service.registerInitFlags(cmd)
+	n.service.registerEtcdFlagsAndConflicts(cmd)
 	return cmd
 }
 
@@ -111,8 +111,8 @@ func defaultServerUnit(flavorName string) string {
 	return "mysql"
 }
 
-// options converts the flags to generator options. It reports all invalid flags together.
-func (n initFlags) options() (generate.Options, error) {
+// generatorOptions converts the flags to generator options. It reports all invalid flags together.
+func (n initFlags) generatorOptions() (generate.Options, error) {
 	o := generate.Options{
 		Dir: cmp.Or(n.dir, "baton-"+n.cluster), Cluster: n.cluster,
 		Profile: config.Profile(n.profile), Mode: cluster.Mode(n.mode), Flavor: n.flavor, Socket: n.socket,
@@ -169,9 +169,9 @@ func (n initFlags) options() (generate.Options, error) {
 	return o, errors.Join(errs...)
 }
 
-// optionsFromFile builds generator options from an existing configuration and the password files
+// generatorOptionsFromFile builds generator options from an existing configuration and the password files
 // next to it.
-func (n initFlags) optionsFromFile() (generate.Options, error) {
+func (n initFlags) generatorOptionsFromFile() (generate.Options, error) {
 	c, found := config.Load(n.from)
 	if c == nil {
 		return generate.Options{}, UsageErrorf("%w", found.Err())
@@ -222,9 +222,9 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 }
 
 func (e *Env) initCluster(n initFlags) error {
-	o, err := n.options()
+	o, err := n.generatorOptions()
 	if n.from != "" {
-		o, err = n.optionsFromFile()
+		o, err = n.generatorOptionsFromFile()
 	} else if n.cluster == "" {
 		err = errors.Join(UsageErrorf("--cluster is missing: give the cluster a name, such as --cluster shop"), err)
 	}
@@ -241,7 +241,7 @@ func (e *Env) initCluster(n initFlags) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	e.printFindings(e.Err, found)
+	e.printConfigFindings(e.Err, found)
 	return e.printInitResult(o.Cluster, made)
 }
 

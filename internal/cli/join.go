@@ -48,7 +48,7 @@ If the command is interrupted, run it again to continue.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			e.setInstallTarget(cmd, &o.SetupOptions)
+			e.applyConfigAndClusterFlags(cmd, &o.SetupOptions)
 			o.Invitation = strings.Join(args, "") // Concatenate the arguments: line wrapping may have split the pasted invitation.
 			return e.joinCluster(cmd.Context(), o, p)
 		},
@@ -85,7 +85,7 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 	defer c.Close()
 	waiting, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	if err := e.awaitNodeJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
+	if err := e.waitUntilNodeJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
 		if errors.Is(waiting.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
 			return exitErrorf(exitTimeout, "%s is not ready yet: %w; see `baton status`", result.Node, err)
 		}
@@ -96,11 +96,11 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 	})
 }
 
-// awaitNodeJoined waits until the node has fully joined, and reports each step that it waits for.
-func (e *Env) awaitNodeJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replace bool, report func(string)) error {
+// waitUntilNodeJoined waits until the node has fully joined, and reports each step that it waits for.
+func (e *Env) waitUntilNodeJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replaceData bool, report func(string)) error {
 	lastReason := ""
 	for {
-		reason, err := e.joinWaitReason(ctx, c, n, &replace)
+		reason, err := e.joinWaitReason(ctx, c, n, &replaceData)
 		if err != nil || reason == "" {
 			return err
 		}
@@ -150,7 +150,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		return "the service does not listen on all its ports or does not pass its checks", nil
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
-		e.progress.setStep(rejoinStep(st))
+		e.progress.setStep(progressOfRejoin(st))
 		return recloneProgressPrefix + DashIfEmpty(st.Rejoin.Progress), nil
 	case *replace && row.RuntimeRole != api.RoleUnreachable && row.Server == cluster.ServerUp:
 		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}

@@ -53,9 +53,9 @@ func findLabBinary() (string, error) {
 	return inPath, nil
 }
 
-// rewriteLabArgs forwards help and shell completion requests for lab commands to baton-lab: `baton
+// redirectLabHelpAndCompletion forwards help and shell completion requests for lab commands to baton-lab: `baton
 // help lab up` becomes `baton lab help up`.
-func rewriteLabArgs(args []string) []string {
+func redirectLabHelpAndCompletion(args []string) []string {
 	about := []string{"help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 	if len(args) == 0 || !slices.Contains(about, args[0]) {
 		return args
@@ -64,7 +64,7 @@ func rewriteLabArgs(args []string) []string {
 	if args[0] != "help" {
 		whole-- // In shell completion, the last word is still incomplete.
 	}
-	cmd, rest, err := Commands().Find(args[1:max(1, whole)])
+	cmd, rest, err := CommandTree().Find(args[1:max(1, whole)])
 	if err != nil || cmd.Name() != "lab" {
 		return args
 	}

@@ -41,7 +41,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 				if err != nil {
 					return err
 				}
-				return e.printResult(one, func(b *strings.Builder) { printLostTxReports(b, []api.LostReport{one}) })
+				return e.printResult(one, func(b *strings.Builder) { printLostTransactionReports(b, []api.LostReport{one}) })
 			}
 			if len(args) == 1 {
 				return c.DownloadLostTransactionReport(ctx, args[0], e.IsJSONOutput(), e.Out)
@@ -50,7 +50,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 			if err != nil {
 				return err
 			}
-			return e.printResult(all, func(b *strings.Builder) { printLostTxReports(b, all) })
+			return e.printResult(all, func(b *strings.Builder) { printLostTransactionReports(b, all) })
 		}),
 	}
 
@@ -58,7 +58,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 	return cmd
 }
 
-func printLostTxReports(b *strings.Builder, all []api.LostReport) {
+func printLostTransactionReports(b *strings.Builder, all []api.LostReport) {
 	if len(all) == 0 {
 		fmt.Fprintln(b, "no reports: this host's server never had transactions that its primary lacked")
 		return

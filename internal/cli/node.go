@@ -21,10 +21,10 @@ import (
 )
 
 func newNodeCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e), newNodeReadmitCommand(e))
+	cmd := newParentCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e), newNodeReadmitCommand(e))
 	cmd.Long = `Lists the cluster's nodes, the lost nodes, and the invited nodes that have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
-	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
+	cmd.RunE = newFetchAndPrintRunFunc(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NODE\tROLE\tADDRESS\tSITE\tSTATE")
 		for _, n := range all {
@@ -188,19 +188,19 @@ func writePrivateFile(file string, content []byte) error {
 }
 
 // findCADirectory returns the directory that contains the cluster's CA key.
-func findCADirectory(clusterName, given string) (string, error) {
+func findCADirectory(clusterName, givenPath string) (string, error) {
 	has := func(dir string) bool {
 		_, err := os.Stat(filepath.Join(dir, "ca.key"))
 		return err == nil
 	}
-	if given != "" {
-		if info, err := os.Stat(given); err == nil && !info.IsDir() {
-			given = filepath.Dir(given) // The given path names the file ca.key, so use its directory.
+	if givenPath != "" {
+		if info, err := os.Stat(givenPath); err == nil && !info.IsDir() {
+			givenPath = filepath.Dir(givenPath) // The given path names the file ca.key, so use its directory.
 		}
-		if below := filepath.Join(given, "ca"); !has(given) && has(below) {
+		if below := filepath.Join(givenPath, "ca"); !has(givenPath) && has(below) {
 			return below, nil
 		}
-		return given, nil
+		return givenPath, nil
 	}
 	defaultDir := filepath.Join("baton-"+clusterName, "ca")
 	if has(defaultDir) {
@@ -272,7 +272,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 		left = "The service is unchanged."
 	}
 	question := fmt.Sprintf("Permanently remove %s (%s)? Consequences: %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
-	if err := e.confirm(yes, question); err != nil {
+	if err := e.askForConfirmation(yes, question); err != nil {
 		return err
 	}
 

@@ -51,8 +51,8 @@ If the command is interrupted, run it again to continue.`,
 	return cmd
 }
 
-// readmission is the state of one run of `baton node readmit`.
-type readmission struct {
+// nodeReadmission is the state of one run of `baton node readmit`.
+type nodeReadmission struct {
 	env    *Env
 	client *api.Client
 	// repair is the rejoin request to submit if the node cannot replicate. Its Method field may be
@@ -64,9 +64,9 @@ type readmission struct {
 }
 
 func (e *Env) readmitNode(ctx context.Context, c *api.Client, repair api.OperationRequest) error {
-	r, report := &readmission{env: e, client: c, repair: repair}, e.newStepReporter()
+	r, report := &nodeReadmission{env: e, client: c, repair: repair}, e.newStepReporter()
 	for {
-		waitingFor, err := r.advance(ctx)
+		waitingFor, err := r.runNextStep(ctx)
 		if err != nil {
 			return err
 		}
@@ -87,8 +87,8 @@ func (e *Env) readmitNode(ctx context.Context, c *api.Client, repair api.Operati
 	}
 }
 
-// advance performs the next step, and returns what the node is waiting for, or "" if it is ready.
-func (r *readmission) advance(ctx context.Context) (string, error) {
+// runNextStep performs the next step, and returns what the node is waiting for, or "" if it is ready.
+func (r *nodeReadmission) runNextStep(ctx context.Context) (string, error) {
 	n := r.repair.Node
 	if !r.isMember {
 		state, err := r.client.ReadmitNode(ctx, n)
@@ -115,7 +115,7 @@ func (r *readmission) advance(ctx context.Context) (string, error) {
 	case st.Primary == n:
 		return "", nil
 	case r.repairID != "" && !r.isRepaired:
-		return r.awaitRepair(st)
+		return r.checkRejoinProgress(st)
 	case !needsRepair || st.Rejoin != nil && st.Rejoin.Node == n:
 		return r.env.joinWaitReason(ctx, r.client, n, new(false))
 	case r.isRepaired:
@@ -123,12 +123,12 @@ func (r *readmission) advance(ctx context.Context) (string, error) {
 	case st.Rejoin != nil || st.Phase != cluster.PhaseSteady || row.Errant != "" && row.Lost == "":
 		return "the transactions that only this server has are being analyzed", nil
 	}
-	return r.requestRepair(ctx, row)
+	return r.requestRejoin(ctx, row)
 }
 
-// requestRepair submits a rejoin request, such as a rewind or a reclone, for a node that cannot
+// requestRejoin submits a rejoin request, such as a rewind or a reclone, for a node that cannot
 // replicate with its current data.
-func (r *readmission) requestRepair(ctx context.Context, row api.NodeStatus) (string, error) {
+func (r *nodeReadmission) requestRejoin(ctx context.Context, row api.NodeStatus) (string, error) {
 	plan, err := r.client.PlanRejoin(ctx, r.repair)
 	if err != nil {
 		return "the rejoin cannot be planned yet: " + err.Error(), nil
@@ -146,9 +146,9 @@ func (r *readmission) requestRepair(ctx context.Context, row api.NodeStatus) (st
 	return fmt.Sprintf("a %s of the server was requested", plan.Method), nil
 }
 
-// awaitRepair checks the requested rejoin without blocking. It returns a progress message, or an
+// checkRejoinProgress checks the requested rejoin without blocking. It returns a progress message, or an
 // error if the rejoin failed or was refused.
-func (r *readmission) awaitRepair(st api.Status) (string, error) {
+func (r *nodeReadmission) checkRejoinProgress(st api.Status) (string, error) {
 	n := r.repair.Node
 	switch done := st.Rejoined; {
 	case done != nil && done.ID == r.repairID && done.Failed != "":

@@ -17,7 +17,7 @@ type NotifyResult struct {
 }
 
 func newNotifyCommand(e *Env) *cobra.Command {
-	return newGroupCommand("notify", "Send a test notification", &cobra.Command{
+	return newParentCommand("notify", "Send a test notification", &cobra.Command{
 		Use: "test [target]", Short: "Send a test notification to one target in notify.targets, or to all",
 		Long: `Sends one message to each target from this host, as the agent would, and shows the
 results. The agent does not need to be running. Test on every host, because any of them
@@ -30,7 +30,7 @@ may send notifications. If a target cannot be notified, the exit code is 1.`,
 	})
 }
 
-func (e *Env) sendTestNotification(ctx context.Context, only string) error {
+func (e *Env) sendTestNotification(ctx context.Context, targetName string) error {
 	c, err := e.loadConfig()
 	if err != nil {
 		return err
@@ -42,12 +42,12 @@ func (e *Env) sendTestNotification(ctx context.Context, only string) error {
 	if len(names) == 0 {
 		return UsageErrorf("%s has no notify.targets, so no notifications are sent", e.config)
 	}
-	results, err := e.wiring.Notify(ctx, c, only)
+	results, err := e.wiring.Notify(ctx, c, targetName)
 	if err != nil {
 		return UsageErrorf("%w", err)
 	}
 	if len(results) == 0 {
-		return UsageErrorf("unknown target %q; the targets are %s", only, strings.Join(names, ", "))
+		return UsageErrorf("unknown target %q; the targets are %s", targetName, strings.Join(names, ", "))
 	}
 	return e.printNotifyResults(results)
 }
@@ -72,7 +72,7 @@ func (e *Env) printNotifyResults(results []NotifyResult) error {
 		return err
 	}
 	if failed > 0 {
-		return exitErrorf(exitFailed, "%s could not be notified", pluralize(failed, "target"))
+		return exitErrorf(exitFailed, "%s could not be notified", formatCountWithNoun(failed, "target"))
 	}
 	return nil
 }

@@ -13,25 +13,25 @@ import (
 // do in active mode.
 type labeledLine struct{ label, text string }
 
-// observePlanLines describes what the agents would and would not do if they ran in active mode
+// formatObserveModePlan describes what the agents would and would not do if they ran in active mode
 // instead of observe mode, and why.
-func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
-	terms := cluster.TerminologyFor(service)
+func formatObserveModePlan(plan api.ObserveModePlan, isService bool) []labeledLine {
+	terms := cluster.TerminologyFor(isService)
 	var lines []labeledLine
 	add := func(label, format string, args ...any) {
 		lines = append(lines, labeledLine{label, StripControlChars(terms.Sprintf(format, args...))})
 	}
-	if w.Inferred && service {
-		add("detected", "%s as active node", w.Primary)
-	} else if w.Inferred {
+	if plan.Inferred && isService {
+		add("detected", "%s as active node", plan.Primary)
+	} else if plan.Inferred {
 		replicas := "no node"
-		if len(w.Replicas) > 0 {
-			replicas = api.JoinNames(w.Replicas)
+		if len(plan.Replicas) > 0 {
+			replicas = api.JoinNames(plan.Replicas)
 		}
-		add("detected", "%s as primary, replicated by %s", w.Primary, replicas)
+		add("detected", "%s as primary, replicated by %s", plan.Primary, replicas)
 	}
 
-	if b := w.Bootstrap; b != nil {
+	if b := plan.Bootstrap; b != nil {
 		switch {
 		case b.Primary != "":
 			add("would", "take over the cluster with %s as primary: %s", b.Primary, timeline.FormatReason(b.Reason, b.Detail))
@@ -43,23 +43,23 @@ func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
 	}
 
 	switch {
-	case w.Failover != nil:
-		add("would", "%s: %s", promotionText("fail over", *w.Failover), timeline.FormatReason(w.Reason, w.Detail))
-		lines = append(lines, rejectedCandidateLines(*w.Failover)...)
-	case w.Changes:
-		add("would", "change the record: %s", timeline.FormatReason(w.Reason, w.Detail))
-	case w.Reason != cluster.NoReason && w.Primary != "":
-		add("would not", "fail over: %s", timeline.FormatReason(w.Reason, w.Detail))
-	case w.Primary != "":
+	case plan.Failover != nil:
+		add("would", "%s: %s", promotionText("fail over", *plan.Failover), timeline.FormatReason(plan.Reason, plan.Detail))
+		lines = append(lines, rejectedCandidateLines(*plan.Failover)...)
+	case plan.Changes:
+		add("would", "change the record: %s", timeline.FormatReason(plan.Reason, plan.Detail))
+	case plan.Reason != cluster.NoReason && plan.Primary != "":
+		add("would not", "fail over: %s", timeline.FormatReason(plan.Reason, plan.Detail))
+	case plan.Primary != "":
 		add("would not", "change the primary: it is healthy")
 	}
 
-	if p := w.IfLost; p != nil {
-		add("forecast", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
+	if p := plan.IfLost; p != nil {
+		add("forecast", "if %s were lost now, it would %s", plan.Primary, promotionText("fail over", *p))
 		lines = append(lines, rejectedCandidateLines(*p)...)
 	}
-	if w.DataLossRisk != "" && !service && (w.Failover != nil || w.IfLost != nil) {
-		add("data risk", "%s", w.DataLossRisk)
+	if plan.DataLossRisk != "" && !isService && (plan.Failover != nil || plan.IfLost != nil) {
+		add("data risk", "%s", plan.DataLossRisk)
 	}
 	return lines
 }

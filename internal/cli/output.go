@@ -17,8 +17,8 @@ func (e *Env) IsJSONOutput() bool { return e.output == "json" }
 // useColor reports whether the output should be colored.
 func (e *Env) useColor() bool { return e.IsTerminal && !e.noColor }
 
-// timelineStyle returns the text style for timelines on this terminal.
-func (e *Env) timelineStyle() timeline.TextRenderer {
+// timelineRenderer returns the text style for timelines on this terminal.
+func (e *Env) timelineRenderer() timeline.TextRenderer {
 	t := timeline.TextRenderer{Color: e.useColor()}
 	if e.IsTerminal {
 		t.Width, t.Unicode = e.width(), e.utf8 && !e.noColor
@@ -55,7 +55,7 @@ func (e *Env) printResult(document any, print func(*strings.Builder)) error {
 
 // printText writes text to standard output.
 func (e *Env) printText(text string) error {
-	if _, err := io.WriteString(e.Out, e.addClusterToCommandHints(text)); err != nil {
+	if _, err := io.WriteString(e.Out, e.addClusterToSuggestedCommands(text)); err != nil {
 		return fmt.Errorf("write the output: %w", err)
 	}
 	return nil

@@ -34,9 +34,9 @@ type waitFlags struct {
 	timeout time.Duration
 }
 
-func (p *waitFlags) registerWaitFlags(cmd *cobra.Command, wait string, timeout time.Duration) {
-	cmd.Flags().BoolVar(&p.wait, "wait", true, wait)
-	cmd.Flags().DurationVar(&p.timeout, "timeout", timeout, "how long to wait for the request to complete")
+func (p *waitFlags) registerWaitFlags(cmd *cobra.Command, waitHelp string, defaultTimeout time.Duration) {
+	cmd.Flags().BoolVar(&p.wait, "wait", true, waitHelp)
+	cmd.Flags().DurationVar(&p.timeout, "timeout", defaultTimeout, "how long to wait for the request to complete")
 }
 
 // newRequestCommand returns a command that only submits a request of the given kind.

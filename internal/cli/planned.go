@@ -35,7 +35,7 @@ func parseScheduleTime(text string, now time.Time) (string, error) {
 }
 
 func newPlannedOperationsCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("planned", "List scheduled operations", &cobra.Command{
+	cmd := newParentCommand("planned", "List scheduled operations", &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a scheduled operation",
 		Long:    "Cancels a scheduled operation.",
 		Example: "  baton planned cancel switchover-7c3kd0x2ab",
@@ -50,7 +50,7 @@ func newPlannedOperationsCommand(e *Env) *cobra.Command {
 	cmd.Long = `Lists the operations that were scheduled with --at. The primary's agent runs each one when
 it is due. If there is no primary then or in the next five minutes, it is dropped.`
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
-	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
+	cmd.RunE = newFetchAndPrintRunFunc(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "TIME\tOPERATION\tREQUESTED BY\tREASON\tID")
 		for _, p := range all {

@@ -42,9 +42,9 @@ type progressSample struct {
 	done int64
 }
 
-// progress displays the current step of a command: on a terminal as one line that is redrawn
+// progressDisplay displays the current step of a command: on a terminal as one line that is redrawn
 // and finally erased, otherwise as occasional plain lines. A nil progress displays nothing.
-type progress struct {
+type progressDisplay struct {
 	out         io.Writer
 	width       func() int // The terminal's width. A width of 0 selects plain lines instead of a bar.
 	defaultText string     // The text that is shown for a step that has no text.
@@ -71,7 +71,7 @@ func progressBarWidth(f *os.File) int {
 }
 
 // resetTimer resets the elapsed time and assumes that the cursor is at the start of a line.
-func (p *progress) resetTimer() {
+func (p *progressDisplay) resetTimer() {
 	if p == nil {
 		return
 	}
@@ -81,7 +81,7 @@ func (p *progress) resetTimer() {
 }
 
 // setStep changes the step that the progress display shows.
-func (p *progress) setStep(s progressStep) {
+func (p *progressDisplay) setStep(s progressStep) {
 	if p == nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (p *progress) setStep(s progressStep) {
 
 // draw updates the progress display if an update is due. Write errors are ignored: they must not
 // fail the command.
-func (p *progress) draw() {
+func (p *progressDisplay) draw() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	elapsed, width := time.Since(p.startedAt), p.width()
@@ -119,7 +119,7 @@ func (p *progress) draw() {
 
 // formatLine formats the current step for the given width. Width 0 means unlimited length and no
 // bar.
-func (p *progress) formatLine(width int) string {
+func (p *progressDisplay) formatLine(width int) string {
 	s := p.currentStep
 	text, figures := StripControlChars(cmp.Or(s.text, p.defaultText)), fmt.Sprintf(" (%s)", time.Since(p.startedAt).Truncate(time.Second))
 	if s.total > 0 {
@@ -145,7 +145,7 @@ func (p *progress) formatLine(width int) string {
 
 // bytesPerSecond returns the recent transfer rate, or 0 if the rate is unknown or the step has
 // stalled.
-func (p *progress) bytesPerSecond() int64 {
+func (p *progressDisplay) bytesPerSecond() int64 {
 	first, last := p.samples[0], p.samples[len(p.samples)-1]
 	if !last.at.After(first.at) || time.Since(last.at) > rateWindow {
 		return 0
@@ -155,20 +155,20 @@ func (p *progress) bytesPerSecond() int64 {
 
 // eraseProgressLine removes the progress line from the terminal. The caller holds mu, or has
 // stopped all drawing.
-func (p *progress) eraseProgressLine() {
+func (p *progressDisplay) eraseProgressLine() {
 	if p.isLineDrawn {
 		fmt.Fprint(p.out, eraseLine)
 		p.isLineDrawn = false
 	}
 }
 
-// progressAwareWriter erases the progress line before it passes a command's own output through.
-type progressAwareWriter struct {
-	progress *progress
+// progressErasingWriter erases the progress line before it passes a command's own output through.
+type progressErasingWriter struct {
+	progress *progressDisplay
 	to       io.Writer
 }
 
-func (w progressAwareWriter) Write(b []byte) (int, error) {
+func (w progressErasingWriter) Write(b []byte) (int, error) {
 	p := w.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()

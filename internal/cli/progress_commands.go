@@ -24,10 +24,10 @@ type longRunningCommand struct {
 // longCommands lists the long-running commands by command path. It excludes commands that stream
 // their output, and commands that let another program use the terminal.
 var longCommands = map[string]longRunningCommand{
-	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
-	"baton switchover":           {"waiting for the switchover", primaryChangeStep},
-	"baton failover":             {"waiting for the failover", primaryChangeStep},
-	"baton drill":                {"running the drill", primaryChangeStep},
+	"baton rejoin":               {"waiting for the rejoin", progressOfRejoin},
+	"baton switchover":           {"waiting for the switchover", progressOfPrimaryChange},
+	"baton failover":             {"waiting for the failover", progressOfPrimaryChange},
+	"baton drill":                {"running the drill", progressOfPrimaryChange},
 	"baton pause":                {text: "waiting for the pause"},
 	"baton resume":               {text: "waiting for the pause to end"},
 	"baton maintenance":          {text: "waiting for the cluster"},
@@ -37,7 +37,7 @@ var longCommands = map[string]longRunningCommand{
 	"baton join":                 {text: "joining the cluster"},
 	"baton node add":             {text: "inviting the node"},
 	"baton recover":              {text: "recovering the cluster"},
-	"baton node readmit":         {"readmitting the node", rejoinStep},
+	"baton node readmit":         {"readmitting the node", progressOfRejoin},
 	"baton node remove":          {text: "removing the node"},
 	"baton store member replace": {text: "waiting for the new member of the store"},
 	"baton config check":         {text: "checking the host and the servers"},
@@ -75,12 +75,12 @@ func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 		return func() {}
 	}
 	out, errOut := e.Out, e.Err
-	p := &progress{out: errOut, width: e.barWidth, defaultText: long.text}
+	p := &progressDisplay{out: errOut, width: e.barWidth, defaultText: long.text}
 	if p.width == nil {
 		p.width = func() int { return 0 }
 	}
 	p.resetTimer()
-	e.progress, e.Out, e.Err = p, progressAwareWriter{p, out}, progressAwareWriter{p, errOut}
+	e.progress, e.Out, e.Err = p, progressErasingWriter{p, out}, progressErasingWriter{p, errOut}
 	stopDrawing := clock.StartPeriodic(cmd.Context(), progressRedrawInterval, p.draw)
 	return func() {
 		stopDrawing()
@@ -101,7 +101,7 @@ func (e *Env) trackProgressFromStatus(cmd *cobra.Command, c *api.Client) (stop f
 	polling.Go(func() {
 		for clock.Sleep(ctx, statusPollInterval) {
 			if st, err := c.Status(ctx); err == nil { // Ignore errors here: the command itself reports an agent that is down.
-				p.setStep(cmp.Or(stepOf(st), pendingRequestStep(ctx, c, st)))
+				p.setStep(cmp.Or(stepOf(st), progressOfPendingRequest(ctx, c, st)))
 			}
 		}
 	})
@@ -111,9 +111,9 @@ func (e *Env) trackProgressFromStatus(cmd *cobra.Command, c *api.Client) (stop f
 	}
 }
 
-// pendingRequestStep returns what a request waits for before it is accepted, such as a replica
+// progressOfPendingRequest returns what a request waits for before it is accepted, such as a replica
 // catching up.
-func pendingRequestStep(ctx context.Context, c *api.Client, st api.Status) progressStep {
+func progressOfPendingRequest(ctx context.Context, c *api.Client, st api.Status) progressStep {
 	for _, q := range st.Requests {
 		if state, err := c.RequestState(ctx, q.ID, 0); err == nil && state.Status == api.Pending && state.Detail != "" {
 			return progressStep{text: state.Detail}
@@ -122,8 +122,8 @@ func pendingRequestStep(ctx context.Context, c *api.Client, st api.Status) progr
 	return progressStep{}
 }
 
-// rejoinStep returns the step of the current rejoin.
-func rejoinStep(st api.Status) progressStep {
+// progressOfRejoin returns the step of the current rejoin.
+func progressOfRejoin(st api.Status) progressStep {
 	j := st.Rejoin
 	switch {
 	case j == nil:
@@ -134,8 +134,8 @@ func rejoinStep(st api.Status) progressStep {
 	return progressStep{text: fmt.Sprintf("%s: %s", j.Node, cmp.Or(j.Progress, "waiting for the node"))}
 }
 
-// primaryChangeStep returns what the current switchover or failover waits for.
-func primaryChangeStep(st api.Status) progressStep {
+// progressOfPrimaryChange returns what the current switchover or failover waits for.
+func progressOfPrimaryChange(st api.Status) progressStep {
 	var waits []string
 	for _, w := range st.Waiting {
 		waits = append(waits, waitConditionText(w))

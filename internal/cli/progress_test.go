@@ -23,7 +23,7 @@ func runLongCommand(t *testing.T, width int, format string, body func(*Env)) (st
 		e := &Env{Out: &out, Err: &errOut, barWidth: func() int { return width }}
 		root := &cobra.Command{Use: "baton"}
 		root.AddCommand(&cobra.Command{Use: "rejoin", RunE: func(*cobra.Command, []string) error { body(e); return nil }})
-		e.Prepare(root)
+		e.PrepareRootCommand(root)
 		if code := executeCommand(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
@@ -40,7 +40,7 @@ func copyFor20Seconds(e *Env) {
 	fmt.Fprintln(e.Out, "done")
 }
 
-func TestProgress_DrawsBarOnTerminal(t *testing.T) {
+func TestProgressDisplay_DrawsBarOnTerminal(t *testing.T) {
 	stdout, stderr := runLongCommand(t, 100, "table", copyFor20Seconds)
 	want := "copying db2 to db3 [##########----------] 50% of 200.0 MiB, 10.0 MiB/s, 11s left"
 	if stdout != "done\n" || !strings.Contains(stderr, want) || !strings.HasSuffix(stderr, eraseLine) || strings.Contains(stderr, "\n") {
@@ -48,7 +48,7 @@ func TestProgress_DrawsBarOnTerminal(t *testing.T) {
 	}
 }
 
-func TestProgress_FitsNarrowTerminal(t *testing.T) {
+func TestProgressDisplay_FitsNarrowTerminal(t *testing.T) {
 	_, stderr := runLongCommand(t, 50, "table", copyFor20Seconds)
 	for line := range strings.SplitSeq(strings.NewReplacer(wrapOff, "", wrapOn, "").Replace(stderr), eraseLine) {
 		if len(line) >= 50 {
@@ -57,14 +57,14 @@ func TestProgress_FitsNarrowTerminal(t *testing.T) {
 	}
 }
 
-func TestProgress_PlainLinesWithoutTerminal(t *testing.T) {
+func TestProgressDisplay_PlainLinesWithoutTerminal(t *testing.T) {
 	_, stderr := runLongCommand(t, 0, "table", func(*Env) { time.Sleep(11 * time.Second) })
 	if want := "waiting for the rejoin (5s)\nwaiting for the rejoin (10s)\n"; stderr != want {
 		t.Errorf("stderr is %q, want %q", stderr, want)
 	}
 }
 
-func TestProgress_HiddenForJSONFastCommandsAndPrompts(t *testing.T) {
+func TestProgressDisplay_IsHiddenForJSONOutputAndFastCommandsAndAtPrompts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		format string
 		body   func(*Env)
@@ -79,7 +79,7 @@ func TestProgress_HiddenForJSONFastCommandsAndPrompts(t *testing.T) {
 	}
 }
 
-func TestProgress_AllListedLongRunningCommandsExist(t *testing.T) {
+func TestProgressDisplay_AllListedLongRunningCommandsExist(t *testing.T) {
 	root := newRootCommand(&Env{Out: io.Discard, Err: io.Discard})
 	for path := range longCommands {
 		cmd, _, err := root.Find(strings.Fields(path)[1:])
@@ -91,7 +91,7 @@ func TestProgress_AllListedLongRunningCommandsExist(t *testing.T) {
 
 func TestSwitchoverProgress_ShowsWaitCondition(t *testing.T) {
 	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.WaitCondition{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
-	if got, want := primaryChangeStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
+	if got, want := progressOfPrimaryChange(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

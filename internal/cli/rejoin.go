@@ -139,7 +139,7 @@ func (e *Env) rejoinNode(ctx context.Context, c *api.Client, a api.OperationRequ
 		if !f.yes {
 			a.To = p.Donor // with --yes, the cluster picks the donor when the rejoin starts
 		}
-		if err := e.confirm(f.yes || p.Method == cluster.RejoinHold, rejoinPrompt(p)); err != nil {
+		if err := e.askForConfirmation(f.yes || p.Method == cluster.RejoinHold, rejoinPrompt(p)); err != nil {
 			return err
 		}
 	}
@@ -158,7 +158,7 @@ func rejoinPrompt(p api.RejoinPlan) string {
 }
 
 // rejoinPlanText describes what a rejoin would do.
-func rejoinPlanText(p api.RejoinPlan, drop bool) string {
+func rejoinPlanText(p api.RejoinPlan, dropOldData bool) string {
 	var b strings.Builder
 	printLine := func(format string, args ...any) { fmt.Fprintln(&b, StripControlChars(fmt.Sprintf(format, args...))) }
 	if p.Refused != "" {
@@ -184,7 +184,7 @@ func rejoinPlanText(p api.RejoinPlan, drop bool) string {
 		if l := p.Inspection; l != nil {
 			printLine("  about %s would be copied into %s, where %s are free", formatBytes(l.DonorBytes),
 				cmp.Or(l.DataDir, "its data directory"), formatBytes(l.FreeBytes))
-			printLine("  its server would be stopped, its data replaced (%s), its server started", oldDataText(*l, drop))
+			printLine("  its server would be stopped, its data replaced (%s), its server started", describeOldDataHandling(*l, dropOldData))
 		}
 	}
 
@@ -194,14 +194,14 @@ func rejoinPlanText(p api.RejoinPlan, drop bool) string {
 	return b.String()
 }
 
-func oldDataText(l api.RejoinInspection, drop bool) string {
+func describeOldDataHandling(inspection api.RejoinInspection, dropOldData bool) string {
 	switch {
-	case l.OldBytes == 0:
+	case inspection.OldBytes == 0:
 		return "there is no old data"
-	case drop:
-		return fmt.Sprintf("%s would be deleted", formatBytes(l.OldBytes))
+	case dropOldData:
+		return fmt.Sprintf("%s would be deleted", formatBytes(inspection.OldBytes))
 	}
-	return fmt.Sprintf("%s would be kept as %s…", formatBytes(l.OldBytes), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
+	return fmt.Sprintf("%s would be kept as %s…", formatBytes(inspection.OldBytes), cmp.Or(inspection.OldPrefix, inspection.DataDir+".before-reclone-"))
 }
 
 // formatBytes formats a number of bytes with a binary unit.

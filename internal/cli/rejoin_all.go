@@ -81,7 +81,7 @@ func (e *Env) rejoinNodesInOrder(ctx context.Context, c *api.Client, a api.Opera
 	} else {
 		a.Method = cluster.RejoinReclone
 	}
-	if err := e.confirm(f.yes, question); err != nil {
+	if err := e.askForConfirmation(f.yes, question); err != nil {
 		return err
 	}
 	for _, a.Node = range nodes {

@@ -47,16 +47,16 @@ everything that Baton put on the host, and exits.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, found := config.Load(e.config)
 			if len(found.Errors()) > 0 {
-				return e.reportFindings(found)
+				return e.reportConfigFindings(found)
 			}
 			found = append(found, e.wiring.CheckStart(cmd.Context(), c)...)
 			if errorCount := len(found.Errors()); errorCount > 0 {
-				err := e.reportFindings(found)
+				err := e.reportConfigFindings(found)
 				if os.Getenv("NOTIFY_SOCKET") == "" {
 					return err
 				}
 				sleepContext(cmd.Context(), startRetryDelay)
-				return exitErrorf(exitFailed, "%s on this host or its server; the service manager will retry", pluralize(errorCount, "error"))
+				return exitErrorf(exitFailed, "%s on this host or its server; the service manager will retry", formatCountWithNoun(errorCount, "error"))
 			}
 			return e.wiring.Run(cmd.Context(), c)
 		},

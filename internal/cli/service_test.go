@@ -46,7 +46,7 @@ var serviceCases = map[string]serviceCase{
 	"fleet evacuate": {}, "fleet return": {}, "fleet roll": {}, "fleet pause": {}, "fleet resume": {}, "fleet history": {},
 }
 
-func TestCommands_EachHasATestCaseForServiceClusters(t *testing.T) {
+func TestCommandTree_EachHasATestCaseForServiceClusters(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(parent *cobra.Command) {
 		for _, cmd := range parent.Commands() {
@@ -56,7 +56,7 @@ func TestCommands_EachHasATestCaseForServiceClusters(t *testing.T) {
 			visit(cmd)
 		}
 	}
-	visit(Commands())
+	visit(CommandTree())
 }
 
 // runOnService runs a command line against a healthy fake service cluster.
@@ -80,7 +80,7 @@ service: {ports: [80]}
 	return exitCode(executeCommand(t.Context(), newRootCommand(e), args, e)), out.String(), c
 }
 
-func TestCommands_UseNoDatabaseTerminologyOnServiceCluster(t *testing.T) {
+func TestCommandTree_UseNoDatabaseTerminologyOnServiceCluster(t *testing.T) {
 	for command, tt := range serviceCases {
 		for _, args := range tt.works {
 			code, output, _ := runOnService(t, command+" "+args)

@@ -61,7 +61,7 @@ client program.`,
 			o.Config = e.config
 			if len(args) == 1 {
 				o.From = args[0]
-				e.setInstallTarget(cmd, &o)
+				e.applyConfigAndClusterFlags(cmd, &o)
 			}
 			return e.setUpHost(cmd.Context(), o)
 		},
@@ -82,9 +82,9 @@ func (o *SetupOptions) registerFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.OpenFirewall, "open-firewall", false, "open this node's ports for the other nodes in firewalld or ufw")
 }
 
-// setInstallTarget copies the configuration file path and the cluster name from the command line,
+// applyConfigAndClusterFlags copies the configuration file path and the cluster name from the command line,
 // if given, into the setup options.
-func (e *Env) setInstallTarget(cmd *cobra.Command, o *SetupOptions) {
+func (e *Env) applyConfigAndClusterFlags(cmd *cobra.Command, o *SetupOptions) {
 	o.Config, o.Cluster = "", e.cluster.flag
 	if cmd.Flag("config").Changed {
 		o.Config = e.config
@@ -116,14 +116,14 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 		e.printStep(text)
 	})
 	if errorCount := len(found.Errors()); errorCount > 0 {
-		e.printFindings(e.Out, found)
-		return result, UsageErrorf("nothing was changed: %s", pluralize(errorCount, "error"))
+		e.printConfigFindings(e.Out, found)
+		return result, UsageErrorf("nothing was changed: %s", formatCountWithNoun(errorCount, "error"))
 	}
 	if err != nil {
 		return result, exitErrorf(exitFailed, "%w", err)
 	}
-	e.selectInstalledCluster(result)
-	e.printFindings(e.Err, found)
+	e.selectNewlyInstalledCluster(result)
+	e.printConfigFindings(e.Err, found)
 	return result, nil
 }
 
@@ -131,6 +131,6 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 // the result.
 func (e *Env) printStep(step string) {
 	if !e.IsJSONOutput() {
-		fmt.Fprintln(e.Out, "  "+e.addClusterToCommandHints(step))
+		fmt.Fprintln(e.Out, "  "+e.addClusterToSuggestedCommands(step))
 	}
 }

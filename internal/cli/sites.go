@@ -47,8 +47,8 @@ func (e *Env) printSiteTable(b *strings.Builder, st api.Status) {
 	}
 }
 
-// printSiteForecasts prints the effect of losing each site, with its reasons.
-func (e *Env) printSiteForecasts(b *strings.Builder, x api.Explanation) {
+// printSiteLossForecasts prints the effect of losing each site, with its reasons.
+func (e *Env) printSiteLossForecasts(b *strings.Builder, x api.Explanation) {
 	for _, s := range x.Sites {
 		e.printTitle(b, StripControlChars(fmt.Sprintf("If site %s (%s) were lost now", DashIfEmpty(s.Name), api.JoinNames(s.Nodes))))
 		lines := append([]string{api.DescribeLossForecast(s.IfLost, x.Service)}, readinessReasonLines(s.IfLost.Reasons)...)
@@ -59,9 +59,9 @@ func (e *Env) printSiteForecasts(b *strings.Builder, x api.Explanation) {
 	}
 }
 
-// printSiteTiming prints the round-trip times between the sites, the recommended timing settings,
+// printSiteRoundTrips prints the round-trip times between the sites, the recommended timing settings,
 // and the latency that the round trips add to commits.
-func (e *Env) printSiteTiming(b *strings.Builder, x api.OutageEstimate) {
+func (e *Env) printSiteRoundTrips(b *strings.Builder, x api.OutageEstimate) {
 	t := x.SiteTiming
 	if t == nil {
 		return

@@ -160,7 +160,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("mode", e.colorize(yellow, "observe: Baton only reports what it would do"))
 	}
 	if w := st.ObservePlan; w != nil {
-		for _, item := range observePlanLines(*w, st.Service) {
+		for _, item := range formatObserveModePlan(*w, st.Service) {
 			line(item.label, item.text)
 		}
 	}
@@ -189,7 +189,7 @@ func (e *Env) healthText(h api.Health) string {
 	if h.State == api.Degraded {
 		color = yellow
 	}
-	return e.colorize(color, fmt.Sprintf("%s, %s", h.State, pluralize(h.NumProblems(), "problem")))
+	return e.colorize(color, fmt.Sprintf("%s, %s", h.State, formatCountWithNoun(h.NumProblems(), "problem")))
 }
 
 func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.Terminology) string {
@@ -292,7 +292,7 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
 	for _, r := range nodesBySite(st) {
-		columns := []string{serverStateText(r), replicationSourceText(r), lagColumns(r), ackSetMembershipText(st, r),
+		columns := []string{serverStateText(r), replicationSourceText(r), formatLagColumns(r), ackSetMembershipText(st, r),
 			DashIfEmpty(r.Gate), DashIfEmpty(addressesText(r))}
 		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
 			columns = []string{"?", "?", "?", "?", ackSetMembershipText(st, r), "?", "?"}
@@ -371,8 +371,8 @@ func replicationSourceText(r api.NodeStatus) string {
 	return DashIfEmpty(r.Source)
 }
 
-// lagColumns returns the columns TX BEHIND and LAG.
-func lagColumns(r api.NodeStatus) string {
+// formatLagColumns returns the columns TX BEHIND and LAG.
+func formatLagColumns(r api.NodeStatus) string {
 	switch {
 	case r.Behind != nil: // An agent of an earlier version reports the transaction count but no lag time.
 		return fmt.Sprintf("%d\t%s", *r.Behind, cmp.Or(r.LagText(), "?"))

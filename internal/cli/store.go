@@ -14,8 +14,8 @@ import (
 )
 
 func newStoreCommand(e *Env) *cobra.Command {
-	return newGroupCommand("store", "Inspect the cluster's store and replace its members",
-		newGroupCommand("member", "Manage the store members, one in each agent", newMemberListCommand(e), newMemberReplaceCommand(e)))
+	return newParentCommand("store", "Inspect the cluster's store and replace its members",
+		newParentCommand("member", "Manage the store members, one in each agent", newMemberListCommand(e), newMemberReplaceCommand(e)))
 }
 
 func newMemberListCommand(e *Env) *cobra.Command {
@@ -23,11 +23,11 @@ func newMemberListCommand(e *Env) *cobra.Command {
 		Use: "list", Short: "List the store members and whether they respond",
 		Example: "  baton store member list\n  baton store member list -o json",
 		Args:    NoArgs,
-		RunE:    fetchAndPrintFunc(e, (*api.Client).StoreMembers, printMembers),
+		RunE:    newFetchAndPrintRunFunc(e, (*api.Client).StoreMembers, printStoreMembers),
 	}
 }
 
-func printMembers(b *strings.Builder, all []api.StoreMember) {
+func printStoreMembers(b *strings.Builder, all []api.StoreMember) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tMEMBER\tSTATE\tLEADER\tREACHABLE")
 	for _, m := range all {
@@ -66,7 +66,7 @@ not affected.`,
   baton store member replace db3 --yes --wait=false -o json`,
 		Args: argCountValidator(1, 1, "%[1]s takes the name of one node; `baton store member list` lists them"),
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, args []string) error {
-			return e.replaceMember(ctx, c, cluster.NodeName(args[0]), yes, p)
+			return e.replaceStoreMember(ctx, c, cluster.NodeName(args[0]), yes, p)
 		}),
 	}
 
@@ -75,8 +75,8 @@ not affected.`,
 	return cmd
 }
 
-func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeName, yes bool, p waitFlags) error {
-	if err := e.confirm(yes, fmt.Sprintf("Replace the store member of %s? Its old data can never be used again.", n)); err != nil {
+func (e *Env) replaceStoreMember(ctx context.Context, c *api.Client, n cluster.NodeName, yes bool, p waitFlags) error {
+	if err := e.askForConfirmation(yes, fmt.Sprintf("Replace the store member of %s? Its old data can never be used again.", n)); err != nil {
 		return err
 	}
 	m, err := c.ReplaceStoreMember(ctx, n)

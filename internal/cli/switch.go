@@ -16,7 +16,7 @@ import (
 )
 
 func newSwitchoverCommand(e *Env) *cobra.Command {
-	return e.primaryChangeCommand(cluster.RequestSwitchover, &cobra.Command{
+	return e.configurePrimaryChangeCommand(cluster.RequestSwitchover, &cobra.Command{
 		Short: "Move the primary role to another node without losing writes",
 		Long: `Requests a switchover. The candidate catches up and open transactions finish while
 clients keep writing. Clients are then blocked for at most timing.max_block, and the
@@ -36,7 +36,7 @@ have moved, and open connections are reset.`,
 
 func newFailoverCommand(e *Env) *cobra.Command {
 	var force, yes bool
-	cmd := e.primaryChangeCommand(cluster.RequestFailover, &cobra.Command{
+	cmd := e.configurePrimaryChangeCommand(cluster.RequestFailover, &cobra.Command{
 		Short: "Fence the primary and promote another node",
 		Long: `Fences the primary, even if it is healthy, and elects another one. For a healthy
 primary, use switchover instead.
@@ -50,15 +50,15 @@ In a service cluster, a standby node becomes active, and open connections are re
   baton failover --to db3 --yes
   baton failover --force --dry-run
   baton failover --force`,
-	}, &force, func(st api.Status) error { return e.confirm(yes, failoverPrompt(st, force)) })
+	}, &force, func(st api.Status) error { return e.askForConfirmation(yes, failoverPrompt(st, force)) })
 	cmd.Flags().BoolVar(&force, "force", false, "elect a primary even if some nodes have not reported their positions (promises): acknowledged writes may be lost")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
-// primaryChangeCommand adds the common flags and logic to the switchover or failover command.
+// configurePrimaryChangeCommand adds the common flags and logic to the switchover or failover command.
 // confirm runs before the request is submitted and can cancel it.
-func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
+func (e *Env) configurePrimaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
 	confirm func(api.Status) error) *cobra.Command {
 	var to, why, at string
 	var dryRun, slowWriters, verbose bool
@@ -79,7 +79,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 		if err := confirm(st); err != nil {
 			return err
 		}
-		state, err := e.runRequest(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
+		state, err := e.submitRequestAndGetState(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
 			SlowWriters: slowWriters}, p)
 		if err != nil || state.Status != api.Done || e.IsJSONOutput() {
 			return err
@@ -117,12 +117,12 @@ func failoverPrompt(st api.Status, force bool) string {
 
 // submitRequest submits a request and, if p.wait is set, waits for its result.
 func (e *Env) submitRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) error {
-	_, err := e.runRequest(ctx, c, a, p)
+	_, err := e.submitRequestAndGetState(ctx, c, a, p)
 	return err
 }
 
-// runRequest is like submitRequest, and also returns the last state of the request.
-func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) (api.RequestState, error) {
+// submitRequestAndGetState is like submitRequest, and also returns the last state of the request.
+func (e *Env) submitRequestAndGetState(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) (api.RequestState, error) {
 	state, err := c.SubmitRequest(ctx, a)
 	if err != nil {
 		return state, err

@@ -17,7 +17,7 @@ import (
 )
 
 func newTokenCommand(e *Env) *cobra.Command {
-	cmd := newGroupCommand("token", "Manage API tokens", e.newTokenAddCommand(), e.newTokenRevokeCommand())
+	cmd := newParentCommand("token", "Manage API tokens", e.newTokenAddCommand(), e.newTokenRevokeCommand())
 	cmd.Long = `Lists the cluster's API tokens. A token gives access to the web UI and the API on the
 http.listen addresses of every node, and to this program with --server. The cluster
 stores only a hash of each token.
@@ -29,7 +29,7 @@ stores only a hash of each token.
   baton token add alice --role operator
   baton token add ci --role viewer --lasts 90d
   baton token revoke ci`
-	cmd.RunE = fetchAndPrintFunc(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
+	cmd.RunE = newFetchAndPrintRunFunc(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NAME\tROLE\tCREATED BY\tCREATED AT\tEXPIRES")
 		for _, t := range all {
@@ -141,7 +141,7 @@ It also cancels the operations that were scheduled with the token.`,
 	}
 }
 
-func newActionsCommand(e *Env) *cobra.Command {
+func newAuditLogCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "actions", Short: "Show the audit log: who requested what, from where, and the result",
 		Long: `Lists the actions of users and programs on this cluster, newest first, including refused
@@ -149,7 +149,7 @@ ones. It covers all nodes, the command line, the web UI and the API. The cluster
 the last thousand entries.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
-		RunE: fetchAndPrintFunc(e, (*api.Client).AuditLog, func(b *strings.Builder, all []auth.Action) {
+		RunE: newFetchAndPrintRunFunc(e, (*api.Client).AuditLog, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
 			fmt.Fprintln(w, "TIME\tUSER\tFROM\tACTION\tRESULT\tREASON")
 			for _, a := range all {

@@ -44,7 +44,9 @@ creation and its use. Only an administrator can create a link.
 If the web UI is disabled, the command says how to enable it.`,
 		Example: "  baton ui\n  baton ui --role administrator\n  baton ui --url http://localhost:7482     # through an SSH tunnel",
 		Args:    NoArgs,
-		RunE:    e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error { return e.printWebUI(ctx, c, f) }),
+		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			return e.printWebUIURLAndLoginLink(ctx, c, f)
+		}),
 	}
 	cmd.Flags().StringVar(&f.role, "role", string(auth.Operator), "`role` of the browser session: viewer, operator or administrator")
 	cmd.Flags().DurationVar(&f.validFor, "lasts", auth.DefaultLoginLinkLifetime, "`duration` for which the link is valid, at most 1h")
@@ -74,13 +76,13 @@ func isSecureWebURL(text string) bool {
 		(u.Scheme == "https" || u.Scheme == "http" && auth.IsLoopback(u.Hostname()))
 }
 
-func (e *Env) printWebUI(ctx context.Context, c *api.Client, f uiFlags) error {
+func (e *Env) printWebUIURLAndLoginLink(ctx context.Context, c *api.Client, f uiFlags) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
 	ui, err := c.WebUI(ctx)
 	if err != nil {
-		return explainOldAgent(err, "baton ui")
+		return explainAgentTooOld(err, "baton ui")
 	}
 	if ui.URL == "" {
 		return exitErrorf(exitRefused, "the web UI is disabled. To enable it, add this to %s on every node, and run `baton restart` there:\n\n"+
@@ -123,9 +125,9 @@ func (r uiResult) print(b *strings.Builder) {
 	}
 }
 
-// explainOldAgent replaces an HTTP 404 error with the message that the agent is too old for the
+// explainAgentTooOld replaces an HTTP 404 error with the message that the agent is too old for the
 // command. It returns other errors unchanged.
-func explainOldAgent(err error, command string) error {
+func explainAgentTooOld(err error, command string) error {
 	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Status == http.StatusNotFound {
 		return exitErrorf(exitRefused, "the agent is too old for `%s`: upgrade it and run `baton restart`, or use another node", command)
 	}

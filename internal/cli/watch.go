@@ -113,7 +113,7 @@ func (e *Env) watchFullScreen(ctx context.Context, c *api.Client) error {
 	defer tick.Stop()
 	go func() {
 		defer close(listening)
-		e.forwardEvents(ctx, c, changed)
+		e.signalOnAgentEvents(ctx, c, changed)
 	}()
 	for {
 		if err := e.drawStatus(ctx, c); err != nil {
@@ -128,9 +128,9 @@ func (e *Env) watchFullScreen(ctx context.Context, c *api.Client) error {
 	}
 }
 
-// forwardEvents sends a signal on the channel changed for every event from the agent. If the agent
+// signalOnAgentEvents sends a signal on the channel changed for every event from the agent. If the agent
 // disconnects, it reconnects once per watchRedrawInterval.
-func (e *Env) forwardEvents(ctx context.Context, c *api.Client, changed chan<- struct{}) {
+func (e *Env) signalOnAgentEvents(ctx context.Context, c *api.Client, changed chan<- struct{}) {
 	retry := time.NewTicker(watchRedrawInterval)
 	defer retry.Stop()
 	for {

@@ -40,7 +40,7 @@ func main() {
 }
 
 func writeAllManuals(dir string) error {
-	root := cli.Commands()
+	root := cli.CommandTree()
 	return errors.Join(
 		writeCommandPages(root, filepath.Join(dir, "man1")),
 		writeCommandPages(labcli.Commands(), filepath.Join(dir, "lab", "man1")),

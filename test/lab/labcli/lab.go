@@ -57,7 +57,7 @@ and reports any missing programs.`,
 	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newBenchCommand(e, &o), newBenchSitesCommand(e, &o))
 	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o), newRelayCommand(e, &o), newWebProxyCommand(&o)) // hidden
 
-	e.Prepare(root)
+	e.PrepareRootCommand(root)
 	return root
 }
 
