@@ -28,7 +28,7 @@ func (a *Agent) activateConfig(c *config.Config) error {
 	if err := findings.Err(); err != nil {
 		return err
 	}
-	a.runningConfig.Store(&activeConfig{config: c, passwords: passwords, settings: c.Settings()})
+	a.runningConfig.Store(&activeConfig{config: c, passwords: passwords, settings: c.ProtocolSettings()})
 	return nil
 }
 
@@ -59,7 +59,7 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	a.watcherUpdates <- watchers
 	compatible := next.CompatibleElectionRulesHashes(next.Previous)
 	a.postEvent(func(l *mainLoop) {
-		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.ElectionRulesHash()
+		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.ProtocolSettings(), next.Sites, next.SettingsHash(), next.ElectionRulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.CanStartServer = len(next.ServerConfigOf(next.Node).Start) > 0
 	})

@@ -127,8 +127,8 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newAgentRunID(), settings: c.Settings(), events: make(chan loopEvent, 1024), liveState: &server.LiveState{},
-		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
+	a = &Agent{Options: o, incarnation: newAgentRunID(), settings: c.ProtocolSettings(), events: make(chan loopEvent, 1024), liveState: &server.LiveState{},
+		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.ProtocolSettings().PollInterval(), CallTimeout: c.ProtocolSettings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.Log = withClusterTerminology(o.Log, a.settings).With("node", string(c.Node), "cluster", c.Cluster)
 	if err := membership.CheckNotRemoved(c); err != nil {
@@ -180,7 +180,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	c := a.Config
 	l := &mainLoop{
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, AgentURL: c.AgentURL(), Settings: a.settings,
-			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.ElectionRulesHash(), CompatibleRules: c.CompatibleElectionRulesHashes(c.Previous), SettingsVersion: c.Shared.Version,
+			Sites: c.Sites, ConfigHash: c.SettingsHash(), RulesHash: c.ElectionRulesHash(), CompatibleRules: c.CompatibleElectionRulesHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		observeNow: func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
@@ -191,7 +191,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
-	l.Host.AddressCount, l.Host.AddressCountBySite = len(c.AddressesOf(c.Node)), countWriterVIPsBySite(c)
+	l.Host.AddressCount, l.Host.AddressCountBySite = len(c.WriterVIPsOf(c.Node)), countWriterVIPsBySite(c)
 	l.renewer = &leaseRenewer{
 		holder: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.incarnation, ExternalStore: l.ExternalStore}, renew: a.renewLease,
 		extendInKernel: a.host.extendKernelTimeouts, log: a.Log,

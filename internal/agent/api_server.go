@@ -23,7 +23,7 @@ import (
 
 // listenOnAPISocket opens the unix socket of the administration API.
 func (a *Agent) listenOnAPISocket() (net.Listener, error) {
-	return server.ListenUnixSocket(a.Config.Socket())
+	return server.ListenUnixSocket(a.Config.SocketPath())
 }
 
 // serveAPI serves the API on the socket until ctx is cancelled.

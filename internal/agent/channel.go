@@ -291,7 +291,7 @@ func (m *replicationChannelManager) tlsProblems(facts map[cluster.NodeName]clust
 		wouldFail := func(f cluster.ConnectionFact) bool {
 			return f.Encrypted && (m.ownCert.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.ownCert.ca)
 		}
-		if slices.ContainsFunc(append(m.peerTLSStates(facts), m.minimumTLS(facts)), wouldFail) && !m.agent.Config.Self().Never {
+		if slices.ContainsFunc(append(m.peerTLSStates(facts), m.minimumTLS(facts)), wouldFail) && !m.agent.Config.LocalNode().Never {
 			unfitReason = "encrypted channels could not replicate from it: " + m.ownCert.err.Error()
 		}
 		if policy.TLS || unfitReason != "" {

@@ -73,7 +73,7 @@ func (m *replicationChannelManager) checkCertificate(ctx context.Context, ca str
 	if c.files, err = m.server.TLSFiles(ctx); err != nil {
 		return c, err
 	}
-	address := m.agent.Config.Self().Address
+	address := m.agent.Config.LocalNode().Address
 	if c.err = dbtls.Verify(ctx, chain, ca, address); len(chain) == 0 {
 		c.support = cluster.TLSNone
 		return c, nil

@@ -22,7 +22,7 @@ func newClientConnectionTracker(a *Agent, c *config.Config) *clientconn.Connecti
 		return nil
 	}
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Terms: a.settings.Terminology(), Log: a.Log,
-		HasNoVIPs:    func(n cluster.NodeName) bool { return len(c.AddressesOf(n)) == 0 },
+		HasNoVIPs:    func(n cluster.NodeName) bool { return len(c.WriterVIPsOf(n)) == 0 },
 		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
 		SetCondition: func(why cluster.Reason, detail string) {
 			a.postEvent(func(l *mainLoop) { l.Conditions.Set(why, detail) })
@@ -40,7 +40,7 @@ func newClientConnectionTracker(a *Agent, c *config.Config) *clientconn.Connecti
 // cannot be reset after a failover.
 func writerVIPAddrPorts(c *config.Config) []netip.AddrPort {
 	var all []netip.AddrPort
-	for _, a := range c.AddressesOf(c.Node) {
+	for _, a := range c.WriterVIPsOf(c.Node) {
 		for _, port := range fencedTrafficScope(c).Ports {
 			all = append(all, netip.AddrPortFrom(a.Address, port))
 		}

@@ -33,9 +33,9 @@ func TestHandoverTimeout_UsesReloadedConfigAndHooks(t *testing.T) {
 	reloaded := *started
 	reloaded.Timing.Handoff = time.Hour
 	reloaded.Hooks = []config.Hook{{Wait: true, Limit: 2 * time.Minute}, {Veto: true, Limit: 3 * time.Minute}, {Limit: 9 * time.Minute}}
-	a := &Agent{Options: Options{Config: started}, settings: started.Settings()}
-	a.runningConfig.Store(&activeConfig{config: &reloaded, settings: reloaded.Settings()})
-	if got, want := a.handoverTimeout(), 63*time.Minute+2*started.Settings().GracePeriod(); got != want {
+	a := &Agent{Options: Options{Config: started}, settings: started.ProtocolSettings()}
+	a.runningConfig.Store(&activeConfig{config: &reloaded, settings: reloaded.ProtocolSettings()})
+	if got, want := a.handoverTimeout(), 63*time.Minute+2*started.ProtocolSettings().GracePeriod(); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

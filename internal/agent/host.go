@@ -86,7 +86,7 @@ type workload interface {
 // managed it before.
 func initHostComponents(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	c := a.Config
-	h = &hostComponents{isWitness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
+	h = &hostComponents{isWitness: c.LocalNode().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
 		gate: noopGate{}, vip: noopVIPs{}}
 	if h.lockFile, err = acquireAgentLock(c); err != nil {
 		return nil, err

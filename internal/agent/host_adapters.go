@@ -119,7 +119,7 @@ func (s clientSockets) CountConnsWithUnreadData(ctx context.Context) (int, error
 // fencedTrafficScope returns the ports and addresses of the client traffic that fencing blocks. For
 // a service, that is only the traffic to the VIPs.
 func fencedTrafficScope(c *config.Config) fence.TrafficScope {
-	self := c.Self()
+	self := c.LocalNode()
 	scope := fence.TrafficScope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
 	for _, port := range c.ClientPorts(self.Name) {
 		scope.Ports = append(scope.Ports, uint16(port))
@@ -147,7 +147,7 @@ func otherServerAddrs(c *config.Config) map[cluster.NodeName]netip.AddrPort {
 
 // writerVIPConfig returns the configuration of the VIPs that this node binds as the primary.
 func writerVIPConfig(c *config.Config) (vip.Config, error) {
-	return vipGroupConfig(c, "", c.AddressesOf(c.Node))
+	return vipGroupConfig(c, "", c.WriterVIPsOf(c.Node))
 }
 
 // vipGroupConfig returns the configuration of one group of VIPs.

@@ -27,7 +27,7 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasPeerTLS()}
 	if len(c.SiteVIPs()) > 0 {
-		s.SiteVIPs, s.NameTTL = true, c.LongestNameTTL()
+		s.SiteVIPs, s.NameTTL = true, c.LongestDNSNameTTL()
 	}
 	s.Timing = c.NetworkTiming()
 	for _, check := range c.Service.Checks {
@@ -87,7 +87,7 @@ func registerQueryHandler[T any](link *peer.Link, path string, local func(contex
 func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	c := a.Config
 	var addresses []hostnet.VIPBinding
-	for _, addr := range c.AddressesOf(c.Node) {
+	for _, addr := range c.WriterVIPsOf(c.Node) {
 		b := hostnet.VIPBinding{Address: addr.Address}
 		if !c.IsWitness() {
 			b.Interface = addr.Interface
@@ -95,7 +95,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 		addresses = append(addresses, b)
 	}
 
-	h := hostnet.Inspect(c.Self().Address, addresses)
+	h := hostnet.Inspect(c.LocalNode().Address, addresses)
 	h.Node = c.Node
 	h.EndpointLatency = a.host.endpoints.CallStats()
 	if a.host.workload != nil {

@@ -21,7 +21,7 @@ func (a *Agent) listenForPeers(ctx context.Context) (*peer.Link, error) {
 	if !c.HasPeerTLS() {
 		return nil, nil
 	}
-	self := c.Self()
+	self := c.LocalNode()
 	id, err := pki.Load(pki.Files(c.TLS), string(c.Node), []netip.Addr{self.Address}, a.Wall())
 	if err != nil {
 		return nil, err

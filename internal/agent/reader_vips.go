@@ -25,7 +25,7 @@ const readerVIPGroup = "readers"
 // initReaderVIPs sets up the management of reader VIPs on this host.
 func (h *hostComponents) initReaderVIPs(a *Agent) error {
 	c := a.Config
-	cfg, err := vipGroupConfig(c, readerVIPGroup, c.ReaderAddressesOf(c.Node))
+	cfg, err := vipGroupConfig(c, readerVIPGroup, c.ReaderVIPsOf(c.Node))
 	if err != nil {
 		return err
 	}

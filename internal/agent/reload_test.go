@@ -74,7 +74,7 @@ func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 			var reloaded *config.Config
 			a := &Agent{Options: Options{Config: c, Log: slog.New(slog.NewTextHandler(&log, nil)),
 				Reloaded: func(c *config.Config) { reloaded = c }},
-				settings: c.Settings(), events: make(chan loopEvent, 16), watcherUpdates: make(chan []*nodeWatcher, 1)}
+				settings: c.ProtocolSettings(), events: make(chan loopEvent, 16), watcherUpdates: make(chan []*nodeWatcher, 1)}
 			if err := a.activateConfig(c); err != nil {
 				t.Fatal(err)
 			}
@@ -98,7 +98,7 @@ func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 					t.Errorf("the log does not contain %q:\n%s", w, &log)
 				}
 			}
-			l := &mainLoop{Node: node.Node{Settings: c.Settings()}}
+			l := &mainLoop{Node: node.Node{Settings: c.ProtocolSettings()}}
 			(<-a.events)(l)
 			if !tt.check(a.activeConfig().settings) || !tt.check(l.Settings) {
 				t.Errorf("the active settings are %+v, and the loop has %+v", a.activeConfig().settings, l.Settings)

@@ -32,7 +32,7 @@ func newServiceProber(a *Agent, c *config.Config, n cluster.NodeName, at netip.A
 	if err != nil {
 		return nil, err
 	}
-	if vips := c.AddressesOf(n); len(vips) > 0 {
+	if vips := c.WriterVIPsOf(n); len(vips) > 0 {
 		target.Address = vips[0].Address
 	}
 	return &serviceProber{Prober: host, node: n, clientTarget: target, record: func() cluster.Record { return a.host.clusterRecord() }}, nil

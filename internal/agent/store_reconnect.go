@@ -134,7 +134,7 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 	if a.store.member == nil {
 		return nil
 	}
-	s, self := a.settings, a.Config.StorePeerAddress(a.Config.Self())
+	s, self := a.settings, a.Config.StorePeerAddress(a.Config.LocalNode())
 	var all []*storeReconnector
 	for _, n := range a.Config.Nodes {
 		if n.Name == a.Config.Node {

@@ -25,13 +25,13 @@ const (
 )
 
 // listWriterVIPs returns the VIPs that this node binds while it is the primary.
-func listWriterVIPs(c *config.Config) []netip.Addr { return config.IPsOf(c.AddressesOf(c.Node)) }
+func listWriterVIPs(c *config.Config) []netip.Addr { return config.IPsOf(c.WriterVIPsOf(c.Node)) }
 
 // countWriterVIPsBySite returns how many VIPs a primary binds in each site.
 func countWriterVIPsBySite(c *config.Config) map[string]int {
 	counts := map[string]int{}
 	for _, n := range c.Nodes {
-		counts[n.Site] = len(c.AddressesOf(n.Name))
+		counts[n.Site] = len(c.WriterVIPsOf(n.Name))
 	}
 	return counts
 }
@@ -59,7 +59,7 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			return netcheck.CheckResponse{}, err
 		}
 		prober, _ := a.Config.NodeByName(from)
-		return netcheck.CheckVIPs(ctx, h.linkProber, q, config.IPsOf(a.Config.AddressesOf(from)), prober.Address, a.vipProbeTarget(from)), nil
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, config.IPsOf(a.Config.WriterVIPsOf(from)), prober.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSONHandler(check))
@@ -115,7 +115,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *mainLoop) {
 		return
 	}
 
-	o := netcheck.Options{Node: a.describeNodeForNetcheck(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.Self().Address,
+	o := netcheck.Options{Node: a.describeNodeForNetcheck(l), IPs: listWriterVIPs(a.Config), HostAddr: a.Config.LocalNode().Address,
 		VIPPlacements: h.writerVIPs.BoundLocations, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)

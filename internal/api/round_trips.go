@@ -118,7 +118,7 @@ func siteTiming(s Snapshot, timing config.NetworkTiming) *SiteTiming {
 		}
 	}
 	if complete || longest > timing.MaxRoundTrip {
-		t.advice = timing.Advise(longest)
+		t.advice = timing.AdviseForRoundTrip(longest)
 		t.Recommended = t.advice.Settings
 	}
 	return t

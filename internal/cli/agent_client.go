@@ -31,7 +31,7 @@ func (e *Env) agentClient() (*api.Client, error) {
 	if err := found.Err(); err != nil {
 		return nil, exitErrorf(exitUsage, "find the agent's socket: %w; or specify it with --socket", err)
 	}
-	return api.NewClient(c.Socket()), nil
+	return api.NewClient(c.SocketPath()), nil
 }
 
 // defaultRunDir is the directory of the agents' sockets unless run_dir is set.

@@ -96,7 +96,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 }
 
 func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, name string, isNameFromFlag bool) error {
-	if !config.IsClusterName(name) {
+	if !config.IsValidClusterName(name) {
 		return UsageErrorf("%q is not a valid cluster name; check --cluster and %s", name, installed.ClusterEnv)
 	}
 	selected, ok := all.Find(name)

@@ -145,7 +145,7 @@ func listLocalClusters() ([]fleet.Entry, error) {
 		if cfg, _ := config.Load(c.File); cfg != nil && installed.IsNodeRemoved(cfg) {
 			continue
 		} else if cfg != nil {
-			socket = cfg.Socket()
+			socket = cfg.SocketPath()
 		}
 		if c.Name != "" {
 			entries = slices.Insert(entries, 0, fleet.Entry{Name: c.Name, Agents: []string{socket}}) // Insert at the front: if a name is listed twice, the first entry wins.

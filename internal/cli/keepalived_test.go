@@ -103,7 +103,7 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 		if c == nil {
 			t.Fatal(found)
 		}
-		h.agent = apitest.Start(t, c.Socket(), apitest.HealthyCluster())
+		h.agent = apitest.Start(t, c.SocketPath(), apitest.HealthyCluster())
 		h.becomeReplica()
 		text, err := c.KeepalivedConfig(config.KeepalivedOptions{
 			Addresses: []netip.Prefix{netip.MustParsePrefix("10.77.0.60/24"), netip.MustParsePrefix("fd77::60/64")},

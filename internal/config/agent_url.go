@@ -46,7 +46,7 @@ func (c *Config) VIPURL(primary cluster.NodeName) string {
 	}
 	for _, text := range c.HTTP.Listen {
 		listen, _ := netip.ParseAddrPort(text)
-		for _, vip := range IPsOf(c.AddressesOf(primary)) {
+		for _, vip := range IPsOf(c.WriterVIPsOf(primary)) {
 			if listen.Addr().IsUnspecified() && certificates[0].VerifyHostname(vip.String()) == nil {
 				return "https://" + netip.AddrPortFrom(vip, listen.Port()).String()
 			}

@@ -143,7 +143,7 @@ type ServerInfo struct {
 	// KeylessTables lists the tables without a primary key or a unique key on NOT NULL columns.
 	// KeylessTablesError explains why they could not be listed. Neither is filled in when an agent
 	// starts.
-	KeylessTables      []TableSize
+	KeylessTables      []TableRowEstimate
 	KeylessTablesError string
 
 	Startup StartupOptions
@@ -179,11 +179,11 @@ func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerI
 	return c.findings.sorted()
 }
 
-// CheckStart is the variant of Check that an agent runs at startup, before it changes anything. It
+// CheckAtStartup is the variant of Check that an agent runs at startup, before it changes anything. It
 // covers only the local host and the local server. Temporary problems, such as a server that does
 // not respond yet or an interface that is down, do not prevent the start. In observe mode, problems
 // of the server never prevent the start, because the agent's job is then to report them.
-func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
+func CheckAtStartup(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
 	c := &checker{cfg: cfg, isAgentStartup: true}
 	c.checkHost(ctx, host)
 	before := len(c.findings)
@@ -197,7 +197,7 @@ func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own Server
 // checkLocalServerAtStart validates the local server. A server that does not respond yet causes
 // only a warning.
 func (c *checker) checkLocalServerAtStart(ctx context.Context, own ServerInspector) {
-	n, i := c.cfg.Self(), slices.IndexFunc(c.cfg.Nodes, func(n Node) bool { return n.Name == c.cfg.Node })
+	n, i := c.cfg.LocalNode(), slices.IndexFunc(c.cfg.Nodes, func(n Node) bool { return n.Name == c.cfg.Node })
 	if n.Role != cluster.DataRole || c.cfg.IsService() {
 		return
 	}
@@ -256,7 +256,7 @@ func (c *checker) reportHostMismatches(seen HostInfo) {
 		if !slices.ContainsFunc(reported, func(f Finding) bool {
 			return f.Key == m.Key || parentPath(m.Key) != "" && strings.HasPrefix(f.Key, parentPath(m.Key)+".")
 		}) {
-			c.reportActiveModeConflict(m.Key, m.Problem, m.Remedy)
+			c.reportVIPBindConflict(m.Key, m.Problem, m.Remedy)
 		}
 	}
 }
@@ -268,8 +268,8 @@ type checker struct {
 	isAgentStartup bool // true if CheckStart runs the checks
 }
 
-// reportKeyProblem adds a finding about a configuration key.
-func (c *checker) reportKeyProblem(s Severity, key, problem, remedy string) {
+// addKeyFinding adds a finding about a configuration key.
+func (c *checker) addKeyFinding(s Severity, key, problem, remedy string) {
 	f := c.cfg.newFinding(key, problem, remedy)
 	f.Severity = s
 	c.findings = append(c.findings, f)
@@ -277,8 +277,8 @@ func (c *checker) reportKeyProblem(s Severity, key, problem, remedy string) {
 
 // addFinding adds a finding about a host or server. showCommand is the SQL statement or shell
 // command that shows the problem.
-func (c *checker) addFinding(s Severity, about, problem, shown, remedy string) {
-	c.findings = append(c.findings, Finding{Key: about, Problem: problem, Evidence: shown, Remedy: remedy, Severity: s})
+func (c *checker) addFinding(s Severity, subject, problem, showCommand, remedy string) {
+	c.findings = append(c.findings, Finding{Key: subject, Problem: problem, Evidence: showCommand, Remedy: remedy, Severity: s})
 }
 
 // checkServers inspects and validates the server of every data node.

@@ -13,20 +13,20 @@ import (
 func (c *checker) checkConnectivity(about string, n Node, want Server, seen ServerInfo) {
 	bind, known := seen.Settings["bind_address"]
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {
-		c.addFinding(c.severityOfExistingProblem(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
+		c.addFinding(c.severityOfLegacyProblem(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
 			"remove skip_networking from its option file and restart it")
 	} else if unreachable := c.cfg.UnreachableAddresses(n, bind); known && len(unreachable) > 0 {
 		all := "0.0.0.0"
 		if slices.ContainsFunc(unreachable, netip.Addr.Is6) {
 			all = "::"
 		}
-		c.addFinding(c.severityOfExistingProblem(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
+		c.addFinding(c.severityOfLegacyProblem(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
 			formatAddresses(unreachable)), "SELECT @@global.bind_address",
 			"set bind_address = "+all+" in its option file and restart it")
 	}
 
 	if strings.EqualFold(seen.Settings["require_secure_transport"], "ON") && !want.Replication.TLS {
-		c.reportKeyProblem(c.severityOfExistingProblem(), "server.replication.tls", "the server of "+string(n.Name)+
+		c.addKeyFinding(c.severityOfLegacyProblem(), "server.replication.tls", "the server of "+string(n.Name)+
 			" refuses connections without TLS (require_secure_transport), so no replica can replicate from it",
 			"set this key to true on every node")
 	}
@@ -38,7 +38,7 @@ func (c *checker) checkConnectivity(about string, n Node, want Server, seen Serv
 // reportMissingTLS reports a server that cannot provide the encryption required by
 // server.replication.tls.
 func (c *checker) reportMissingTLS(n Node, why string) {
-	c.reportKeyProblem(c.severityOfExistingProblem(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
+	c.addKeyFinding(c.severityOfLegacyProblem(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
 		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
 }
 
@@ -86,25 +86,25 @@ func formatAddresses(all []netip.Addr) string {
 }
 
 // extraPortRemedy returns the instructions for making the extra port listen on 127.0.0.1.
-func extraPortRemedy(seen ServerInfo) string {
-	if seen.Flavor == flavor.MySQL {
+func extraPortRemedy(server ServerInfo) string {
+	if server.Flavor == flavor.MySQL {
 		return "set admin_address = 127.0.0.1 in the server's option file and restart it"
 	}
 	return "make the server also listen on 127.0.0.1 (bind_address), and allow the account to log in from there"
 }
 
 // showReplicaStatusSQL returns the statement that shows the status of all replication channels.
-func showReplicaStatusSQL(seen ServerInfo) string {
-	if seen.Flavor == flavor.MySQL {
-		return flavor.NamesOfVersion(seen.Version).Translate("SHOW REPLICA STATUS")
+func showReplicaStatusSQL(server ServerInfo) string {
+	if server.Flavor == flavor.MySQL {
+		return flavor.NamesOfVersion(server.Version).Translate("SHOW REPLICA STATUS")
 	}
 	return "SHOW ALL SLAVES STATUS"
 }
 
 // removeDelaySQL returns the statements that turn off delayed replication.
-func removeDelaySQL(seen ServerInfo) string {
-	if seen.Flavor == flavor.MySQL {
-		return flavor.NamesOfVersion(seen.Version).Translate("STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD")
+func removeDelaySQL(server ServerInfo) string {
+	if server.Flavor == flavor.MySQL {
+		return flavor.NamesOfVersion(server.Version).Translate("STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD")
 	}
 	return "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE"
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // checkNodeAddress verifies that the IP address configured for the local node exists on this host.
-func (c *checker) checkNodeAddress(seen HostInfo) {
+func (c *checker) checkNodeAddress(host HostInfo) {
 	for i, n := range c.cfg.Nodes {
 		if n.Name != c.cfg.Node || n.Address.IsLoopback() {
 			continue
 		}
 		here := false
 		var all []string
-		for _, in := range seen.Interfaces {
+		for _, in := range host.Interfaces {
 			for _, p := range in.Networks {
 				here = here || p.Addr() == n.Address
 				if isGlobalAddress(p.Addr()) {
@@ -37,58 +37,58 @@ func (c *checker) checkNodeAddress(seen HostInfo) {
 			}
 		}
 
-		c.reportKeyProblem(Error, entryPath("nodes", i, "address"), fmt.Sprintf("%s is not an address of this host, which has %s",
+		c.addKeyFinding(Error, listEntryPath("nodes", i, "address"), fmt.Sprintf("%s is not an address of this host, which has %s",
 			n.Address, joinOrNone(all)), remedy)
 	}
 }
 
 // checkVIPs verifies that each VIP is in a network of its interface and is not already configured
 // on this host outside Baton.
-func (c *checker) checkVIPs(seen HostInfo) {
-	c.checkVIPList(seen, "addresses", c.cfg.Addresses)
-	c.checkVIPList(seen, "readers.addresses", c.cfg.Readers.Addresses)
+func (c *checker) checkVIPs(host HostInfo) {
+	c.checkVIPList(host, "addresses", c.cfg.Addresses)
+	c.checkVIPList(host, "readers.addresses", c.cfg.Readers.Addresses)
 }
 
-func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
+func (c *checker) checkVIPList(host HostInfo, list string, all []Address) {
 	for i, a := range all {
-		key := entryPath(list, i, "address")
-		if !a.IsUsableIn(c.cfg.Self().Site) {
-			c.checkVIPOfOtherSite(seen, key, a)
+		key := listEntryPath(list, i, "address")
+		if !a.IsUsableIn(c.cfg.LocalNode().Site) {
+			c.checkVIPOfOtherSite(host, key, a)
 			continue
 		}
-		in, ok := findInterface(seen.Interfaces, a.Interface)
+		in, ok := findInterface(host.Interfaces, a.Interface)
 		if !ok {
-			c.reportKeyProblem(Error, entryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
-				"use "+suggestInterface(seen, a.Address))
+			c.addKeyFinding(Error, listEntryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
+				"use "+suggestInterface(host, a.Address))
 			continue
 		}
 
 		if !in.Up {
-			c.reportKeyProblem(Error, entryPath(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
+			c.addKeyFinding(Error, listEntryPath(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
 		}
 		if a.Interface == loopbackInterface {
-			for _, other := range seen.Interfaces {
+			for _, other := range host.Interfaces {
 				if isInInterfaceNetwork(other, a.Address) {
-					c.reportKeyProblem(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours resolve it directly and are not notified when it moves", a.Address, other.Name), "use an address outside the hosts' networks, or set interface: "+other.Name)
+					c.addKeyFinding(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours resolve it directly and are not notified when it moves", a.Address, other.Name), "use an address outside the hosts' networks, or set interface: "+other.Name)
 				}
 			}
 		} else if !isInInterfaceNetwork(in, a.Address) {
 			remedy := "use an address in one of these networks"
-			if there := suggestInterface(seen, a.Address); !strings.HasPrefix(there, "one of") {
+			if there := suggestInterface(host, a.Address); !strings.HasPrefix(there, "one of") {
 				remedy = "use interface: " + there
-			} else if a.Site != "" || c.cfg.Self().Site != "" && len(all) > 1 {
+			} else if a.Site != "" || c.cfg.LocalNode().Site != "" && len(all) > 1 {
 				remedy += ", or set site: to the site whose network contains this VIP"
 			}
-			c.reportKeyProblem(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
+			c.addKeyFinding(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
 				a.Interface, formatNetworks(in)), remedy)
 		}
 
-		for _, other := range seen.Interfaces {
+		for _, other := range host.Interfaces {
 			for _, p := range other.Networks {
 				if p.Addr() != a.Address || p.IsSingleIP() {
 					continue
 				}
-				c.reportActiveModeConflict(key, fmt.Sprintf("%s is already configured on %s outside Baton", p, other.Name),
+				c.reportVIPBindConflict(key, fmt.Sprintf("%s is already configured on %s outside Baton", p, other.Name),
 					"remove it from this host's network configuration, or stop the program that moves it: Baton must bind it, on only one host")
 			}
 		}
@@ -98,27 +98,27 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 // checkVIPOfOtherSite warns if a VIP of another site is in the local node's network, but no node of
 // that site is in this network. It only warns, because only the hosts of the other site can prove
 // that the VIP is outside their networks.
-func (c *checker) checkVIPOfOtherSite(seen HostInfo, key string, a Address) {
-	self := c.cfg.Self()
-	for _, in := range seen.Interfaces {
+func (c *checker) checkVIPOfOtherSite(host HostInfo, key string, a Address) {
+	self := c.cfg.LocalNode()
+	for _, in := range host.Interfaces {
 		for _, p := range in.Networks {
 			if p.Addr() == self.Address && p.Contains(a.Address) &&
 				!slices.ContainsFunc(c.cfg.Nodes, func(n Node) bool { return n.Site == a.Site && p.Contains(n.Address) }) {
-				c.reportKeyProblem(Warning, key, fmt.Sprintf("%s is a VIP of site %s, but it is in the network of %s (%s)", a.Address, a.Site,
+				c.addKeyFinding(Warning, key, fmt.Sprintf("%s is a VIP of site %s, but it is in the network of %s (%s)", a.Address, a.Site,
 					describeSite(self.Site), p.Masked()), "use an address in the network of site "+a.Site+", or correct site:")
 			}
 		}
 	}
 }
 
-// reportActiveModeConflict reports a problem that prevents Baton from binding VIPs. In observe mode
+// reportVIPBindConflict reports a problem that prevents Baton from binding VIPs. In observe mode
 // it is only a warning, because clients may still need the addresses on their current host.
-func (c *checker) reportActiveModeConflict(key, problem, remedy string) {
+func (c *checker) reportVIPBindConflict(key, problem, remedy string) {
 	if c.cfg.Mode == cluster.ModeObserve {
-		c.reportKeyProblem(Warning, key, problem, "before you set mode: active, "+remedy)
+		c.addKeyFinding(Warning, key, problem, "before you set mode: active, "+remedy)
 		return
 	}
-	c.reportKeyProblem(Error, key, problem, remedy)
+	c.addKeyFinding(Error, key, problem, remedy)
 }
 
 func findInterface(all []Interface, name string) (Interface, bool) {
@@ -173,18 +173,18 @@ func joinOrNone(words []string) string {
 
 // checkTrackedInterfaces verifies that the interfaces in detection.track exist and that their
 // gateways are directly connected.
-func (c *checker) checkTrackedInterfaces(seen HostInfo) {
-	if c.cfg.Self().Role != cluster.DataRole {
+func (c *checker) checkTrackedInterfaces(host HostInfo) {
+	if c.cfg.LocalNode().Role != cluster.DataRole {
 		return
 	}
 	for i, t := range c.cfg.Detection.TrackedInterfaces {
-		in, ok := findInterface(seen.Interfaces, t.Interface)
+		in, ok := findInterface(host.Interfaces, t.Interface)
 		switch {
 		case !ok:
-			c.reportKeyProblem(Error, entryPath("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
+			c.addKeyFinding(Error, listEntryPath("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
 				"use an interface that `ip link` shows, or remove the entry")
 		case t.Gateway.IsValid() && !isInInterfaceNetwork(in, t.Gateway):
-			c.reportKeyProblem(Error, entryPath("detection.track", i, "gateway"),
+			c.addKeyFinding(Error, listEntryPath("detection.track", i, "gateway"),
 				fmt.Sprintf("%s is not in any network of %s (%s)", t.Gateway, t.Interface, formatNetworks(in)),
 				"specify a gateway that is directly connected to this interface")
 		}
@@ -193,23 +193,23 @@ func (c *checker) checkTrackedInterfaces(seen HostInfo) {
 
 // checkFirewallGate verifies that the kernel supports the firewall gate. Without it, the
 // split-brain protection is weaker.
-func (c *checker) checkFirewallGate(seen HostInfo) {
-	if c.refuseOldKernel(seen) {
+func (c *checker) checkFirewallGate(host HostInfo) {
+	if c.reportUnsupportedKernel(host) {
 		return
 	}
-	if seen.MissingGateFeature != "" {
-		c.reportActiveModeConflict("gate", seen.MissingGateFeature+", so no server could become writable on this host",
+	if host.MissingGateFeature != "" {
+		c.reportVIPBindConflict("gate", host.MissingGateFeature+", so no server could become writable on this host",
 			"use a distribution's standard kernel, Linux 4.18 or later")
 		return
 	}
-	if seen.FirewallGateError != "" {
-		c.addFinding(Warning, "gate", "the gate (firewall fencing) is not available on this host: "+seen.FirewallGateError, "",
+	if host.FirewallGateError != "" {
+		c.addFinding(Warning, "gate", "the gate (firewall fencing) is not available on this host: "+host.FirewallGateError, "",
 			"use a kernel with nf_tables and run the agent as root; "+
 				"until then, the port stays open if the agent is killed or frozen, and only read_only and semi-synchronous acknowledgements stop clients from writing")
 		return
 	}
-	c.reportKernelFallbacks(seen.Kernel)
-	for _, f := range seen.NftablesRulesetFlushers {
+	c.reportKernelFallbacks(host.Kernel)
+	for _, f := range host.NftablesRulesetFlushers {
 		c.addFinding(Warning, "gate", f+" removes all firewall tables when it is reloaded, including Baton's; the agent restores its table, but only after a short delay", "flush ruleset",
 			"in that file, replace \"flush ruleset\" with: table inet filter {}; flush table inet filter (use the names of your own tables)")
 	}
@@ -217,8 +217,8 @@ func (c *checker) checkFirewallGate(seen HostInfo) {
 
 // checkSocketActivation warns if systemd listens on the server's port or socket on behalf of the
 // server.
-func (c *checker) checkSocketActivation(seen HostInfo) {
-	for _, unit := range seen.SocketUnits {
+func (c *checker) checkSocketActivation(host HostInfo) {
+	for _, unit := range host.SocketUnits {
 		c.addFinding(Warning, "server of "+string(c.cfg.Node),
 			"systemd listens on its port ("+unit+"): any connection starts a server that was stopped for a reclone, and a crash is detected late", "systemctl is-active "+unit,
 			"systemctl disable --now "+unit+", and restart the server")
@@ -229,25 +229,25 @@ func (c *checker) checkSocketActivation(seen HostInfo) {
 var stableClockSources = []string{"tsc", "kvm-clock", "hyperv_clocksource_tsc_page", "xen",
 	"arch_sys_counter", "acpi_pm", "hpet"}
 
-func (c *checker) checkClocksAndScheduling(seen HostInfo) {
-	if seen.ClockSource != "" && !slices.Contains(stableClockSources, seen.ClockSource) {
-		c.addFinding(Warning, "clock", fmt.Sprintf("the kernel's clock source is %s, whose rate may drift by more than timing.drift", seen.ClockSource),
+func (c *checker) checkClocksAndScheduling(host HostInfo) {
+	if host.ClockSource != "" && !slices.Contains(stableClockSources, host.ClockSource) {
+		c.addFinding(Warning, "clock", fmt.Sprintf("the kernel's clock source is %s, whose rate may drift by more than timing.drift", host.ClockSource),
 			"cat /sys/devices/system/clocksource/clocksource0/current_clocksource", "choose a more stable clock source, or increase timing.drift")
 	}
-	if !seen.ClockSynchronised && seen.ClockStatusError == "" {
+	if !host.ClockSynchronised && host.ClockStatusError == "" {
 		c.addFinding(Warning, "clock", "this host's wall clock is not synchronised; no decision depends on it, but timestamps in the history will not match those of other nodes", "", "run chrony or another NTP client")
 	}
-	for _, why := range seen.RecloneProblems {
+	for _, why := range host.RecloneProblems {
 		c.addFinding(Warning, "reclone", "this host cannot take part in `baton rejoin --reclone`: "+why, "",
 			"fix the cause, or remove server.stop")
 	}
-	if c.cfg.Realtime && seen.RealtimeError != "" {
-		c.addFinding(Warning, "realtime", "the agent is not permitted to use real-time priority on this host: "+seen.RealtimeError, "",
+	if c.cfg.Realtime && host.RealtimeError != "" {
+		c.addFinding(Warning, "realtime", "the agent is not permitted to use real-time priority on this host: "+host.RealtimeError, "",
 			"fix the cause, or set realtime: false and a longer lease")
 	}
-	c.checkLeaseOnVirtualMachine(seen)
-	if lease := c.cfg.Timing.Lease; seen.LongestSchedulingStall > lease/8 {
+	c.checkLeaseOnVirtualMachine(host)
+	if lease := c.cfg.Timing.Lease; host.LongestSchedulingStall > lease/8 {
 		c.addFinding(Error, "timing.lease", fmt.Sprintf("this host stalled a process for %s during the check, and a primary that stalls for most of %s is replaced",
-			FormatDuration(seen.LongestSchedulingStall.Round(time.Millisecond)), FormatDuration(lease)), "", "use profile: fast, or give the host more CPU time")
+			FormatDuration(host.LongestSchedulingStall.Round(time.Millisecond)), FormatDuration(lease)), "", "use profile: fast, or give the host more CPU time")
 	}
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// refuseOldKernel adds a finding and returns true if the kernel is too old for Baton.
-func (c *checker) refuseOldKernel(seen HostInfo) bool {
-	if !seen.IsKernelTooOld {
+// reportUnsupportedKernel adds a finding and returns true if the kernel is too old for Baton.
+func (c *checker) reportUnsupportedKernel(host HostInfo) bool {
+	if !host.IsKernelTooOld {
 		return false
 	}
-	name := "Linux " + seen.Kernel.Release
+	name := "Linux " + host.Kernel.Release
 	if strings.Contains(name, ".el7") {
 		name += " (RHEL or CentOS 7)"
 	}
-	c.reportActiveModeConflict("kernel", name+" is not supported, because Baton cannot fence a server or manage a VIP on it",
+	c.reportVIPBindConflict("kernel", name+" is not supported, because Baton cannot fence a server or manage a VIP on it",
 		"use Linux 4.18 or later, such as RHEL, Rocky or Alma 8, or Ubuntu 20.04; this host can still be a witness")
 	return true
 }
@@ -45,9 +45,9 @@ const liveMigrationPause = 300 * time.Millisecond
 // checkLeaseOnVirtualMachine warns if the lease can expire while a live migration pauses the
 // virtual machine. The pause can begin at any time between two renewals, so the lease must be much
 // longer than the pause.
-func (c *checker) checkLeaseOnVirtualMachine(seen HostInfo) {
-	if lease := c.cfg.Timing.Lease; seen.IsVirtualMachine && !c.cfg.IsWitness() && lease < 2*liveMigrationPause {
-		c.reportKeyProblem(Warning, "profile", fmt.Sprintf("this host is a virtual machine: a live migration can pause it for %s, "+
+func (c *checker) checkLeaseOnVirtualMachine(host HostInfo) {
+	if lease := c.cfg.Timing.Lease; host.IsVirtualMachine && !c.cfg.IsWitness() && lease < 2*liveMigrationPause {
+		c.addKeyFinding(Warning, "profile", fmt.Sprintf("this host is a virtual machine: a live migration can pause it for %s, "+
 			"which causes a failover with a lease of %s", FormatDuration(liveMigrationPause), FormatDuration(lease)),
 			"if the virtual machine can be migrated, use profile: fast or balanced")
 	}

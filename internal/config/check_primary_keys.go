@@ -17,24 +17,24 @@ const (
 	maxKeylessTablesListed = 10
 )
 
-// TableSize is a table's name and the server's estimate of its row count.
-type TableSize struct {
+// TableRowEstimate is a table's name and the server's estimate of its row count.
+type TableRowEstimate struct {
 	Schema, Name string
 	Rows         uint64
 }
 
 // checkKeylessTables warns about large tables without a primary or unique key, because a replica
 // must scan such a table to find a row.
-func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
-	if seen.KeylessTablesError != "" {
-		c.addFinding(Warning, about, "its tables were not checked for primary keys: "+seen.KeylessTablesError, "",
+func (c *checker) checkKeylessTables(subject string, server ServerInfo) {
+	if server.KeylessTablesError != "" {
+		c.addFinding(Warning, subject, "its tables were not checked for primary keys: "+server.KeylessTablesError, "",
 			"fix the cause and run `baton config check` again")
 	}
-	large := slices.DeleteFunc(slices.Clone(seen.KeylessTables), func(t TableSize) bool { return t.Rows < largeTableRows })
+	large := slices.DeleteFunc(slices.Clone(server.KeylessTables), func(t TableRowEstimate) bool { return t.Rows < largeTableRows })
 	if len(large) == 0 {
 		return
 	}
-	slices.SortFunc(large, func(a, b TableSize) int {
+	slices.SortFunc(large, func(a, b TableRowEstimate) int {
 		return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Schema, b.Schema), cmp.Compare(a.Name, b.Name))
 	})
 	var names []string
@@ -49,7 +49,7 @@ func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
 	if more := len(large) - len(names); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	c.addFinding(Warning, about, "it has large tables without a primary key: "+list+
+	c.addFinding(Warning, subject, "it has large tables without a primary key: "+list+
 		"; a replica scans such a table to apply an UPDATE or DELETE, and a failover waits for that", "",
 		"on the primary, add a primary key, or a unique key on NOT NULL columns, to each of them")
 }

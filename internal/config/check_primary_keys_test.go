@@ -7,9 +7,9 @@ import (
 )
 
 func TestTablesWithoutPrimaryKey_OneWarningListsLargest(t *testing.T) {
-	seen := ServerInfo{KeylessTables: []TableSize{{"app", "small", 999}, {"app", "a\nb", 5000}}}
+	seen := ServerInfo{KeylessTables: []TableRowEstimate{{"app", "small", 999}, {"app", "a\nb", 5000}}}
 	for i := range 12 {
-		seen.KeylessTables = append(seen.KeylessTables, TableSize{"app", fmt.Sprint("t", i), uint64(1000 + i)})
+		seen.KeylessTables = append(seen.KeylessTables, TableRowEstimate{"app", fmt.Sprint("t", i), uint64(1000 + i)})
 	}
 	var c checker
 	c.checkKeylessTables("server of db1", seen)

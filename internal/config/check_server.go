@@ -8,72 +8,72 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// variableNameOn translates the name of a MariaDB server variable into its equivalent on the given
+// variableNameForServer translates the name of a MariaDB server variable into its equivalent on the given
 // server.
-func variableNameOn(seen ServerInfo, name string) string {
+func variableNameForServer(server ServerInfo, name string) string {
 	onMySQL := map[string]string{"log_slave_updates": "log_replica_updates", "slave_skip_errors": "replica_skip_errors",
 		"skip_slave_start": "skip_replica_start", "read_only": "super_read_only", "extra_port": "admin_port"}[name]
-	if seen.Flavor != flavor.MySQL || onMySQL == "" {
+	if server.Flavor != flavor.MySQL || onMySQL == "" {
 		return name
 	}
-	return flavor.NamesOfVersion(seen.Version).Translate(onMySQL)
+	return flavor.NamesOfVersion(server.Version).Translate(onMySQL)
 }
 
 // selectVariableSQL returns the statement that shows the value of a server variable.
-func selectVariableSQL(seen ServerInfo, name string) string {
-	return "SELECT @@global." + variableNameOn(seen, name)
+func selectVariableSQL(server ServerInfo, name string) string {
+	return "SELECT @@global." + variableNameForServer(server, name)
 }
 
 // checkServer validates the server of n, which is entry i of the node list.
-func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
+func (c *checker) checkServer(i int, n Node, server ServerInfo) {
 	about := "server of " + string(n.Name)
-	if no := seen.Unsupported; no != nil {
+	if no := server.Unsupported; no != nil {
 		c.addFinding(Error, about, no.Error(), no.CheckStatement, no.Remedy)
 		return
 	}
 	want := c.cfg.ServerConfigOf(n.Name)
 	own := c.serverConfigKeyPath(i)
-	if seen.Flavor != want.Flavor {
-		c.reportKeyProblem(Error, own+".flavor", fmt.Sprintf("the server of %s is %s %s, not %s", n.Name, seen.Flavor, seen.Version,
-			want.Flavor), "set flavor: "+seen.Flavor+" if that is the server you want to run")
+	if server.Flavor != want.Flavor {
+		c.addKeyFinding(Error, own+".flavor", fmt.Sprintf("the server of %s is %s %s, not %s", n.Name, server.Flavor, server.Version,
+			want.Flavor), "set flavor: "+server.Flavor+" if that is the server you want to run")
 	}
-	if want.Version != "" && !hasVersionPrefix(seen.Version, want.Version) {
-		c.reportKeyProblem(Error, own+".version", fmt.Sprintf("the server of %s has version %s, not %s", n.Name, seen.Version,
+	if want.Version != "" && !hasVersionPrefix(server.Version, want.Version) {
+		c.addKeyFinding(Error, own+".version", fmt.Sprintf("the server of %s has version %s, not %s", n.Name, server.Version,
 			want.Version), "set the version that you run, or remove the key")
 	}
 	option := func(bad bool, s Severity, problem, name, value string) {
 		if bad {
-			c.addFinding(s, about, problem, selectVariableSQL(seen, name), fmt.Sprintf("set %s = %s in its option file and restart it",
-				variableNameOn(seen, name), value))
+			c.addFinding(s, about, problem, selectVariableSQL(server, name), fmt.Sprintf("set %s = %s in its option file and restart it",
+				variableNameForServer(server, name), value))
 		}
 	}
 
 	binlog := "binlog"
-	if (seen.Flavor == flavor.MariaDB || flavor.IsMySQL57(seen.Version)) && !seen.LogReplicaUpdates { // MySQL 8.0 enables log_replica_updates by default
+	if (server.Flavor == flavor.MariaDB || flavor.IsMySQL57(server.Version)) && !server.LogReplicaUpdates { // MySQL 8.0 enables log_replica_updates by default
 		binlog += " and log_slave_updates = ON"
 	}
-	option(!seen.BinLog, Error, "its binary log is disabled, so no replica can replicate from it", "log_bin", binlog)
-	option(seen.BinLog && !seen.LogReplicaUpdates, Error,
+	option(!server.BinLog, Error, "its binary log is disabled, so no replica can replicate from it", "log_bin", binlog)
+	option(server.BinLog && !server.LogReplicaUpdates, Error,
 		"it does not write replicated transactions to its binary log, so no replica can replicate from it", "log_slave_updates", "ON")
-	option(seen.ID == 0, Error, "its server_id is 0, so no replica can replicate from it",
+	option(server.ID == 0, Error, "its server_id is 0, so no replica can replicate from it",
 		"server_id", "a unique number")
 	for _, name := range []string{"transaction_read_only", "tx_read_only"} { // versions before 11.1 have only tx_read_only
-		if seen.Flavor == flavor.MariaDB && strings.EqualFold(seen.Settings[name], "ON") {
-			c.addFinding(c.severityOfExistingProblem(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
+		if server.Flavor == flavor.MariaDB && strings.EqualFold(server.Settings[name], "ON") {
+			c.addFinding(c.severityOfLegacyProblem(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(server, name),
 				"SET GLOBAL "+name+" = OFF, and remove transaction_read_only from its option file")
 			break
 		}
 	}
 
-	c.checkConnectivity(about, n, want, seen)
-	for _, f := range seen.Filters {
-		c.addFinding(c.severityOfExistingProblem(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
+	c.checkConnectivity(about, n, want, server)
+	for _, f := range server.Filters {
+		c.addFinding(c.severityOfLegacyProblem(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
 			"remove the filter from its option file and restart it"+neverPromoteHint(n))
 	}
-	if seen.IsLocal {
-		c.checkLocalServer(n, want, seen)
+	if server.IsLocal {
+		c.checkLocalServer(n, want, server)
 	}
-	for _, p := range seen.Privileges {
+	for _, p := range server.Privileges {
 		problem := fmt.Sprintf("%s lacks the privilege %s", p.Account, p.Name)
 		if p.IsExcess {
 			problem = fmt.Sprintf("%s has the privilege %s, which it must not have", p.Account, p.Name)
@@ -82,10 +82,10 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	}
 }
 
-// severityOfExistingProblem returns the severity of a problem that an existing cluster may have had
+// severityOfLegacyProblem returns the severity of a problem that an existing cluster may have had
 // for a long time. Check reports it as an Error. CheckStart reports it as a Warning, so that an
 // upgraded agent still starts.
-func (c *checker) severityOfExistingProblem() Severity {
+func (c *checker) severityOfLegacyProblem() Severity {
 	if c.isAgentStartup {
 		return Warning
 	}
@@ -104,7 +104,7 @@ func neverPromoteHint(n Node) string {
 // serverConfigKeyPath returns the path of the configuration block that describes the server of node i.
 func (c *checker) serverConfigKeyPath(i int) string {
 	if c.cfg.Nodes[i].Server != nil {
-		return entryPath("nodes", i, "server")
+		return listEntryPath("nodes", i, "server")
 	}
 	return "server"
 }
@@ -117,65 +117,65 @@ func hasVersionPrefix(version, wanted string) bool {
 }
 
 // checkLocalServer validates the settings that only the agent on the server's host can read.
-func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
+func (c *checker) checkLocalServer(n Node, configured Server, observed ServerInfo) {
 	about := "server of " + string(n.Name)
 	block, _ := c.cfg.localServerConfig()
-	if seen.Port != want.Port {
-		c.reportKeyProblem(Error, block+".port", fmt.Sprintf("the server at %s listens on port %d, not %d", want.Socket, seen.Port,
-			want.Port), fmt.Sprintf("set port: %d, or specify the socket of the correct server", seen.Port))
+	if observed.Port != configured.Port {
+		c.addKeyFinding(Error, block+".port", fmt.Sprintf("the server at %s listens on port %d, not %d", configured.Socket, observed.Port,
+			configured.Port), fmt.Sprintf("set port: %d, or specify the socket of the correct server", observed.Port))
 	}
-	if want.ExtraPort != 0 && seen.ExtraPort != want.ExtraPort {
-		c.reportKeyProblem(Error, block+".extra_port", fmt.Sprintf("the server has %s %d, not %d", variableNameOn(seen, "extra_port"),
-			seen.ExtraPort, want.ExtraPort), fmt.Sprintf("set extra_port: %d", seen.ExtraPort))
+	if configured.ExtraPort != 0 && observed.ExtraPort != configured.ExtraPort {
+		c.addKeyFinding(Error, block+".extra_port", fmt.Sprintf("the server has %s %d, not %d", variableNameForServer(observed, "extra_port"),
+			observed.ExtraPort, configured.ExtraPort), fmt.Sprintf("set extra_port: %d", observed.ExtraPort))
 	}
-	if seen.ExtraPortError != "" {
-		c.reportKeyProblem(Warning, block+".extra_port", "the agent cannot use this port when all other connections are in use: "+seen.ExtraPortError,
-			extraPortRemedy(seen))
+	if observed.ExtraPortError != "" {
+		c.addKeyFinding(Warning, block+".extra_port", "the agent cannot use this port when all other connections are in use: "+observed.ExtraPortError,
+			extraPortRemedy(observed))
 	}
-	if seen.ReplicationDelay > 0 {
+	if observed.ReplicationDelay > 0 {
 		c.addFinding(Warning, about, fmt.Sprintf("it replicates with a delay of %d s, which a promotion would have to wait for",
-			seen.ReplicationDelay), showReplicaStatusSQL(seen), removeDelaySQL(seen)+neverPromoteHint(n))
+			observed.ReplicationDelay), showReplicaStatusSQL(observed), removeDelaySQL(observed)+neverPromoteHint(n))
 	}
-	c.checkKeylessTables(about, seen)
-	c.checkStartupOptions(about, seen)
-	if seen.Startup.Known && seen.Startup.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
-		flavor.NeedsInitRplRole(seen.Flavor, seen.Version) {
-		c.addFinding(Warning, about, "after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically", seen.Startup.Detail,
+	c.checkKeylessTables(about, observed)
+	c.checkStartupOptions(about, observed)
+	if observed.Startup.Known && observed.Startup.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
+		flavor.NeedsInitRplRole(observed.Flavor, observed.Version) {
+		c.addFinding(Warning, about, "after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically", observed.Startup.Detail,
 			"set init_rpl_role = SLAVE in its option file; no restart is needed")
 	}
 
 	option := func(bad bool, problem, name, value string) {
 		if bad {
-			c.addFinding(Warning, about, problem, selectVariableSQL(seen, name),
+			c.addFinding(Warning, about, problem, selectVariableSQL(observed, name),
 				fmt.Sprintf("SET GLOBAL %s = %s, and add the setting to its option file", name, value))
 		}
 	}
 
-	option(seen.BinlogFormat != "ROW", "its binary log format is "+seen.BinlogFormat+
+	option(observed.BinlogFormat != "ROW", "its binary log format is "+observed.BinlogFormat+
 		", which can give different results on different servers and cannot be rewound", "binlog_format", "ROW")
-	option(seen.Flavor == flavor.MariaDB && !seen.StrictGTID,
+	option(observed.Flavor == flavor.MariaDB && !observed.StrictGTID,
 		"it accepts out-of-order transactions, so its GTID position does not identify its data", "gtid_strict_mode", "ON")
-	skips := variableNameOn(seen, "slave_skip_errors")
-	if v := seen.Settings[skips]; v != "" && !strings.EqualFold(v, "OFF") {
+	skips := variableNameForServer(observed, "slave_skip_errors")
+	if v := observed.Settings[skips]; v != "" && !strings.EqualFold(v, "OFF") {
 		c.addFinding(Warning, about, "it skips replication errors, so its data may silently differ from the primary's",
-			selectVariableSQL(seen, skips), "set "+skips+" = OFF in its option file and restart it")
+			selectVariableSQL(observed, skips), "set "+skips+" = OFF in its option file and restart it")
 	}
-	if !seen.SemiSync && c.cfg.Durability.Mode == cluster.Lossless {
+	if !observed.SemiSync && c.cfg.Durability.Mode == cluster.Lossless {
 		remedy := "use durability.mode: async, or a server that supports it"
-		if seen.Flavor == flavor.MySQL && want.Flavor == flavor.MySQL {
-			remedy = "load both plugins in its option file: plugin_load_add = " + flavor.NamesOf(seen.Settings).Translate("semisync_source.so and semisync_replica.so")
+		if observed.Flavor == flavor.MySQL && configured.Flavor == flavor.MySQL {
+			remedy = "load both plugins in its option file: plugin_load_add = " + flavor.NamesOf(observed.Settings).Translate("semisync_source.so and semisync_replica.so")
 		}
 		c.addFinding(Error, about, "it does not support semi-synchronous replication, which durability.mode lossless requires",
 			"SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", remedy)
 	}
 
-	if seen.Flavor == flavor.MySQL && want.Flavor == flavor.MySQL {
-		c.checkMySQLSettings(about, want, seen)
+	if observed.Flavor == flavor.MySQL && configured.Flavor == flavor.MySQL {
+		c.checkMySQLSettings(about, configured, observed)
 	}
-	for _, s := range seen.NonDurableSettings {
+	for _, s := range observed.NonDurableSettings {
 		name, _, _ := strings.Cut(s, "=")
 		durable := "1"
-		if name == "innodb_flush_log_at_trx_commit" && seen.Flavor == flavor.MariaDB {
+		if name == "innodb_flush_log_at_trx_commit" && observed.Flavor == flavor.MariaDB {
 			durable = "3" // on MariaDB, the value 1 is not durable enough; see the next check
 		}
 		option(true, "a power loss can lose transactions that it has acknowledged ("+s+
@@ -184,63 +184,63 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 
 	// Crash recovery removes a transaction from the binary log if its commit record is missing,
 	// because it is possible that no replica has acknowledged that transaction.
-	option(seen.CommitNotSynced && seen.Startup.InitRole == "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless,
+	option(observed.CommitNotSynced && observed.Startup.InitRole == "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless,
 		"if all hosts lose power at once, it rolls back the latest writes that were confirmed to clients",
 		"innodb_flush_log_at_trx_commit", "3")
 }
 
 // checkMySQLSettings validates the settings that only MySQL has. Changing them requires a restart.
-func (c *checker) checkMySQLSettings(about string, want Server, seen ServerInfo) {
+func (c *checker) checkMySQLSettings(subject string, configured Server, observed ServerInfo) {
 	option := func(bad bool, s Severity, problem, query, setting string) {
 		if bad {
-			c.addFinding(s, about, problem, query, "set "+setting+" in its option file and restart it")
+			c.addFinding(s, subject, problem, query, "set "+setting+" in its option file and restart it")
 		}
 	}
 
-	option(seen.GTIDDisabled, Error, "GTIDs are disabled, but Baton needs them to compare servers",
+	option(observed.GTIDDisabled, Error, "GTIDs are disabled, but Baton needs them to compare servers",
 		"SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency", "gtid_mode = ON and enforce_gtid_consistency = ON")
-	option(seen.PerfSchemaDisabled, Error, "it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one",
+	option(observed.PerfSchemaDisabled, Error, "it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one",
 		"SELECT @@global.performance_schema", "performance_schema = ON")
-	option(seen.RelayLogRecovery, Warning, "it discards unapplied relay logs at every start; if the primary has failed by then, acknowledged transactions are lost",
+	option(observed.RelayLogRecovery, Warning, "it discards unapplied relay logs at every start; if the primary has failed by then, acknowledged transactions are lost",
 		"SELECT @@global.relay_log_recovery", "relay_log_recovery = OFF")
-	if flavor.IsMySQL57(seen.Version) {
-		if c.cfg.Durability.Mode == cluster.Lossless && !flavor.IsVersionAtLeast(seen.Version, "5.7.23") {
-			c.addFinding(Warning, about, "its semi-sync plugin can ignore a connecting replica for minutes (MySQL bug 89370), which delays failovers and switchovers",
+	if flavor.IsMySQL57(observed.Version) {
+		if c.cfg.Durability.Mode == cluster.Lossless && !flavor.IsVersionAtLeast(observed.Version, "5.7.23") {
+			c.addFinding(Warning, subject, "its semi-sync plugin can ignore a connecting replica for minutes (MySQL bug 89370), which delays failovers and switchovers",
 				"SELECT VERSION()", "upgrade it to 5.7.23 or later")
 		}
 		if r := c.cfg.Rejoin; r.Acknowledged == cluster.RejoinReclone || r.Unacknowledged == cluster.RejoinReclone {
-			c.addFinding(Warning, about, "the rejoin settings choose a reclone, but Baton will hold a diverged server", "SELECT VERSION()", flavor.NoCloneOnMySQL57)
+			c.addFinding(Warning, subject, "the rejoin settings choose a reclone, but Baton will hold a diverged server", "SELECT VERSION()", flavor.NoCloneOnMySQL57)
 		}
 		return // MySQL 5.7 cannot use the options that are checked below
 	}
-	option(seen.ClonePluginMissing && len(want.Stop) > 0, Warning,
+	option(observed.ClonePluginMissing && len(configured.Stop) > 0, Warning,
 		"its clone plugin is not loaded, so `baton rejoin --reclone` can neither copy data from it nor to it",
 		"SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'clone'",
 		"plugin_load_add = mysql_clone.so")
-	option(seen.Startup.Known && !seen.Startup.ReplicateSameServerID, Warning,
+	option(observed.Startup.Known && !observed.Startup.ReplicateSameServerID, Warning,
 		"if it loses transactions that it originated (after a power loss or a restore), replication silently skips them forever",
-		seen.Startup.Detail, "replicate_same_server_id = ON (with gtid_mode ON, this causes no loops)")
+		observed.Startup.Detail, "replicate_same_server_id = ON (with gtid_mode ON, this causes no loops)")
 }
 
 // checkStartupOptions verifies that a restarted server would come up read-only and would not start
 // replication.
-func (c *checker) checkStartupOptions(about string, seen ServerInfo) {
-	r := seen.Startup
+func (c *checker) checkStartupOptions(subject string, server ServerInfo) {
+	r := server.Startup
 	if !r.Known {
-		c.addFinding(Warning, about, "cannot determine its startup options: "+r.Detail, "",
-			"make sure that its option file has read_only = ON and "+variableNameOn(seen, "skip_slave_start")+" = ON")
+		c.addFinding(Warning, subject, "cannot determine its startup options: "+r.Detail, "",
+			"make sure that its option file has read_only = ON and "+variableNameForServer(server, "skip_slave_start")+" = ON")
 		return
 	}
 
 	if !r.ReadOnly {
-		name := variableNameOn(seen, "read_only")
-		c.addFinding(Error, about, "it would be writable after a restart", r.Detail,
+		name := variableNameForServer(server, "read_only")
+		c.addFinding(Error, subject, "it would be writable after a restart", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 
 	if !r.SkipReplicaStart {
-		name := variableNameOn(seen, "skip_slave_start")
-		c.addFinding(Error, about, "after a restart, it would automatically replicate from its previous source", r.Detail,
+		name := variableNameForServer(server, "skip_slave_start")
+		c.addFinding(Error, subject, "after a restart, it would automatically replicate from its previous source", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 }

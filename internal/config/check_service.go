@@ -14,7 +14,7 @@ type ServiceInfo struct {
 	Listeners []ListenerInfo
 	// ListenersError explains why the listeners could not be listed.
 	ListenersError string
-	Checks         []ServiceCheckInfo // one entry for each of service.checks
+	Checks         []ServiceCheckResult // one entry for each of service.checks
 }
 
 // ListenerInfo describes how the service listens for the clients of one address and port.
@@ -28,8 +28,8 @@ type ListenerInfo struct {
 	DisabledNonlocalBind string
 }
 
-// ServiceCheckInfo is the result of one run of a health check.
-type ServiceCheckInfo struct {
+// ServiceCheckResult is the result of one run of a health check.
+type ServiceCheckResult struct {
 	State   cluster.CheckState
 	Detail  string
 	Targets []netip.Addr // the IP addresses to which the host name of an HTTP or TCP check resolves
@@ -42,10 +42,10 @@ const ServiceCheckFailed FindingKind = "service-check-failed"
 // ServiceAddresses returns the addresses at which clients reach the service on this node: its VIPs,
 // or the node's own address if there are none.
 func (c *Config) ServiceAddresses() []netip.Addr {
-	if vips := c.AddressesOf(c.Node); len(vips) > 0 {
+	if vips := c.WriterVIPsOf(c.Node); len(vips) > 0 {
 		return IPsOf(vips)
 	}
-	return []netip.Addr{c.Self().Address}
+	return []netip.Addr{c.LocalNode().Address}
 }
 
 func (c *Config) isVIP(address netip.Addr) bool {
@@ -53,18 +53,18 @@ func (c *Config) isVIP(address netip.Addr) bool {
 }
 
 // CheckService validates the service on the local host, and returns all findings at once.
-func CheckService(cfg *Config, seen ServiceInfo) Findings {
+func CheckService(cfg *Config, service ServiceInfo) Findings {
 	c := &checker{cfg: cfg}
-	if seen.ListenersError != "" {
-		c.reportKeyProblem(Error, "service.ports", seen.ListenersError, "use a kernel with CONFIG_INET_DIAG, which Baton needs to watch the service")
+	if service.ListenersError != "" {
+		c.addKeyFinding(Error, "service.ports", service.ListenersError, "use a kernel with CONFIG_INET_DIAG, which Baton needs to watch the service")
 	} else {
 		for i, port := range cfg.Service.Ports {
-			c.checkListeners(entryPath("service.ports", i, ""), slices.DeleteFunc(slices.Clone(seen.Listeners),
+			c.checkListeners(listEntryPath("service.ports", i, ""), slices.DeleteFunc(slices.Clone(service.Listeners),
 				func(l ListenerInfo) bool { return int(l.At.Port()) != port }))
 		}
 	}
-	for i, result := range seen.Checks {
-		c.checkServiceCheckResult(entryPath(serviceCheckList, i, ""), cfg.Service.Checks[i].Name, result)
+	for i, result := range service.Checks {
+		c.checkServiceCheckResult(listEntryPath(serviceCheckList, i, ""), cfg.Service.Checks[i].Name, result)
 	}
 	return c.findings.sorted()
 }
@@ -82,32 +82,32 @@ func (c *checker) checkListeners(key string, listeners []ListenerInfo) {
 			if needsSysctl {
 				remedy += "; if it binds the VIP itself, first " + enableSysctl
 			}
-			c.reportActiveModeConflict(key, fmt.Sprintf("nothing on this host listens for clients of %s, so %s cannot be the active node", l.At, c.cfg.Node), remedy)
+			c.reportVIPBindConflict(key, fmt.Sprintf("nothing on this host listens for clients of %s, so %s cannot be the active node", l.At, c.cfg.Node), remedy)
 			return
 		case !l.IsListening:
-			c.reportKeyProblem(Warning, key, fmt.Sprintf("the service does not listen on %s, so these clients are refused", l.At),
+			c.addKeyFinding(Warning, key, fmt.Sprintf("the service does not listen on %s, so these clients are refused", l.At),
 				"make it listen on all IPv4 and IPv6 addresses, unless this VIP does not need the port")
 		case !l.IsWildcard && needsSysctl:
-			c.reportKeyProblem(Warning, key, fmt.Sprintf("the service binds the VIP %s itself, so it cannot start while another node has the VIP", l.At),
+			c.addKeyFinding(Warning, key, fmt.Sprintf("the service binds the VIP %s itself, so it cannot start while another node has the VIP", l.At),
 				enableSysctl+" on every node, or make the service listen on all addresses")
 		}
 	}
 }
 
-func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckInfo) {
+func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckResult) {
 	if i := slices.IndexFunc(result.Targets, c.cfg.isVIP); i >= 0 {
-		c.reportKeyProblem(Error, key, fmt.Sprintf("the host of check %s resolves to the VIP %s, so a standby node would test the active node instead of itself",
+		c.addKeyFinding(Error, key, fmt.Sprintf("the host of check %s resolves to the VIP %s, so a standby node would test the active node instead of itself",
 			name, result.Targets[i].Unmap()), "use 127.0.0.1; for an HTTP check, put the name in host:")
 		return
 	}
 	switch result.State {
 	case cluster.CheckPassing:
 	case cluster.CheckFailing:
-		c.reportKeyProblem(Error, key, fmt.Sprintf("check %s fails on this host: %s", name, result.Detail),
+		c.addKeyFinding(Error, key, fmt.Sprintf("check %s fails on this host: %s", name, result.Detail),
 			"repair the service or correct the check; until it passes, "+string(c.cfg.Node)+" cannot take over")
 		c.findings[len(c.findings)-1].Kind = ServiceCheckFailed
 	default:
-		c.reportKeyProblem(Warning, key, fmt.Sprintf("check %s has no result: %s", name, result.Detail),
+		c.addKeyFinding(Warning, key, fmt.Sprintf("check %s has no result: %s", name, result.Detail),
 			"correct the URL or the query; a check without a result causes no failover")
 	}
 }
@@ -115,13 +115,13 @@ func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckI
 // requireFirewallGateForService reports a problem if a service has a VIP but the host does not
 // support Baton's firewall gate. A service has no read-only mode, so only the firewall stops a
 // former active node from answering when its lease expires.
-func (c *checker) requireFirewallGateForService(seen HostInfo) {
+func (c *checker) requireFirewallGateForService(host HostInfo) {
 	switch {
-	case len(c.cfg.AddressesOf(c.cfg.Node)) == 0, c.refuseOldKernel(seen):
-	case seen.FirewallGateError != "" || seen.MissingGateFeature != "":
-		c.reportActiveModeConflict("gate", "the gate (firewall fencing) is not available on this host, so two nodes could answer on the VIP: "+
-			seen.FirewallGateError+seen.MissingGateFeature, "use Linux 4.18 or later with nf_tables, and run the agent as root")
+	case len(c.cfg.WriterVIPsOf(c.cfg.Node)) == 0, c.reportUnsupportedKernel(host):
+	case host.FirewallGateError != "" || host.MissingGateFeature != "":
+		c.reportVIPBindConflict("gate", "the gate (firewall fencing) is not available on this host, so two nodes could answer on the VIP: "+
+			host.FirewallGateError+host.MissingGateFeature, "use Linux 4.18 or later with nf_tables, and run the agent as root")
 	default:
-		c.checkFirewallGate(seen)
+		c.checkFirewallGate(host)
 	}
 }

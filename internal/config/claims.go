@@ -50,7 +50,7 @@ func (l *resourceClaimList) addPort(key, protocol string, address netip.Addr, po
 	}
 }
 
-func (l *resourceClaimList) addName(key, kind, name string) {
+func (l *resourceClaimList) addNamedResource(key, kind, name string) {
 	if name != "" {
 		*l = append(*l, resourceClaim{key: key, resource: kind + " " + name})
 	}
@@ -60,15 +60,15 @@ func (l *resourceClaimList) addName(key, kind, name string) {
 // exclusively on its host.
 func (c *Config) resourceClaims() []resourceClaim {
 	var l resourceClaimList
-	l.addPort("store.peer_port", "TCP", c.Self().Address, c.Store.PeerPort)
-	l.addPort("peer.port", "TCP", c.Self().Address, c.PeerLink.Port)
+	l.addPort("store.peer_port", "TCP", c.LocalNode().Address, c.Store.PeerPort)
+	l.addPort("peer.port", "TCP", c.LocalNode().Address, c.PeerLink.Port)
 	for _, listener := range []struct {
 		key       string
 		addresses []string
 	}{{"http.listen", c.HTTP.Listen}, {"dns.listen", c.DNSListenAddresses()}} {
 		for i, text := range listener.addresses {
 			at, _ := netip.ParseAddrPort(text) // the address was validated when the file was loaded
-			l.addPort(entryPath(listener.key, i, ""), "TCP", at.Addr(), int(at.Port()))
+			l.addPort(listEntryPath(listener.key, i, ""), "TCP", at.Addr(), int(at.Port()))
 		}
 	}
 	l.addVIPs(c, "addresses", c.Addresses)
@@ -86,27 +86,27 @@ func (c *Config) resourceClaims() []resourceClaim {
 
 func (l *resourceClaimList) addVIPs(c *Config, list string, all []Address) {
 	for i, a := range all {
-		isRemote := c.IsWitness() || !a.IsUsableIn(c.Self().Site)
-		*l = append(*l, resourceClaim{key: entryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: isRemote})
+		isRemote := c.IsWitness() || !a.IsUsableIn(c.LocalNode().Site)
+		*l = append(*l, resourceClaim{key: listEntryPath(list, i, "address"), resource: "VIP " + a.Address.String(), isRemote: isRemote})
 		if a.MAC != AutoMAC && !isRemote {
-			l.addName(entryPath(list, i, "mac"), "virtual MAC", strings.ToLower(strings.ReplaceAll(a.MAC, "-", ":")))
+			l.addNamedResource(listEntryPath(list, i, "mac"), "virtual MAC", strings.ToLower(strings.ReplaceAll(a.MAC, "-", ":")))
 		}
 	}
 }
 
 func (l *resourceClaimList) addEndpoints(c *Config) {
 	for i, e := range c.Endpoints {
-		if !c.ManagesEndpoint(i) {
+		if !c.IsEndpointManagedByThisNode(i) {
 			continue
 		}
-		key := entryPath("endpoints", i, "")
-		l.addName(key+".template.file", "file", e.Template.File)
-		l.addName(key+".nginx.file", "file", e.Nginx.File)
+		key := listEntryPath("endpoints", i, "")
+		l.addNamedResource(key+".template.file", "file", e.Template.File)
+		l.addNamedResource(key+".nginx.file", "file", e.Nginx.File)
 		if c.IsWitness() {
 			continue // only data nodes run a BGP speaker
 		}
 		l.addPort(key+".bgp.listen", "TCP", netip.Addr{}, e.BGP.Listen)
-		if slices.ContainsFunc(e.BGP.Neighbors, func(r BGPRouter) bool { return r.BFD > 0 }) {
+		if slices.ContainsFunc(e.BGP.Neighbors, func(r BGPNeighbor) bool { return r.BFD > 0 }) {
 			const bfdPort = 3784 // the UDP port of BFD (RFC 5881)
 			l.addPort(key+".bgp.neighbors", "UDP", netip.Addr{}, bfdPort)
 		}
@@ -116,9 +116,9 @@ func (l *resourceClaimList) addEndpoints(c *Config) {
 // addServicePorts reserves the ports of a service on the addresses that Baton's firewall rules
 // cover: the service's VIPs, or all addresses if it has no VIP.
 func (l *resourceClaimList) addServicePorts(c *Config) {
-	vips := c.AddressesOf(c.Node)
+	vips := c.WriterVIPsOf(c.Node)
 	for i, port := range c.Service.Ports {
-		key := entryPath("service.ports", i, "")
+		key := listEntryPath("service.ports", i, "")
 		for _, a := range vips {
 			l.addPort(key, "TCP", a.Address, port)
 		}
@@ -131,17 +131,17 @@ func (l *resourceClaimList) addServicePorts(c *Config) {
 func (l *resourceClaimList) addServer(s Server) {
 	l.addPort("server.port", "TCP", netip.Addr{}, s.Port)
 	l.addPort("server.extra_port", "TCP", netip.Addr{}, s.ExtraPort)
-	l.addName("server.socket", "socket", resolveDirectory(s.Socket))
-	l.addName("server.datadir", "data directory", resolveDirectory(s.DataDir))
-	l.addName("server.start", "systemd unit", SystemdUnitOfCommand(s.Start))
+	l.addNamedResource("server.socket", "socket", resolveParentSymlinks(s.Socket))
+	l.addNamedResource("server.datadir", "data directory", resolveParentSymlinks(s.DataDir))
+	l.addNamedResource("server.start", "systemd unit", SystemdUnitOfCommand(s.Start))
 	if SystemdUnitOfCommand(s.Stop) != SystemdUnitOfCommand(s.Start) {
-		l.addName("server.stop", "systemd unit", SystemdUnitOfCommand(s.Stop))
+		l.addNamedResource("server.stop", "systemd unit", SystemdUnitOfCommand(s.Stop))
 	}
 }
 
-// resolveDirectory resolves the symbolic links, such as /var/run, in the parent directory of path.
+// resolveParentSymlinks resolves the symbolic links, such as /var/run, in the parent directory of path.
 // It keeps the last element of path unchanged.
-func resolveDirectory(path string) string {
+func resolveParentSymlinks(path string) string {
 	if path == "" {
 		return ""
 	}
@@ -187,21 +187,21 @@ func (c *Config) SaveResourceClaims() error {
 
 // SavedResourceClaims returns the host resources, such as ports and addresses, that the agent
 // reserved when it last started on this host.
-func (c *Config) SavedResourceClaims() (held []string) {
+func (c *Config) SavedResourceClaims() (claims []string) {
 	content, err := os.ReadFile(c.resourceClaimsFile())
 	if _, stateErr := os.Stat(c.StateDir()); errors.Is(err, fs.ErrNotExist) && stateErr == nil {
 		return c.resourceClaimNames() // earlier agent versions did not save their reserved resources
 	}
-	_ = json.Unmarshal(content, &held) // an agent that has never started has reserved no resources
-	return held
+	_ = json.Unmarshal(content, &claims) // an agent that has never started has reserved no resources
+	return claims
 }
 
 // checkOtherClusters reports the resources, such as ports, that both this cluster and another
 // cluster on this host want to use. The cluster that reserved the resource first gets only a
 // warning, so that its agent can always restart.
-func (c *checker) checkOtherClusters(seen HostInfo) {
-	for _, other := range seen.OtherClusters {
-		if !hasAddress(seen, other.Self().Address) {
+func (c *checker) checkOtherClusters(host HostInfo) {
+	for _, other := range host.OtherClusters {
+		if !hostHasAddress(host, other.LocalNode().Address) {
 			continue // the other cluster's file is for another host or network namespace
 		}
 		theirs := other.resourceClaims()
@@ -211,21 +211,21 @@ func (c *checker) checkOtherClusters(seen HostInfo) {
 				continue
 			}
 			problem := fmt.Sprintf("cluster %s on this host also uses the %s (%s in %s)", other.Cluster, own, theirs[i].key, other.File)
-			if slices.Contains(seen.HeldClaims, own.String()) {
-				c.reportKeyProblem(Warning, own.key, problem, "change it in cluster "+other.Cluster)
+			if slices.Contains(host.HeldClaims, own.String()) {
+				c.addKeyFinding(Warning, own.key, problem, "change it in cluster "+other.Cluster)
 				continue
 			}
 			remedy := "use another value"
 			if own.key == "store.peer_port" || own.key == "peer.port" {
 				remedy = "use another port on all nodes (for a new cluster, repeat `baton init` with an unused --instance number)"
 			}
-			c.reportKeyProblem(Error, own.key, problem, remedy+", or remove that cluster from this host (docs/multiple-clusters.md)")
+			c.addKeyFinding(Error, own.key, problem, remedy+", or remove that cluster from this host (docs/multiple-clusters.md)")
 		}
 	}
 }
 
-func hasAddress(seen HostInfo, a netip.Addr) bool {
-	return a.IsLoopback() || slices.ContainsFunc(seen.Interfaces, func(in Interface) bool {
+func hostHasAddress(host HostInfo, a netip.Addr) bool {
+	return a.IsLoopback() || slices.ContainsFunc(host.Interfaces, func(in Interface) bool {
 		return slices.ContainsFunc(in.Networks, func(p netip.Prefix) bool { return p.Addr() == a })
 	})
 }

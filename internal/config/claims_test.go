@@ -98,7 +98,7 @@ func TestClustersOnSameHost_PortConflictSuggestsInstanceFlag(t *testing.T) {
 	}
 }
 
-func TestClustersOnSameHost_FirstStartedKeepsItsResources(t *testing.T) {
+func TestClustersOnSameHost_ClusterStartedFirstKeepsItsResources(t *testing.T) {
 	shop := parseCluster(t, "shop", "data", serverBlock("")+firstVIP)
 	billing := parseCluster(t, "billing", "data", secondAgentPorts+serverBlock("port: 3307, socket: /run/b.sock")+secondVIP)
 	for _, c := range []*Config{shop, billing} {

@@ -6,8 +6,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// IsClusterName reports whether name is valid as the name of a cluster.
-func IsClusterName(name string) bool { return namePattern.MatchString(name) }
+// IsValidClusterName reports whether name is valid as the name of a cluster.
+func IsValidClusterName(name string) bool { return namePattern.MatchString(name) }
 
 // clusterKeyPattern finds the key "cluster" and its value in a file that is not valid YAML.
 var clusterKeyPattern = regexp.MustCompile(`(?m)^cluster: *["']?([a-z0-9-]+)`)
@@ -23,7 +23,7 @@ func ReadClusterName(file string) string {
 			top.Cluster = string(m[1])
 		}
 	}
-	if !IsClusterName(top.Cluster) {
+	if !IsValidClusterName(top.Cluster) {
 		return ""
 	}
 	return top.Cluster

@@ -275,8 +275,8 @@ func (l Log) SlogLevel() slog.Level {
 	return level
 }
 
-// Self returns the configuration of the local node.
-func (c *Config) Self() Node {
+// LocalNode returns the configuration of the local node.
+func (c *Config) LocalNode() Node {
 	n, _ := c.NodeByName(c.Node)
 	return n
 }
@@ -311,8 +311,8 @@ func (c *Config) ServerConfigOf(name cluster.NodeName) Server {
 	return c.Server
 }
 
-// Socket returns the path of the agent's administration socket.
-func (c *Config) Socket() string { return filepath.Join(c.RunDir, c.Cluster+".sock") }
+// SocketPath returns the path of the agent's administration socket.
+func (c *Config) SocketPath() string { return filepath.Join(c.RunDir, c.Cluster+".sock") }
 
 // StoreDir returns the data directory of the embedded store member.
 func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, "store") }
@@ -320,9 +320,9 @@ func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, 
 // StateDir returns the directory for the state that the agent keeps across restarts.
 func (c *Config) StateDir() string { return filepath.Join(c.DataDir, c.Cluster, "state") }
 
-// RemovalFile returns the path of the marker file that exists after `baton node remove` has removed
+// RemovalMarkerFile returns the path of the marker file that exists after `baton node remove` has removed
 // this node.
-func (c *Config) RemovalFile() string { return filepath.Join(c.StateDir(), "removed.json") }
+func (c *Config) RemovalMarkerFile() string { return filepath.Join(c.StateDir(), "removed.json") }
 
 // LostTransactionsDir returns the directory for reports of lost transactions: transactions that
 // exist on this node's server but not on the primary.
@@ -357,8 +357,8 @@ func (c *Config) HasPeerTLS() bool {
 	return isSet || !c.Store.IsExternal()
 }
 
-// Settings returns the settings that the failover protocol uses.
-func (c *Config) Settings() cluster.Settings {
+// ProtocolSettings returns the settings that the failover protocol uses.
+func (c *Config) ProtocolSettings() cluster.Settings {
 	s := cluster.Settings{
 		Cluster: c.Cluster, Service: c.IsService(),
 		Lease: c.Timing.Lease, RenewInterval: c.Timing.Renew, StoreTimeout: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
@@ -429,7 +429,7 @@ func parentPath(path string) string {
 	return ""
 }
 
-func entryPath(list string, i int, key string) string {
+func listEntryPath(list string, i int, key string) string {
 	if key == "" {
 		return fmt.Sprintf("%s[%d]", list, i)
 	}

@@ -138,7 +138,7 @@ func TestProfiles_HaveConsistentDefaults(t *testing.T) {
 	}
 }
 
-func TestSettings_MatchConfigFileValues(t *testing.T) {
+func TestProtocolSettings_MatchConfigFileValues(t *testing.T) {
 	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+`
 durability: {mode: lossless, acks: 1, alone: wait}
 timing: {hang: 2s}
@@ -161,7 +161,7 @@ automation: {cool_down: 3m, max_per_hour: 2}
 		Rejoin: cluster.RejoinPolicy{Acknowledged: cluster.RejoinHold, Unacknowledged: cluster.RejoinRewind},
 	}
 
-	if diff := cmp.Diff(want, cfg.Settings()); diff != "" {
+	if diff := cmp.Diff(want, cfg.ProtocolSettings()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -176,13 +176,13 @@ func TestExamples_LoadWithoutWarnings(t *testing.T) {
 		if len(found) > 0 {
 			t.Errorf("%s", found)
 		}
-		if cfg != nil && cfg.Self().Name == "" {
+		if cfg != nil && cfg.LocalNode().Name == "" {
 			t.Errorf("%s: node %q is not in the node list", file, cfg.Node)
 		}
 	}
 }
 
-func TestServerOf_AppliesNodeOverrides(t *testing.T) {
+func TestServerConfigOf_AppliesNodeOverrides(t *testing.T) {
 	cfg := mustParse(t, `node: db2
 cluster: shop
 nodes:
@@ -244,7 +244,7 @@ func TestConfigYAML_RoundTrip(t *testing.T) {
 		if err := found.Err(); err != nil {
 			t.Fatalf("%s: %v in:\n%s", file, err, text)
 		}
-		if changed := Diff(cfg, again); len(changed) > 0 || again.Hash() != cfg.Hash() {
+		if changed := Diff(cfg, again); len(changed) > 0 || again.SettingsHash() != cfg.SettingsHash() {
 			t.Errorf("%s: %v", file, changed)
 		}
 		var plain map[string]any
@@ -293,7 +293,7 @@ health:
     - {name: other, url: "http://10.0.0.9:9090", query: x, above: 5}
 `)
 
-	if diff := cmp.Diff([]string{"lag", "locks"}, cfg.Settings().FailOverOn); diff != "" {
+	if diff := cmp.Diff([]string{"lag", "locks"}, cfg.ProtocolSettings().FailOverOn); diff != "" {
 		t.Error(diff)
 	}
 	if got := cfg.Health.Threshold("locks"); got.Name != "locks" || got.Limit != 10 ||
@@ -306,22 +306,22 @@ health:
 	}
 }
 
-func TestParseSize_RoundTrip(t *testing.T) {
+func TestParseByteSize_RoundTrip(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "0KiB": 0, "1B": 1, "1KiB": 1 << 10, "1536KiB": 3 << 19,
 		"256MiB": 1 << 28, "2GiB": 2 << 30, "1TiB": 1 << 40} {
-		if n, err := parseSize(text); err != nil || n != want {
+		if n, err := parseByteSize(text); err != nil || n != want {
 			t.Errorf("parseSize(%s) = %d, %v", text, n, err)
 		}
-		if n, err := parseSize(Bytes(want).String()); err != nil || n != want {
+		if n, err := parseByteSize(Bytes(want).String()); err != nil || n != want {
 			t.Errorf("%s is formatted as %s, which parses to %d, %v", text, Bytes(want), n, err)
 		}
-		if n, err := parseSpeed(BytesPerSecond(want).String()); err != nil || n != want {
+		if n, err := parseByteRate(BytesPerSecond(want).String()); err != nil || n != want {
 			t.Errorf("%s per second is formatted as %s, which parses to %d, %v", text, BytesPerSecond(want), n, err)
 		}
 	}
 
 	for _, text := range []string{"", "KiB", "-1KiB", "1.5GiB", "1 GiB", "1GB", "1gib", "1GiB/s", "8388608TiB"} {
-		if n, err := parseSize(text); err == nil {
+		if n, err := parseByteSize(text); err == nil {
 			t.Errorf("parseSize(%q) = %d, want an error", text, n)
 		}
 	}

@@ -67,7 +67,7 @@ func (l *loader) isKeySet(path string) bool {
 // its kind are required.
 func (l *loader) reportMissingKeys(c reflect.Value) {
 	walkValues(c, "", func(path string, v reflect.Value) {
-		if k, _ := l.table.lookup(path); k.MissingRemedy != "" && isBlank(v) && l.cfg.keyApplies(path) {
+		if k, _ := l.table.lookup(path); k.MissingRemedy != "" && isBlank(v) && l.cfg.isKeyRelevant(path) {
 			l.reportError(path, "is missing", k.MissingRemedy)
 		}
 	})

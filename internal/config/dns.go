@@ -35,7 +35,7 @@ func dnsKeys() []Key {
 		newKey("dns.zone", Text).withExample("shop.db.example.org").withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("A DNS zone that every node serves from its own view of the cluster. Delegate the zone to the nodes, or configure your resolvers to forward it to them. Empty disables the DNS server. Except for listen, this block must be identical on every node."),
 		newKey("dns.listen", StringList).withExample(`["10.77.0.11:53"]`).
-			withFormat(isAddressWithPort, "is not an IP address with a port",
+			withFormat(isIPAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:53, \"[fd77::11]:53\", or 0.0.0.0:53 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node listens on its own address with port 53."),
 		newKey("dns.primary", Text).withDefault("primary").
@@ -64,7 +64,7 @@ func (c *Config) DNSListenAddresses() []string {
 	case c.DNS.Zone == "":
 		return nil
 	case len(c.DNS.Listen) == 0:
-		return []string{netip.AddrPortFrom(c.Self().Address, 53).String()}
+		return []string{netip.AddrPortFrom(c.LocalNode().Address, 53).String()}
 	}
 	return c.DNS.Listen
 }
@@ -87,10 +87,10 @@ func (l *loader) validateDNS() {
 	}
 	seen := map[string]int{}
 	for i, address := range l.cfg.HTTP.Listen {
-		seen[address] = l.cfg.lineNumberOfKey(entryPath("http.listen", i, ""))
+		seen[address] = l.cfg.lineNumberOfKey(listEntryPath("http.listen", i, ""))
 	}
 	for i, address := range d.Listen {
-		path := entryPath("dns.listen", i, "")
+		path := listEntryPath("dns.listen", i, "")
 		l.requireUnique(seen, path, address, "list each address only once")
 		l.validatePortConflict(path, address)
 	}

@@ -41,18 +41,18 @@ func ExplainYAMLSyntaxError(content []byte, err error) (line int, problem, remed
 	if m := yamlErrorPrefix.FindStringSubmatch(err.Error()); m != nil && m[1] != "" {
 		line, _ = strconv.Atoi(m[1])
 	}
-	if at, problem, remedy := findHiddenSyntaxError(content, line); at > 0 {
+	if at, problem, remedy := findHardToSeeSyntaxError(content, line); at > 0 {
 		return at, problem, remedy
 	}
 	return line, "invalid YAML: " + yamlErrorPrefix.ReplaceAllString(err.Error(), ""), "correct this line or the previous one; indent with spaces"
 }
 
-// findHiddenSyntaxError looks for causes of a YAML error that are easy to overlook: tabs, Unicode
+// findHardToSeeSyntaxError looks for causes of a YAML error that are easy to overlook: tabs, Unicode
 // spaces and Markdown fences. It searches the line that the decoder reported and the adjacent
 // lines. It returns line 0 if it finds nothing.
-func findHiddenSyntaxError(content []byte, near int) (line int, problem, remedy string) {
+func findHardToSeeSyntaxError(content []byte, nearLine int) (line int, problem, remedy string) {
 	for i, text := range strings.Split(string(content), "\n") {
-		if i+1 < near-1 || i+1 > near+1 {
+		if i+1 < nearLine-1 || i+1 > nearLine+1 {
 			continue
 		}
 		text, _, _ = strings.Cut(text, " #")

@@ -30,7 +30,7 @@ func TestParse_AcceptsEditorEncodings(t *testing.T) {
 	text := fmt.Sprintf(minimalConfig, FastProfile)
 	want := mustParse(t, text)
 	for name, saved := range encodingVariants(text) {
-		if got := mustParse(t, saved); len(Diff(want, got)) > 0 || got.Hash() != want.Hash() {
+		if got := mustParse(t, saved); len(Diff(want, got)) > 0 || got.SettingsHash() != want.SettingsHash() {
 			t.Errorf("%s: %v", name, Diff(want, got))
 		}
 	}

@@ -12,17 +12,17 @@ import (
 // BGP configures the BGP speaker that runs in the agent of every data node. The speaker tells the
 // host's routers about the VIPs that are bound on the loopback interface.
 type BGP struct {
-	AS          int         `key:"as"`
-	RouterID    netip.Addr  `key:"router_id"`
-	Listen      int         `key:"listen"`
-	NextHops    []string    `key:"next_hops"`
-	Communities []string    `key:"communities"`
-	LocalPref   int         `key:"local_pref"`
-	Neighbors   []BGPRouter `key:"neighbors"`
+	AS          int           `key:"as"`
+	RouterID    netip.Addr    `key:"router_id"`
+	Listen      int           `key:"listen"`
+	NextHops    []string      `key:"next_hops"`
+	Communities []string      `key:"communities"`
+	LocalPref   int           `key:"local_pref"`
+	Neighbors   []BGPNeighbor `key:"neighbors"`
 }
 
-// BGPRouter configures one BGP neighbor of the host.
-type BGPRouter struct {
+// BGPNeighbor configures one BGP neighbor of the host.
+type BGPNeighbor struct {
 	Address       netip.Addr    `key:"address"`
 	AS            int           `key:"as"`
 	Port          int           `key:"port"`
@@ -46,7 +46,7 @@ func bgpKeys() []Key {
 		newKey(block+".listen", Integer).withDefault("0").withRange("0", "65535").sameOnAllNodes().
 			withDoc("The port on which the speaker accepts connections from routers, such as 179. With 0, it does not listen and only connects to them."),
 		newKey(block+".next_hops", StringList).withExample("[\"fd77::11\"]").
-			withFormat(isAddress, "is not an IP address", "use an address of this host, such as 10.77.0.11").
+			withFormat(isIPAddress, "is not an IP address", "use an address of this host, such as 10.77.0.11").
 			withDoc("The next hops of the announced routes, at most one for each address family. If empty, this host's address in the BGP session is used, which must be of the same family as the VIP."),
 		newKey(block+".communities", StringList).sameOnAllNodes().withExample("[\"65001:50\", \"65001:1:2\"]").
 			withFormat(isBGPCommunity, "is not a valid BGP community", "use a value such as 65001:50, or 65001:1:2 for a large community").
@@ -128,7 +128,7 @@ func parseBGPCommunity(text string) ([]uint32, bool) {
 
 func isBGPCommunity(text string) bool { _, ok := parseBGPCommunity(text); return ok }
 
-func sameAddressFamily(a netip.Addr) func(netip.Addr) bool {
+func addressFamilyMatcher(a netip.Addr) func(netip.Addr) bool {
 	return func(b netip.Addr) bool { return a.Is4() == b.Is4() }
 }
 
@@ -136,7 +136,7 @@ func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	b := endpoint.BGP
 	l.requireLoopbackVIP(block, "announces", endpoint, l.cfg.announceableVIPs(endpoint))
 	for i, e := range l.cfg.Endpoints {
-		if other := entryPath("endpoints", i, "bgp"); l.isKeySet(other) && (endpoint.Site == "" || e.IsActiveIn(endpoint.Site)) {
+		if other := listEntryPath("endpoints", i, "bgp"); l.isKeySet(other) && (endpoint.Site == "" || e.IsActiveIn(endpoint.Site)) {
 			if other != block {
 				l.reportError(block, "a host can have only one BGP speaker, and "+other+" already defines it", "add the neighbours there")
 			}
@@ -152,15 +152,15 @@ func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	for i, text := range b.NextHops {
 		a, err := netip.ParseAddr(text)
 		if err == nil && taken[a.Is4()] {
-			l.reportError(entryPath(block+".next_hops", i, ""), text+" is the second next hop of its address family", "specify at most one for each family")
+			l.reportError(listEntryPath(block+".next_hops", i, ""), text+" is the second next hop of its address family", "specify at most one for each family")
 		}
 		taken[a.Is4()] = taken[a.Is4()] || err == nil
 	}
 
 	l.validateBGPNeighbors(block, b)
 	for _, a := range l.cfg.announceableVIPs(endpoint) {
-		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), sameAddressFamily(a)) &&
-			!slices.ContainsFunc(b.Neighbors, func(n BGPRouter) bool { return sameAddressFamily(a)(n.Address) }) {
+		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), addressFamilyMatcher(a)) &&
+			!slices.ContainsFunc(b.Neighbors, func(n BGPNeighbor) bool { return addressFamilyMatcher(a)(n.Address) }) {
 			l.reportError(block+".neighbors", fmt.Sprintf("%s cannot be announced to any neighbour", a),
 				"add a neighbour with an address of that family, or add such an address of this host to next_hops:")
 		}
@@ -173,7 +173,7 @@ func (l *loader) validateBGPNeighbors(block string, b BGP) {
 	}
 	hasInternalNeighbor := false
 	for i, n := range b.Neighbors {
-		path := entryPath(block+".neighbors", i, "")
+		path := listEntryPath(block+".neighbors", i, "")
 		if n.Address.IsLinkLocalUnicast() {
 			l.reportError(path+".address", n.Address.String()+" is link-local", "use another address of the router")
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // Each case adds one endpoint to a valid file, on line 12.
-func TestValidate_CloudDNSEndpoints(t *testing.T) {
+func TestValidate_ChecksCloudDNSEndpoints(t *testing.T) {
 	const here = "baton.yaml:12: endpoints[0]."
 	for name, tt := range map[string]struct {
 		block string
@@ -50,7 +50,7 @@ func TestValidate_CloudDNSEndpoints(t *testing.T) {
 	}
 }
 
-func TestValidate_CloudAddressEndpoints(t *testing.T) {
+func TestValidate_ChecksCloudAddressEndpoints(t *testing.T) {
 	const here = "baton.yaml:12: endpoints[0]."
 	for name, tt := range map[string]struct {
 		block string
@@ -109,7 +109,7 @@ func TestValidate_CloudAddressEndpoints(t *testing.T) {
 	}
 }
 
-func TestEndpointTTL_OnlyForDNSNames(t *testing.T) {
+func TestEndpointTTL_AppliesOnlyToDNSNames(t *testing.T) {
 	for block, want := range map[string]time.Duration{
 		"etcd: {endpoints: ['http://127.0.0.1:2379'], key: k}":                                        0,
 		"dns: {name: db.a.test, zone: a.test, servers: [10.0.0.53], key: k, secret_file: s, ttl: 7s}": 7 * time.Second,

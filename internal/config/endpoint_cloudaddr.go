@@ -82,7 +82,7 @@ func cloudAddressKinds() []cloudAddressKind {
 		{kind: "aws_secondary_ip", exampleTarget: "eni-0123456789abcdef0", targetPrefixes: []string{"eni-"}, region: "eu-central-1",
 			url: "https://ec2.eu-central-1.amazonaws.com",
 			specificKeys: func(block string) []Key {
-				return []Key{newKey(block+".address", IP).sameOnAllNodes().withExample("10.77.0.100").asRequiredWithExample().withValidator(validateIPv4).withDoc(
+				return []Key{newKey(block+".address", IP).sameOnAllNodes().withExample("10.77.0.100").asRequiredWithExample().withValidator(validateAWSSecondaryIP).withDoc(
 					"An AWS secondary private IPv4 address, which can move within one subnet. Also list it in `addresses:`, so that the host's interface binds it.")}
 			},
 			permissions: "`ec2:DescribeNetworkInterfaces` and `ec2:AssignPrivateIpAddresses`", role: "instance's IAM role"},
@@ -138,7 +138,7 @@ func (v cloudAddressKind) keys() []Key {
 		cloudURLKey(block, v.url))
 }
 
-func validateIPv4(text string) (problem, remedy string) {
+func validateAWSSecondaryIP(text string) (problem, remedy string) {
 	if a, _ := netip.ParseAddr(text); !a.Is4() {
 		return text + " is not an IPv4 address, and AWS can move only IPv4 secondary addresses", "use aws_route for IPv6"
 	}
@@ -198,7 +198,7 @@ func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKi
 	seenNode, seenID := map[string]int{}, map[string]int{}
 	for i, pair := range to {
 		node, id, ok := strings.Cut(pair, "=")
-		node, id, path := strings.TrimSpace(node), strings.TrimSpace(id), entryPath(path, i, "")
+		node, id, path := strings.TrimSpace(node), strings.TrimSpace(id), listEntryPath(path, i, "")
 		validID := slices.ContainsFunc(v.targetPrefixes, func(prefix string) bool { return idPrefixValidator(prefix)(v.stripPrivateIP(id)) })
 		n, known := l.cfg.NodeByName(cluster.NodeName(node))
 		switch {
@@ -225,7 +225,7 @@ func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKi
 			continue
 		}
 		remedy := "add " + node + "=" + v.exampleTarget
-		if site != "" && e.Site == "" && l.cfg.HasSiteAddresses() {
+		if site != "" && e.Site == "" && l.cfg.HasVIPOrEndpointLimitedToSite() {
 			remedy += "; if site " + site + " is not in this cloud, limit the endpoint to the cloud's site with site:"
 		}
 		l.reportError(path, node+" is missing, so the address could not point to it if it became primary", remedy)

@@ -95,13 +95,13 @@ func (v cloudDNSProvider) keys() []Key {
 }
 
 // cloudURLKey defines the key that overrides the URL of a cloud provider's API.
-func cloudURLKey(block, own string) Key {
-	return newKey(block+".url", Text).sameOnAllNodes().withExample(own).withValidator(urlValidator("the API", own)).
+func cloudURLKey(block, defaultURL string) Key {
+	return newKey(block+".url", Text).sameOnAllNodes().withExample(defaultURL).withValidator(urlValidator("the API", defaultURL)).
 		withDoc("The URL of the API, if it differs from the provider's default, for example in a private network or an isolated region.")
 }
 
 func (l *loader) validateCloudURL(block, url string) {
 	if strings.HasPrefix(url, "http://") {
-		l.warn(block+".url", "requests to this URL are not encrypted", "use https://")
+		l.reportWarning(block+".url", "requests to this URL are not encrypted", "use https://")
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// DNSName configures a name in a DNS zone that accepts dynamic updates.
-type DNSName struct {
+// DynamicDNSName configures a name in a DNS zone that accepts dynamic updates.
+type DynamicDNSName struct {
 	Name       string        `key:"name"`
 	Zone       string        `key:"zone"`
 	Servers    []string      `key:"servers"`
@@ -88,8 +88,8 @@ var validateDNSServer = formatValidator(func(text string) bool { _, ok := parseD
 func isDNSName(text string) bool { _, ok := normalizeDNSName(text); return ok }
 
 // ParseDNSServers parses a validated list of DNS server addresses.
-func ParseDNSServers(written []string) []netip.AddrPort {
-	return parseValidItems(written, parseDNSServer)
+func ParseDNSServers(addresses []string) []netip.AddrPort {
+	return parseValidItems(addresses, parseDNSServer)
 }
 
 // parseValidItems parses each string in a list and skips the invalid ones.
@@ -139,7 +139,7 @@ func (l *loader) validateTTLs(block string, ttl, switchTTL time.Duration) {
 			"use at most the value of ttl")
 	}
 	if ttl > time.Minute {
-		l.warn(block+".ttl", fmt.Sprintf("resolvers may route clients to the old primary for %s after a failover",
+		l.reportWarning(block+".ttl", fmt.Sprintf("resolvers may route clients to the old primary for %s after a failover",
 			FormatDuration(ttl)), "use 10s")
 	}
 }

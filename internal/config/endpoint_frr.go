@@ -27,7 +27,7 @@ func frrKeys() []Key {
 			withFormat(routeMapPattern.MatchString, "is not a valid route-map name", "use the name from FRR's configuration").
 			withDoc("An FRR route-map that sets the communities, MED or local preference of the announcements. If empty, no route-map is used."),
 		newKey("endpoints[].frr.neighbors", StringList).sameOnAllNodes().withExample("[10.77.0.1, 10.77.0.2]").
-			withFormat(isAddress, "is not a valid router address", "use the address that `show bgp summary` prints, such as 10.77.0.1").
+			withFormat(isIPAddress, "is not a valid router address", "use the address that `show bgp summary` prints, such as 10.77.0.1").
 			withDoc("The addresses of the routers that must receive the announcement. Clients can be routed as soon as one of them has it. Each router without a session, or whose BFD session is down, is reported. If empty, any one of FRR's neighbours is enough, and the others are not reported."),
 	}
 }
@@ -40,7 +40,7 @@ func (c *Config) loopbackVIPs(matches func(Address) bool) []netip.Addr {
 
 // AnnouncedVIPs returns the VIPs that a bgp or frr endpoint announces while this node is the primary.
 func (c *Config) AnnouncedVIPs() []netip.Addr {
-	return c.loopbackVIPs(func(a Address) bool { return a.IsUsableIn(c.Self().Site) })
+	return c.loopbackVIPs(func(a Address) bool { return a.IsUsableIn(c.LocalNode().Site) })
 }
 
 // announceableVIPs returns the VIPs that the bgp or frr endpoint e can announce, whichever node is
@@ -67,8 +67,8 @@ func commandOrDefault(words []string, defaults ...string) []string {
 func (c *Config) checkFRR() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if c.EndpointKindOf(i) == "frr" && c.ManagesEndpoint(i) {
-			found = append(found, c.checkCommand(entryPath("endpoints", i, "frr.vtysh"), e.FRR.Command())...)
+		if c.EndpointKindOf(i) == "frr" && c.IsEndpointManagedByThisNode(i) {
+			found = append(found, c.checkCommand(listEntryPath("endpoints", i, "frr.vtysh"), e.FRR.Command())...)
 		}
 	}
 	return found

@@ -44,7 +44,7 @@ var haproxyNamePattern = regexp.MustCompile(`^[A-Za-z0-9_.:-]+$`)
 const haproxyNameRemedy = "use the name from HAProxy's configuration"
 
 func isSocketAddress(text string) bool {
-	return strings.HasPrefix(text, "/") || isAddressWithPort(text)
+	return strings.HasPrefix(text, "/") || isIPAddressWithPort(text)
 }
 
 func (l *loader) validateHAProxy(block string, endpoint Endpoint) {
@@ -73,7 +73,7 @@ func (l *loader) validateNodeNameMappings(block string, words []string, noun, ex
 func (l *loader) validateNodeValueMappings(block string, words []string, noun, example string, validateValue func(path, value string)) {
 	nodes := map[string]int{}
 	for i, s := range words {
-		path := entryPath(block, i, "")
+		path := listEntryPath(block, i, "")
 		node, value, ok := strings.Cut(s, "=")
 		if !ok || value == "" {
 			l.reportError(path, fmt.Sprintf("%q does not specify both a node and a %s", s, noun), "use a value such as "+example)

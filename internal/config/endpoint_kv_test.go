@@ -12,7 +12,7 @@ import (
 )
 
 // Each case adds one endpoint to a valid file, on line 12.
-func TestValidate_KVWebhookAndTemplateEndpoints(t *testing.T) {
+func TestValidate_ChecksKVWebhookAndTemplateEndpoints(t *testing.T) {
 	const here = "baton.yaml:12: endpoints[0]."
 	for name, tt := range map[string]struct {
 		block string
@@ -112,9 +112,9 @@ func TestDocs_EndpointExamplesAreValid(t *testing.T) {
 	}
 }
 
-// TestDocs_EachEndpointKindIsInOnePage checks the key tables between <!-- keys: KIND ... --> and
+// TestDocs_EachEndpointKindIsDocumentedOnOnePage checks the key tables between <!-- keys: KIND ... --> and
 // <!-- end -->. Run it with -update after changing a key.
-func TestDocs_EachEndpointKindIsInOnePage(t *testing.T) {
+func TestDocs_EachEndpointKindIsDocumentedOnOnePage(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/endpoints/*.md")
 	if err != nil {
 		t.Fatal(err)

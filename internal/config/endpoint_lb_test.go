@@ -3,7 +3,7 @@ package config
 import "testing"
 
 // Each case adds one endpoint to a valid file, on line 12.
-func TestValidate_LoadBalancerEndpoints(t *testing.T) {
+func TestValidate_ChecksLoadBalancerEndpoints(t *testing.T) {
 	const here = "baton.yaml:12: endpoints[0]."
 	for name, tt := range map[string]struct {
 		block string

@@ -30,7 +30,7 @@ func mysqlRouterKeys() []Key {
 			withDoc("The section key: shop_primary for [routing:shop_primary]. All options except destinations and routing_strategy belong in the router's main configuration."),
 		newKey("endpoints[].mysqlrouter.listen", Text).sameOnAllNodes().withExample("127.0.0.1:6446").
 			asRequiredWithHint("specify the address on which the section listens, such as 127.0.0.1:6446").
-			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 127.0.0.1:6446").
+			withFormat(isIPAddressWithPort, "is not an IP address with a port", "use a value such as 127.0.0.1:6446").
 			withDoc("The address and port at which clients on this host reach the section."),
 		newKey("endpoints[].mysqlrouter.pid_file", File).withDefault("/run/mysqlrouter/mysqlrouter.pid").sameOnAllNodes().
 			withDoc("The router's PID file (pid_file in its [DEFAULT] section)."),
@@ -51,7 +51,7 @@ func (l *loader) validateMySQLRouter(block string, endpoint Endpoint) {
 			"specify a separate file that is passed with --extra-config, such as /etc/mysqlrouter/shop.conf")
 	}
 	if limit := endpoint.Timeout; limit > 0 && limit < routerRestartTime {
-		l.warn(block, fmt.Sprintf("a restart that takes longer than %s is rolled back and retried indefinitely", FormatDuration(limit)),
+		l.reportWarning(block, fmt.Sprintf("a restart that takes longer than %s is rolled back and retried indefinitely", FormatDuration(limit)),
 			"set a longer timeout for the endpoint, such as 10s")
 	}
 	l.validateLogin(block, m.User, m.PasswordFile)

@@ -53,7 +53,7 @@ func nginxKeys() []Key {
 		newKey("endpoints[].nginx.reload", StringList).sameOnAllNodes().withExample("[systemctl, reload, nginx]").asCommand().
 			withDoc("A command that reloads nginx, used instead of the signal."),
 		newKey("endpoints[].nginx.through", Text).sameOnAllNodes().withExample("127.0.0.1:3306").
-			withFormat(isPathOrAddressWithPort, "is neither an address with a port nor a path",
+			withFormat(isAbsPathOrAddressWithPort, "is neither an address with a port nor a path",
 				"specify where nginx listens for that upstream, such as 127.0.0.1:3306").
 			withDoc("Where nginx accepts clients for that upstream: an address with a port, or the path of a socket. After each failover or switchover, Baton connects there once and waits for the greeting of a database server; the timeline shows the result. The server counts this as one aborted connection. If empty, Baton checks only the file and the nginx workers. Not available for a service."),
 		newKey("endpoints[].nginx.backup", Boolean).withDefault("false").sameOnAllNodes().asAddedInLaterRelease().
@@ -71,7 +71,7 @@ func nginxKeys() []Key {
 
 var upstreamNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
-func isPathOrAddressWithPort(text string) bool {
+func isAbsPathOrAddressWithPort(text string) bool {
 	_, err := netip.ParseAddrPort(text)
 	return err == nil || filepath.IsAbs(text)
 }
@@ -83,7 +83,7 @@ func (l *loader) validateNginx(block string, endpoint Endpoint) {
 			"specify a file that it includes, such as /etc/nginx/baton/shop.conf")
 	}
 	switch {
-	case !isPathOrAddressWithPort(n.Through):
+	case !isAbsPathOrAddressWithPort(n.Through):
 	case l.cfg.IsService():
 		l.reportError(block+".through", "expects the greeting of a database server, but the upstream points to a service", "remove this key")
 	case n.Port != 0:
@@ -109,7 +109,7 @@ func (l *loader) validateNginxServers(block string, n Nginx) {
 	}
 	warnIfUnused := func(key string, isChanged bool) {
 		if isChanged && !n.Backup {
-			l.warn(block+"."+key, "has no effect, because the upstream has only one server", "remove this key, or set backup: true for a service")
+			l.reportWarning(block+"."+key, "has no effect, because the upstream has only one server", "remove this key, or set backup: true for a service")
 		}
 	}
 	warnIfUnused("weights", len(n.Weights) > 0)
@@ -137,15 +137,15 @@ func (n Nginx) HasFailureLimit() bool {
 func (c *Config) checkProxies() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if !c.ManagesEndpoint(i) {
+		if !c.IsEndpointManagedByThisNode(i) {
 			continue
 		}
 		kind, file := c.EndpointKindOf(i), ""
-		block := entryPath("endpoints", i, kind)
+		block := listEntryPath("endpoints", i, kind)
 		switch kind {
 		case "nginx":
 			file = e.Nginx.File
-			found = append(found, c.checkCommand(block+".check", e.Nginx.CheckCommand())...)
+			found = append(found, c.checkCommand(block+".check", e.Nginx.ConfigTestCommand())...)
 			found = append(found, c.checkCommand(block+".reload", e.Nginx.Reload)...)
 		case "mysqlrouter":
 			file = e.MySQLRouter.File
@@ -159,5 +159,5 @@ func (c *Config) checkProxies() Findings {
 	return found.asWarnings()
 }
 
-// CheckCommand returns the command that tests the nginx configuration.
-func (n Nginx) CheckCommand() []string { return commandOrDefault(n.Check, "nginx", "-t", "-q") }
+// ConfigTestCommand returns the command that tests the nginx configuration.
+func (n Nginx) ConfigTestCommand() []string { return commandOrDefault(n.Check, "nginx", "-t", "-q") }

@@ -18,7 +18,7 @@ endpoints:
   - {name: proxy, nginx: {file: /etc/nginx/baton/web.conf, upstream: web, ` + keys + "}}\n"
 }
 
-func TestValidate_NginxServerParameters(t *testing.T) {
+func TestValidate_ChecksNginxServerParameters(t *testing.T) {
 	const here = "baton.yaml:9: endpoints[0].nginx."
 	for name, tt := range map[string]struct {
 		keys string
@@ -51,12 +51,12 @@ func TestValidate_NginxBackupIsRefusedForDatabase(t *testing.T) {
 }
 
 // The hash of a file without these keys is in testdata/hash.
-func TestHash_CoversNginxServerParameters(t *testing.T) {
+func TestSettingsHash_CoversNginxServerParameters(t *testing.T) {
 	const keys = "backup: true, weights: [web1=5], max_fails: 3, fail_timeout: 30s"
-	hash := mustParse(t, nginxServiceConfig(keys)).Hash()
+	hash := mustParse(t, nginxServiceConfig(keys)).SettingsHash()
 	for from, to := range map[string]string{"true": "false", "=5": "=6", ": 3,": ": 4,", "30s": "31s"} {
 		changed, _ := Parse("baton.yaml", []byte(nginxServiceConfig(strings.Replace(keys, from, to, 1))))
-		if changed.Hash() == hash {
+		if changed.SettingsHash() == hash {
 			t.Errorf("replacing %q with %q does not change the hash", from, to)
 		}
 	}

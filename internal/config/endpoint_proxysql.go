@@ -26,7 +26,7 @@ func proxysqlKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].proxysql.admins", StringList).sameOnAllNodes().withExample("['10.77.0.60:6032', '10.77.0.61:6032']").
 			asRequiredWithHint("specify the address of the admin interface, such as ['10.77.0.60:6032']").withUniqueValues("list each ProxySQL only once").
-			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 10.77.0.60:6032").
+			withFormat(isIPAddressWithPort, "is not an IP address with a port", "use a value such as 10.77.0.60:6032").
 			withDoc("The addresses and ports of ProxySQL's admin interface, through which Baton changes the hostgroups immediately. All instances are updated in parallel, and all must succeed.",
 				"If nodes: is set, the agent on each of those hosts updates its local ProxySQL, for example at 127.0.0.1:6032. Otherwise the primary's agent updates all instances."),
 		newKey("endpoints[].proxysql.user", Text).sameOnAllNodes().withExample("baton").
@@ -73,7 +73,7 @@ func (l *loader) validateProxySQL(block string, endpoint Endpoint) {
 		formatValidator(isHostname, "is not a valid hostname", "use the value from mysql_servers"))
 }
 
-func isHostname(text string) bool { return isAddress(text) || hostnamePattern.MatchString(text) }
+func isHostname(text string) bool { return isIPAddress(text) || hostnamePattern.MatchString(text) }
 
 // HostNames maps each node to its configured hostname in ProxySQL's table mysql_servers. Nodes
 // without a configured hostname are omitted.

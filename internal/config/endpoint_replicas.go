@@ -21,14 +21,14 @@ func endpointReplicasKey() Key {
 func (l *loader) validateEndpointReplicas(i int, e Endpoint) {
 	kind := l.cfg.EndpointKindOf(i)
 	if e.Replicas && kind != "" && !slices.Contains(kindsWithReplicas, kind) {
-		l.reportError(entryPath("endpoints", i, "replicas"), kind+" endpoints cannot publish a list of replicas",
+		l.reportError(listEntryPath("endpoints", i, "replicas"), kind+" endpoints cannot publish a list of replicas",
 			"remove this key, or add an endpoint of the kind "+joinWithOr(kindsWithReplicas))
 	}
 	if kind != "webhook" {
 		return
 	}
 
-	w, block := e.Webhook, entryPath("endpoints", i, "webhook")
+	w, block := e.Webhook, listEntryPath("endpoints", i, "webhook")
 	check := func(path, text string) {
 		if problem, remedy := e.checkReplicasInTemplate(text); problem != "" {
 			l.reportError(path, problem, remedy)
@@ -37,13 +37,13 @@ func (l *loader) validateEndpointReplicas(i int, e Endpoint) {
 	check(block+".url", w.URL)
 	check(block+".body", w.Body)
 	for j, r := range w.Then {
-		check(entryPath(block+".then", j, "url"), r.URL)
-		check(entryPath(block+".then", j, "body"), r.Body)
+		check(listEntryPath(block+".then", j, "url"), r.URL)
+		check(listEntryPath(block+".then", j, "body"), r.Body)
 	}
 	for j, header := range w.Headers {
-		check(entryPath(block+".headers", j, ""), header)
+		check(listEntryPath(block+".headers", j, ""), header)
 		if w.Observe.URL != "" && usesHealthyReplicas(header) {
-			l.reportError(entryPath(block+".headers", j, ""), "uses .Healthy or .Sequence, which the observe request does not have",
+			l.reportError(listEntryPath(block+".headers", j, ""), "uses .Healthy or .Sequence, which the observe request does not have",
 				"use them in the URL or the body")
 		}
 	}

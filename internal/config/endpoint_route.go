@@ -74,9 +74,9 @@ func (l *loader) validateRoutes(block string, e Endpoint) {
 	}
 	seen := map[string]int{}
 	for i, w := range e.Route.Paths {
-		path := entryPath(block+".ways", i, "")
+		path := listEntryPath(block+".ways", i, "")
 		if n, ok := c.NodeByName(w.Node); w.Node != "" && (!ok || n.Role != cluster.DataRole) {
-			l.reportError(entryPath(block+".ways", i, "node"), fmt.Sprintf("%q is not a data node", w.Node), "specify the data node that this path reaches")
+			l.reportError(listEntryPath(block+".ways", i, "node"), fmt.Sprintf("%q is not a data node", w.Node), "specify the data node that this path reaches")
 		}
 		if w.Gateway.IsValid() {
 			l.requireUnique(seen, path, fmt.Sprintf("%s via %s with metric %d", w.Node, w.Gateway, w.Metric), "list each path only once")
@@ -86,7 +86,7 @@ func (l *loader) validateRoutes(block string, e Endpoint) {
 	for _, n := range c.Nodes {
 		for _, a := range c.RoutedVIPs(e) {
 			if n.Role == cluster.DataRole && e.IsActiveIn(n.Site) &&
-				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return sameAddressFamily(a)(w.Gateway) }) {
+				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return addressFamilyMatcher(a)(w.Gateway) }) {
 				l.reportError(block+".ways", fmt.Sprintf("there is no path to %s for %s", n.Name, a),
 					"add one: {node: "+string(n.Name)+", gateway: …}, with a gateway of the same address family")
 			}

@@ -95,13 +95,13 @@ func (l *loader) validateTemplateFile(block string, endpoint Endpoint) {
 func (c *Config) checkTemplates() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if c.EndpointKindOf(i) != "template" || !c.ManagesEndpoint(i) {
+		if c.EndpointKindOf(i) != "template" || !c.IsEndpointManagedByThisNode(i) {
 			continue
 		}
-		t, block := e.Template, entryPath("endpoints", i, "template")
+		t, block := e.Template, listEntryPath("endpoints", i, "template")
 		if text, err := os.ReadFile(t.Source); err != nil {
 			found = append(found, c.newFinding(block+".source",
-				fmt.Sprintf("read %s: %s", t.Source, errorCause(err)), "create the template at that path"))
+				fmt.Sprintf("read %s: %s", t.Source, errorTextWithoutPath(err)), "create the template at that path"))
 		} else if _, err := tmpl.Parse(string(text), ""); err != nil {
 			found = append(found, c.newFinding(block+".source", fmt.Sprintf("%s is not a valid template: %s", t.Source, err),
 				"correct it; see docs/endpoints/configuration-centres.md for the available fields"))

@@ -23,14 +23,14 @@ type Endpoint struct {
 	Site     string        `key:"site"`
 	Etcd     EtcdKey       `key:"etcd"`
 
-	Consul    ConsulKey     `key:"consul"`
-	ZooKeeper ZooKeeperNode `key:"zookeeper"`
-	Webhook   Webhook       `key:"webhook"`
-	DNS       DNSName       `key:"dns"`
-	Template  TemplateFile  `key:"template"`
-	HAProxy   HAProxy       `key:"haproxy"`
-	Nginx     Nginx         `key:"nginx"`
-	ProxySQL  ProxySQL      `key:"proxysql"`
+	Consul    ConsulKey      `key:"consul"`
+	ZooKeeper ZooKeeperNode  `key:"zookeeper"`
+	Webhook   Webhook        `key:"webhook"`
+	DNS       DynamicDNSName `key:"dns"`
+	Template  TemplateFile   `key:"template"`
+	HAProxy   HAProxy        `key:"haproxy"`
+	Nginx     Nginx          `key:"nginx"`
+	ProxySQL  ProxySQL       `key:"proxysql"`
 
 	MySQLRouter MySQLRouter `key:"mysqlrouter"`
 
@@ -124,7 +124,7 @@ func (c *Config) WithPortOfEndpoint(i int) *Config {
 // EndpointTTL returns how long clients may cache the previous value of the i-th endpoint.
 func (c *Config) EndpointTTL(i int) time.Duration {
 	switch block := c.Endpoints[i].fieldValue(c.EndpointKindOf(i)).Interface().(type) {
-	case DNSName:
+	case DynamicDNSName:
 		return block.TTL
 	case CloudDNSName:
 		return block.TTL
@@ -137,9 +137,9 @@ func (e Endpoint) Hostname() string {
 	return cmp.Or(e.DNS.Name, e.Route53.Name, e.Cloudflare.Name, e.AliDNS.Name, e.DNSPod.Name)
 }
 
-// LongestNameTTL returns the longest TTL among the DNS names that point to the primary regardless
+// LongestDNSNameTTL returns the longest TTL among the DNS names that point to the primary regardless
 // of its site. It returns nil if there is no such name.
-func (c *Config) LongestNameTTL() *time.Duration {
+func (c *Config) LongestDNSNameTTL() *time.Duration {
 	var all []time.Duration
 	for i, e := range c.Endpoints {
 		if e.Hostname() != "" && e.Site == "" {
@@ -168,7 +168,7 @@ func EndpointKinds() []string {
 // several blocks, it uses the first.
 func (c *Config) endpointKindSpecOf(i int) (endpointKindSpec, bool) {
 	for _, b := range endpointKindSpecs() {
-		if _, isSet := c.lines[entryPath("endpoints", i, b.kind)]; isSet {
+		if _, isSet := c.lines[listEntryPath("endpoints", i, b.kind)]; isSet {
 			return b, true
 		}
 	}
@@ -188,14 +188,14 @@ func (c *Config) IsPerNodeEndpoint(i int) bool {
 	return b.managedBy == managedByEachNode || b.managedBy == managedByEachNodeIfListed && len(c.Endpoints[i].Nodes) > 0
 }
 
-// ManagesEndpoint reports whether this node's agent updates the i-th endpoint, either always or
+// IsEndpointManagedByThisNode reports whether this node's agent updates the i-th endpoint, either always or
 // while the node is primary.
-func (c *Config) ManagesEndpoint(i int) bool {
+func (c *Config) IsEndpointManagedByThisNode(i int) bool {
 	if kind := c.EndpointKindOf(i); (kind == "bgp" || kind == "frr") && len(c.AnnouncedVIPs()) == 0 {
 		return false // only other sites have VIPs on the loopback interface
 	}
 	if !c.IsPerNodeEndpoint(i) {
-		return !c.IsWitness() && c.Endpoints[i].IsActiveIn(c.Self().Site)
+		return !c.IsWitness() && c.Endpoints[i].IsActiveIn(c.LocalNode().Site)
 	}
 	on := c.Endpoints[i].Nodes
 	return len(on) == 0 || slices.Contains(on, string(c.Node))
@@ -208,11 +208,11 @@ func (c *Config) usesCloudAPI(i int) bool {
 		slices.ContainsFunc(cloudAddressKinds(), func(v cloudAddressKind) bool { return v.kind == kind })
 }
 
-// defaultEndpointCheck returns the default check interval of the i-th endpoint. The interval is
+// defaultEndpointCheckInterval returns the default check interval of the i-th endpoint. The interval is
 // much longer for a cloud API, because all clusters of a cloud account share the API's quota. A
 // check costs up to two requests, and the interval keeps an idle cluster below 0.01 requests per
 // second.
-func defaultEndpointCheck(c *Config, i int) string {
+func defaultEndpointCheckInterval(c *Config, i int) string {
 	if !c.usesCloudAPI(i) {
 		return "10s"
 	}
@@ -234,7 +234,7 @@ func endpointListKeys() []Key {
 			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
 		newKey("endpoints[].timeout", Duration).withDefault("2s").withRange("10ms", "5m").sameOnAllNodes().
 			withDoc("The timeout of one call. A failed call is retried with a backoff from 100 ms up to the check interval, but at most 30 s."),
-		newKey("endpoints[].check", Duration).withDefaultFromListEntry("10s; for a cloud API, 5m × the number of cloud endpoints", defaultEndpointCheck).
+		newKey("endpoints[].check", Duration).withDefaultFromListEntry("10s; for a cloud API, 5m × the number of cloud endpoints", defaultEndpointCheckInterval).
 			withDefaultHashedAs("10s").withRange("100ms", "1h").sameOnAllNodes().
 			withDoc("How often Baton verifies that the endpoint still points to the primary. Changes made outside Baton are reverted."),
 		newKey("endpoints[].nodes", StringList).sameOnAllNodes().withExample("[w1]").
@@ -242,7 +242,7 @@ func endpointListKeys() []Key {
 		newKey("endpoints[].port", Integer).withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().asAddedInLaterRelease().withExample("443").
 			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the endpoint publishes the first port of the service."),
 		endpointReplicasKey(),
-		siteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, the endpoint follows the primary to every site."),
+		newSiteKey("endpoints", "The site that the endpoint serves, such as the cloud for a cloud address. The endpoint is updated only while the primary is in that site; otherwise it keeps its last target, and BGP routes are withdrawn. If empty, the endpoint follows the primary to every site."),
 	}
 
 	for _, b := range endpointKindSpecs() {
@@ -255,10 +255,10 @@ func (l *loader) validateEndpoints() {
 	for i, e := range l.cfg.Endpoints {
 		l.validateEndpointNodes(i, e)
 		l.validateEndpointReplicas(i, e)
-		l.validateEndpointPort(entryPath("endpoints", i, "port"), e.Port)
+		l.validateEndpointPort(listEntryPath("endpoints", i, "port"), e.Port)
 		var kinds []string
 		for _, b := range endpointKindSpecs() {
-			path := entryPath("endpoints", i, b.kind)
+			path := listEntryPath("endpoints", i, b.kind)
 			if l.invalidPaths[path] { // an error was already reported for this block
 				kinds = append(kinds, b.kind)
 			}
@@ -276,10 +276,10 @@ func (l *loader) validateEndpoints() {
 
 		switch len(kinds) {
 		case 0:
-			l.reportError(entryPath("endpoints", i, ""), "does not specify its kind", "add one of the blocks "+joinWithOr(EndpointKinds()))
+			l.reportError(listEntryPath("endpoints", i, ""), "does not specify its kind", "add one of the blocks "+joinWithOr(EndpointKinds()))
 		case 1:
 		default:
-			l.reportError(entryPath("endpoints", i, kinds[1]), "an endpoint can have only one kind, and it already has "+kinds[0]+" set",
+			l.reportError(listEntryPath("endpoints", i, kinds[1]), "an endpoint can have only one kind, and it already has "+kinds[0]+" set",
 				"move this block to a separate endpoint")
 		}
 	}
@@ -288,13 +288,13 @@ func (l *loader) validateEndpoints() {
 // validateEndpointNodes validates the list of nodes that manage a per-node endpoint.
 func (l *loader) validateEndpointNodes(i int, e Endpoint) {
 	if b, ok := l.cfg.endpointKindSpecOf(i); ok && b.managedBy == managedByPrimary && len(e.Nodes) > 0 {
-		l.reportError(entryPath("endpoints", i, "nodes"), fmt.Sprintf("%s is always managed by the primary", b.kind),
+		l.reportError(listEntryPath("endpoints", i, "nodes"), fmt.Sprintf("%s is always managed by the primary", b.kind),
 			"remove this key: it applies only to per-node endpoints")
 		return
 	}
 	for j, name := range e.Nodes {
 		if _, ok := l.cfg.NodeByName(cluster.NodeName(name)); !ok {
-			l.reportUnknownValue(entryPath(entryPath("endpoints", i, "nodes"), j, ""), name, "is not listed in nodes:", l.cfg.nodeNames())
+			l.reportUnknownValue(listEntryPath(listEntryPath("endpoints", i, "nodes"), j, ""), name, "is not listed in nodes:", l.cfg.nodeNames())
 		}
 	}
 }

@@ -58,7 +58,7 @@ func walkValues(v reflect.Value, path string, f func(path string, v reflect.Valu
 			walkValues(field, full, f)
 		case field.Kind() == reflect.Slice && isYAMLMappingType(field.Type().Elem()):
 			for j := range field.Len() {
-				walkValues(field.Index(j), entryPath(full, j, ""), f)
+				walkValues(field.Index(j), listEntryPath(full, j, ""), f)
 			}
 		default:
 			f(full, field)

@@ -23,7 +23,7 @@ import (
 func (c *Config) CheckFiles(now time.Time) Findings {
 	_, passwords := c.Passwords()
 	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkHTTPListenerTLS(now),
-		c.checkCommands(), c.checkServiceFiles(now), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLs())
+		c.checkCommands(), c.checkServiceFiles(now), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLEncryption())
 	return append(found, slices.Concat(c.checkDirectory("data_dir", c.DataDir), c.checkDirectory("run_dir", c.RunDir))...).
 		sorted()
 }
@@ -53,7 +53,7 @@ func (c *Config) checkDirectory(path, dir string) Findings {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return c.checkDirectory(path, filepath.Dir(dir))
 	case err != nil:
-		return Findings{c.newFinding(path, fmt.Sprintf("stat %s: %s", dir, errorCause(err)), "specify a writable directory")}
+		return Findings{c.newFinding(path, fmt.Sprintf("stat %s: %s", dir, errorTextWithoutPath(err)), "specify a writable directory")}
 	case !info.IsDir():
 		return Findings{c.newFinding(path, dir+" is not a directory", "specify another path")}
 	}
@@ -76,8 +76,8 @@ func (c *Config) checkServiceFiles(now time.Time) Findings {
 	}
 	var found Findings
 	for i, check := range c.Service.Checks {
-		found = append(found, c.checkCommand(entryPath(serviceCheckList, i, "command"), check.Command)...)
-		found = append(found, c.checkTLS(entryPath(serviceCheckList, i, "tls"), check.TLS, nil, now)...)
+		found = append(found, c.checkCommand(listEntryPath(serviceCheckList, i, "command"), check.Command)...)
+		found = append(found, c.checkTLS(listEntryPath(serviceCheckList, i, "tls"), check.TLS, nil, now)...)
 	}
 	return found
 }
@@ -106,7 +106,7 @@ func (c *Config) checkCertificates(now time.Time) Findings {
 			return found // the cluster's own certificates are not used
 		}
 	}
-	self := c.Self()
+	self := c.LocalNode()
 	return append(found, c.checkTLS("tls", c.TLS, &self, now)...)
 }
 
@@ -142,7 +142,7 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 	if node != nil {
 		forbiddenBits = 0o077
 	}
-	if problem, remedy := checkKeyFile(t.Key, forbiddenBits); problem != "" {
+	if problem, remedy := checkPrivateKeyFile(t.Key, forbiddenBits); problem != "" {
 		report("key", problem, remedy)
 		if _, err := readCertificates(t.Cert); err != nil {
 			report("cert", err.Error(), recreateRemedy)
@@ -152,7 +152,7 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 
 	pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
 	if err != nil {
-		report("cert", fmt.Sprintf("%s and %s are not a valid key pair: %s", t.Cert, t.Key, errorCause(err)), recreateRemedy)
+		report("cert", fmt.Sprintf("%s and %s are not a valid key pair: %s", t.Cert, t.Key, errorTextWithoutPath(err)), recreateRemedy)
 		return found
 	}
 	for _, f := range validateCertificate(pair.Leaf, t, roots, node, now) {
@@ -197,9 +197,9 @@ func (c *Config) CertificateExpiryWarning(now time.Time) string {
 	return strings.Join(all, "; ")
 }
 
-// howToRenew returns the command for renewing a node's certificate, formatted for appending to a
+// renewCommandHint returns the command for renewing a node's certificate, formatted for appending to a
 // remedy. It returns "" if node is nil, because Baton issues only node certificates.
-func howToRenew(node *Node, flags string) string {
+func renewCommandHint(node *Node, flags string) string {
 	if node == nil {
 		return ""
 	}
@@ -215,9 +215,9 @@ func validateCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, no
 		add(Error, fmt.Sprintf("%s is not valid before %s, but the date on this host is %s", t.Cert, formatDate(leaf.NotBefore), formatDate(now)),
 			"correct this host's clock")
 	} else if problem, expired := describeExpiry(t.Cert, leaf, now); expired {
-		add(Error, problem, "issue a new certificate"+howToRenew(node, " --dir "+filepath.Dir(t.Cert)))
+		add(Error, problem, "issue a new certificate"+renewCommandHint(node, " --dir "+filepath.Dir(t.Cert)))
 	} else if problem != "" {
-		add(Warning, problem, "issue a new certificate before that date"+howToRenew(node, ""))
+		add(Warning, problem, "issue a new certificate before that date"+renewCommandHint(node, ""))
 	}
 
 	if t.CA != "" && roots != nil {
@@ -237,7 +237,7 @@ func validateCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, no
 			"use the certificate that was issued for this node")
 	} else if err := leaf.VerifyHostname(node.Address.String()); err != nil {
 		add(Error, fmt.Sprintf("%s does not contain this node's address %s", t.Cert, node.Address),
-			"issue a new certificate after changing the address"+howToRenew(node, " --dir "+filepath.Dir(t.Cert)+" --add-name "+node.Address.String()))
+			"issue a new certificate after changing the address"+renewCommandHint(node, " --dir "+filepath.Dir(t.Cert)+" --add-name "+node.Address.String()))
 	}
 
 	for usage, verb := range map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "accept",
@@ -252,18 +252,18 @@ func validateCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, no
 	return found
 }
 
-// checkKeyFile verifies that a key file is readable and that its mode has none of the forbidden
+// checkPrivateKeyFile verifies that a key file is readable and that its mode has none of the forbidden
 // permission bits.
-func checkKeyFile(file string, forbiddenBits os.FileMode) (problem, remedy string) {
+func checkPrivateKeyFile(file string, forbiddenBits os.FileMode) (problem, remedy string) {
 	f, err := os.Open(file)
 	if err != nil {
-		return fmt.Sprintf("read %s: %s", file, errorCause(err)), "create it with `baton init`, or correct the path"
+		return fmt.Sprintf("read %s: %s", file, errorTextWithoutPath(err)), "create it with `baton init`, or correct the path"
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return fmt.Sprintf("stat %s: %s", file, errorCause(err)), "specify a readable file"
+		return fmt.Sprintf("stat %s: %s", file, errorTextWithoutPath(err)), "specify a readable file"
 	case info.Mode().Perm()&forbiddenBits != 0:
 		return fmt.Sprintf("other users on this host can access %s (mode %04o)", file, info.Mode().Perm()), "chmod 0600 " + file
 	}
@@ -275,7 +275,7 @@ func checkKeyFile(file string, forbiddenBits os.FileMode) (problem, remedy strin
 func readCertificates(file string) ([]*x509.Certificate, error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %s", file, errorCause(err))
+		return nil, fmt.Errorf("read %s: %s", file, errorTextWithoutPath(err))
 	}
 	var all []*x509.Certificate
 	for {

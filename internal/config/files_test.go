@@ -94,7 +94,7 @@ func newNodeWithFiles(t *testing.T, node string) (cfg *Config, dir string, ca te
 	}
 	ca = newTestCA(t, "shop")
 	writeTestFile(t, cfg.TLS.CA, ca.pem(), 0o644)
-	ca.issue(t, nodeCertTemplate(node, cfg.Self().Address.String()), cfg.TLS.Cert, cfg.TLS.Key)
+	ca.issue(t, nodeCertTemplate(node, cfg.LocalNode().Address.String()), cfg.TLS.Cert, cfg.TLS.Key)
 	return cfg, dir, ca
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Hash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
+// SettingsHash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
 // protocol settings, the order of sites, the VIPs and the node addresses. The order of nodes and
 // VIPs does not affect the hash. It also does not matter whether a value is explicit or a default,
 // unless that default has changed since the first release.
@@ -17,13 +17,13 @@ import (
 // difference suspends automatic decisions if ElectionRulesHash is incompatible too, or if a node
 // does not report one. All versions must therefore compute the same hash for a file that they can
 // all read. See Key.AddedInLaterRelease and Key.hashedDefault.
-func (c *Config) Hash() string { return c.hashOf(c.values()) }
+func (c *Config) SettingsHash() string { return c.hashOf(c.flattenValues()) }
 
 // ElectionRulesHash returns a hash of the settings that elections and the primary's lease depend
 // on. They are a subset of the settings in Hash. Only a difference in this subset prevents nodes
 // from making decisions together.
 func (c *Config) ElectionRulesHash() string {
-	return c.hashOf(slices.DeleteFunc(c.values(), func(x configValue) bool {
+	return c.hashOf(slices.DeleteFunc(c.flattenValues(), func(x configValue) bool {
 		block, _, _ := strings.Cut(strings.ReplaceAll(x.key.Path, "[]", ""), ".")
 		return !slices.Contains([]string{"cluster", "nodes", "sites", "timing", "durability"}, block)
 	}))

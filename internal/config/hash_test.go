@@ -13,7 +13,7 @@ import (
 // testdata/hash/sums holds the hashes that the first release with settings comparison computes for
 // the files in that directory. Nodes of that release and of this one run together during an
 // upgrade.
-func TestHash_CompatibleWithFirstRelease(t *testing.T) {
+func TestSettingsHash_CompatibleWithFirstRelease(t *testing.T) {
 	sums, err := os.ReadFile("testdata/hash/sums")
 	if err != nil {
 		t.Fatal(err)
@@ -28,18 +28,18 @@ func TestHash_CompatibleWithFirstRelease(t *testing.T) {
 		if err := found.Err(); err != nil {
 			t.Fatal(err)
 		}
-		if got := cfg.Hash(); got != want {
+		if got := cfg.SettingsHash(); got != want {
 			t.Errorf("%s has hash %s, but %s on a node that is not upgraded yet: a new key with sameOnAllNodes() needs addedLater()",
 				name, got, want)
 		}
 	}
 }
 
-func TestHash_IgnoresNewKeyAtDefault(t *testing.T) {
+func TestSettingsHash_IgnoresNewKeyAtDefault(t *testing.T) {
 	cfg := mustParse(t, strings.Replace(minimalConfig, "%s", "fast", 1))
 	with := func(k Key, x any) string {
 		k.Path = "timing.new"
-		return cfg.hashOf(append(slices.Clone(cfg.values()),
+		return cfg.hashOf(append(slices.Clone(cfg.flattenValues()),
 			configValue{path: k.Path, namedPath: k.Path, key: k, v: reflect.ValueOf(x)}))
 	}
 
@@ -50,14 +50,14 @@ func TestHash_IgnoresNewKeyAtDefault(t *testing.T) {
 		"no default":  {newKey("", Text), "", "x"},
 		"one default": {newKey("", Boolean).withDefault("true"), true, false},
 		"by profile":  {newKey("", Duration).withProfileDefaults("1m", "2m", "3m").withRange("1s", "1h"), time.Minute, 2 * time.Minute},
-		"from another key": {newKey("", Duration).withDerivedDefault("2 × lease", fractionOfLease(2, 1)).withRange("1ms", "1h"),
+		"from another key": {newKey("", Duration).withDerivedDefault("2 × lease", defaultAsFractionOfLease(2, 1)).withRange("1ms", "1h"),
 			1500 * time.Millisecond, time.Second},
 		"a list": {newKey("", StringList), []string(nil), []string{"x"}},
 	} {
-		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.defaultValue) != cfg.Hash() {
+		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.defaultValue) != cfg.SettingsHash() {
 			t.Errorf("%s: the default value changes the hash", name)
 		}
-		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.otherValue) == cfg.Hash() {
+		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.otherValue) == cfg.SettingsHash() {
 			t.Errorf("%s: a non-default value does not change the hash", name)
 		}
 	}

@@ -71,7 +71,7 @@ func hookKeys() []Key {
 
 func (l *loader) validateHooks() {
 	for i, h := range l.cfg.Hooks {
-		block := entryPath("hooks", i, "")
+		block := listEntryPath("hooks", i, "")
 		if len(h.Command) == 0 {
 			l.reportError(block+".command", "is missing", "specify the program to run, such as [/etc/baton/hooks/"+h.Name+"]")
 		}
@@ -81,7 +81,7 @@ func (l *loader) validateHooks() {
 		l.validateHookPhases(block+".before", h.Before)
 		l.validateHookPhases(block+".after", h.After)
 		if h.BlocksSwitchover() && h.Limit >= serverStopWait && !l.cfg.IsService() {
-			l.warn(block+".limit", "a stop of the database server waits only 1m for the switchover; if the hook takes longer, a failover follows",
+			l.reportWarning(block+".limit", "a stop of the database server waits only 1m for the switchover; if the hook takes longer, a failover follows",
 				"run `baton switchover` before you stop the server, or set a shorter limit")
 		}
 		if h.BlocksSwitchover() && (!slices.Equal(h.Before, []string{string(cluster.PhaseHandoff)}) ||
@@ -99,7 +99,7 @@ func (l *loader) validateHooks() {
 func (l *loader) validateHookPhases(path string, given []string) {
 	for i, p := range given {
 		if !slices.Contains(hookPhases, p) {
-			l.reportUnknownValue(entryPath(path, i, ""), p, "is not a valid phase", hookPhases)
+			l.reportUnknownValue(listEntryPath(path, i, ""), p, "is not a valid phase", hookPhases)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (l *loader) validateHookPhases(path string, given []string) {
 func (c *Config) checkHooks() Findings {
 	var found Findings
 	for i, h := range c.Hooks {
-		found = append(found, c.checkCommand(entryPath("hooks", i, "command"), h.Command)...)
+		found = append(found, c.checkCommand(listEntryPath("hooks", i, "command"), h.Command)...)
 	}
 	return found
 }

@@ -84,7 +84,7 @@ func validateRoleAssignment(text string) (problem, remedy string) {
 func httpKeys() []Key {
 	return []Key{
 		newKey("http.listen", StringList).withExample(`["10.77.0.11:7482"]`).withUniqueValues("list each address only once").
-			withFormat(isAddressWithPort, "is not an IP address with a port",
+			withFormat(isIPAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:7482, \"[fd77::11]:7482\", or 0.0.0.0:7482 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. It also serves the web UI, and the API under /v1. If empty, there is no TCP listener; everything is also available on the unix socket.",
 				"Any client that reaches the listener can read the cluster status, so use a private address or require client certificates. All other data, and all changes, require a token or a certificate. Tokens and certificates require TLS."),
@@ -111,7 +111,7 @@ func httpKeys() []Key {
 func (l *loader) validateHTTP() {
 	h := l.cfg.HTTP
 	for i, address := range h.Listen {
-		l.validatePortConflict(entryPath("http.listen", i, ""), address)
+		l.validatePortConflict(listEntryPath("http.listen", i, ""), address)
 	}
 	if login := h.Login; login.Issuer != "" {
 		for name, value := range map[string]string{"client_id": login.ClientID, "secret_file": login.SecretFile, "url": login.URL,
@@ -121,7 +121,7 @@ func (l *loader) validateHTTP() {
 			}
 		}
 		if role := ParseRoles(login.GroupRoles)["*"]; role != auth.Anonymous && strings.TrimSuffix(login.Issuer, "/") == "https://accounts.google.com" {
-			l.warn("http.login.roles", fmt.Sprintf("* gives the role %s to every Google account, unless the OAuth client is internal", role),
+			l.reportWarning("http.login.roles", fmt.Sprintf("* gives the role %s to every Google account, unless the OAuth client is internal", role),
 				"set http.login.claim to hd, and replace * with your domain")
 		}
 	}

@@ -45,7 +45,7 @@ func (c *Config) KeepalivedConfig(k KeepalivedOptions) (string, error) {
 
 	// A VRRP instance uses one address family. Addresses of the other family move with it but are
 	// not advertised.
-	family, peers := c.Self().Address, c.keepalivedPeers()
+	family, peers := c.LocalNode().Address, c.keepalivedPeers()
 	var main, excluded []string
 	for _, a := range k.Addresses {
 		line := fmt.Sprintf("%s dev %s", a, k.Interface)
@@ -60,7 +60,7 @@ func (c *Config) KeepalivedConfig(k KeepalivedOptions) (string, error) {
 		main, excluded, peers = excluded, nil, nil
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, keepalivedHeader, c.Node, c.Cluster, k.Program, c.Socket(), c.Cluster, k.Interface,
+	fmt.Fprintf(&b, keepalivedHeader, c.Node, c.Cluster, k.Program, c.SocketPath(), c.Cluster, k.Interface,
 		k.RouterID, k.AdvertInterval.Seconds())
 	if len(peers) > 0 {
 		fmt.Fprintf(&b, "    unicast_src_ip %s\n", family)

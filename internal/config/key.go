@@ -156,7 +156,7 @@ func keySections() []keySection {
 		{"Detection", detectionKeys()},
 		{"Resource health checks", healthKeys()},
 		{"Preheating of replicas", preheatKeys()},
-		{"Automation, priority, log", miscellaneousKeys()},
+		{"Automation, priority, log", automationAndGeneralKeys()},
 		{"HTTP listener", httpKeys()},
 		{"Built-in DNS server", dnsKeys()},
 	}
@@ -173,9 +173,9 @@ func Keys() []Key {
 
 var listIndexPattern = regexp.MustCompile(`\[[^\]]*\]`)
 
-// keyPattern converts the path of a value into the path of its key definition. It removes list
+// keyDefinitionPath converts the path of a value into the path of its key definition. It removes list
 // indexes, and maps a node's server overrides to the keys of the common server block.
-func keyPattern(path string) string {
+func keyDefinitionPath(path string) string {
 	p := listIndexPattern.ReplaceAllString(path, "[]")
 	if own, ok := strings.CutPrefix(p, "nodes[].server."); ok {
 		return "server." + own
@@ -195,6 +195,6 @@ func newKeyTable() keyTable {
 }
 
 func (t keyTable) lookup(path string) (Key, bool) {
-	k, ok := t[keyPattern(path)]
+	k, ok := t[keyDefinitionPath(path)]
 	return k, ok
 }

@@ -59,11 +59,11 @@ func readFile(path string) (content []byte, dir string, bad Findings) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return fail(errorCause(err), "specify the file with --config, or create one with `baton init`")
+		return fail(errorTextWithoutPath(err), "specify the file with --config, or create one with `baton init`")
 	}
 	defer f.Close()
 	if content, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
-		return fail("cannot read the file: "+errorCause(err), "specify the path of a readable file")
+		return fail("cannot read the file: "+errorTextWithoutPath(err), "specify the path of a readable file")
 	}
 	if dir, err = filepath.Abs(filepath.Dir(path)); err != nil {
 		return fail("cannot determine the directory of the file: "+err.Error(), "specify an absolute path")
@@ -71,9 +71,9 @@ func readFile(path string) (content []byte, dir string, bad Findings) {
 	return content, dir, nil
 }
 
-// errorCause returns the text of err without the file path, for messages that already contain the
+// errorTextWithoutPath returns the text of err without the file path, for messages that already contain the
 // path.
-func errorCause(err error) string {
+func errorTextWithoutPath(err error) string {
 	if p := (*os.PathError)(nil); errors.As(err, &p) {
 		return p.Err.Error()
 	}
@@ -139,14 +139,16 @@ func (l *loader) reportError(path, problem, remedy string) {
 	l.addFinding(Error, path, problem, remedy)
 }
 
-// warn records a warning about a value that the operator may not have intended.
-func (l *loader) warn(path, problem, remedy string) { l.addFinding(Warning, path, problem, remedy) }
+// reportWarning records a warning about a value that the operator may not have intended.
+func (l *loader) reportWarning(path, problem, remedy string) {
+	l.addFinding(Warning, path, problem, remedy)
+}
 
 // reportConfigCheckOnlyError reports a mistake that fails `config check` but does not prevent an agent from
 // starting.
 func (l *loader) reportConfigCheckOnlyError(path, problem, remedy string) {
 	before := len(l.findings)
-	if l.warn(path, problem, remedy); len(l.findings) > before {
+	if l.reportWarning(path, problem, remedy); len(l.findings) > before {
 		l.findings[before].FailsCheck = true
 	}
 }
@@ -210,7 +212,7 @@ func (l *loader) parseDocument(content []byte) *yaml.Node {
 		root = resolveAlias(root.Content[0])
 	}
 	if root.Kind != yaml.MappingNode {
-		if at, problem, remedy := findHiddenSyntaxError(content, root.Line); at > 0 {
+		if at, problem, remedy := findHardToSeeSyntaxError(content, root.Line); at > 0 {
 			return whole(at, problem, remedy)
 		}
 		return whole(root.Line, "the file contains no keys", "create one with `baton init`")
@@ -289,7 +291,7 @@ func (l *loader) decodeListOfMappings(n *yaml.Node, v reflect.Value, path string
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
 	for i, item := range n.Content {
-		entry := entryPath(path, i, "")
+		entry := listEntryPath(path, i, "")
 		l.cfg.lines[entry] = item.Line
 		if item = resolveAlias(item); item.Kind != yaml.MappingNode {
 			l.reportInvalidValue(entry, "must be a mapping", "use the form {"+joinYAMLKeys(v.Type().Elem(), ": …, ")+": …}")
@@ -312,9 +314,9 @@ func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 
 	list := make([]string, 0, len(n.Content))
 	for i, item := range n.Content {
-		l.cfg.lines[entryPath(path, i, "")] = item.Line
+		l.cfg.lines[listEntryPath(path, i, "")] = item.Line
 		if item = resolveAlias(item); item.Kind != yaml.ScalarNode || isNull(item) {
-			l.reportInvalidValue(entryPath(path, i, ""), "must be a string", "use plain strings, separated by commas")
+			l.reportInvalidValue(listEntryPath(path, i, ""), "must be a string", "use plain strings, separated by commas")
 			continue
 		}
 		list = append(list, item.Value)

@@ -39,7 +39,7 @@ var hostCreatedFileKeys = []string{"data_dir", "run_dir", "server.socket", "serv
 // be copied to the host.
 func (c *Config) FilesToCopyToNewNode() []string {
 	var all []string
-	for _, x := range c.values() {
+	for _, x := range c.flattenValues() {
 		file := formatValue(x.v)
 		if x.key.Kind == File && file != "" && !slices.Contains(hostCreatedFileKeys, x.key.Path) && !strings.HasSuffix(x.key.Path, "pid_file") {
 			all = append(all, filepath.Clean(file))

@@ -21,16 +21,16 @@ type nodeAdapter struct {
 // reports whether the result is certainly right for the other node. All other keys stay unchanged,
 // even if they contain the node's address: a proxy or an etcd member on that host serves all nodes.
 var nodeSpecificKeys = map[string]func(nodeAdapter, string) (value string, isCertain bool){
-	"http.listen":    nodeAdapter.listenAddress,
-	"http.login.url": nodeAdapter.webURL,
-	"http.tls.cert":  nodeAdapter.ownCertificate,
-	"dns.listen":     nodeAdapter.listenAddress,
-	"tls.cert":       nodeAdapter.fileName,
-	"tls.key":        nodeAdapter.fileName,
+	"http.listen":    nodeAdapter.adaptListenAddress,
+	"http.login.url": nodeAdapter.adaptWebURL,
+	"http.tls.cert":  nodeAdapter.keepCertificatePath,
+	"dns.listen":     nodeAdapter.adaptListenAddress,
+	"tls.cert":       nodeAdapter.adaptFileName,
+	"tls.key":        nodeAdapter.adaptFileName,
 
-	"endpoints[].bgp.router_id":                 nodeAdapter.routerID,
-	"endpoints[].bgp.next_hops":                 nodeAdapter.hostAddress,
-	"endpoints[].bgp.neighbors[].local_address": nodeAdapter.hostAddress,
+	"endpoints[].bgp.router_id":                 nodeAdapter.adaptRouterID,
+	"endpoints[].bgp.next_hops":                 nodeAdapter.adaptHostAddress,
+	"endpoints[].bgp.neighbors[].local_address": nodeAdapter.adaptHostAddress,
 }
 
 // AdaptToNode replaces the values that describe this node in the text of its configuration file,
@@ -44,7 +44,7 @@ func (c *Config) AdaptToNode(text string, to Node) (adapted string, notes []stri
 	if to.Name == c.Node || len(doc.Content) == 0 {
 		return text, nil, nil
 	}
-	a, isChanged := nodeAdapter{from: c.Self(), to: to, vips: c.AllVIPs()}, false
+	a, isChanged := nodeAdapter{from: c.LocalNode(), to: to, vips: c.AllVIPs()}, false
 	var visit func(n *yaml.Node, path string) *yaml.Node
 	visit = func(original *yaml.Node, path string) *yaml.Node {
 		n := *resolveAlias(original) // a copy, because other keys may refer to the same anchor
@@ -93,10 +93,10 @@ func (c *Config) AdaptToNode(text string, to Node) (adapted string, notes []stri
 	return adapted, notes, err
 }
 
-// listenAddress converts a listen address (IP and port) for the target node. The target node cannot
+// adaptListenAddress converts a listen address (IP and port) for the target node. The target node cannot
 // listen on an address of this host, so even the address of a second interface is replaced with the
 // target node's address.
-func (a nodeAdapter) listenAddress(text string) (string, bool) {
+func (a nodeAdapter) adaptListenAddress(text string) (string, bool) {
 	at, err := netip.ParseAddrPort(text)
 	ip := at.Addr().Unmap()
 	if err != nil || ip.IsUnspecified() || ip.IsLoopback() || slices.Contains(a.vips, ip) {
@@ -105,23 +105,23 @@ func (a nodeAdapter) listenAddress(text string) (string, bool) {
 	return netip.AddrPortFrom(a.to.Address, at.Port()).String(), ip == a.from.Address
 }
 
-func (a nodeAdapter) hostAddress(text string) (string, bool) {
+func (a nodeAdapter) adaptHostAddress(text string) (string, bool) {
 	if ip, _ := netip.ParseAddr(text); ip.Unmap() != a.from.Address || ip.Unmap().Is4() != a.to.Address.Is4() {
 		return text, false
 	}
 	return a.to.Address.String(), true
 }
 
-func (a nodeAdapter) routerID(text string) (string, bool) {
+func (a nodeAdapter) adaptRouterID(text string) (string, bool) {
 	if !a.to.Address.Is4() {
 		return text, false
 	}
 	return a.to.Address.String(), true
 }
 
-// webURL converts a URL that contains this node's name or address. It marks a changed URL as
+// adaptWebURL converts a URL that contains this node's name or address. It marks a changed URL as
 // uncertain, because the identity provider must also know the new URL.
-func (a nodeAdapter) webURL(text string) (string, bool) {
+func (a nodeAdapter) adaptWebURL(text string) (string, bool) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return text, true
@@ -143,8 +143,8 @@ func formatURLHost(ip netip.Addr) string {
 	return ip.String()
 }
 
-// fileName converts a path whose file is named after the node, such as tls/db1.crt.
-func (a nodeAdapter) fileName(path string) (string, bool) {
+// adaptFileName converts a path whose file is named after the node, such as tls/db1.crt.
+func (a nodeAdapter) adaptFileName(path string) (string, bool) {
 	dir, name := filepath.Split(path)
 	if extension := filepath.Ext(name); name == string(a.from.Name)+extension {
 		return dir + string(a.to.Name) + extension, true
@@ -152,6 +152,6 @@ func (a nodeAdapter) fileName(path string) (string, bool) {
 	return path, true
 }
 
-// ownCertificate returns the path of an operator-supplied certificate unchanged. It marks the
+// keepCertificatePath returns the path of an operator-supplied certificate unchanged. It marks the
 // result as uncertain, because the certificate might not contain the target node's name.
-func (nodeAdapter) ownCertificate(path string) (string, bool) { return path, false }
+func (nodeAdapter) keepCertificatePath(path string) (string, bool) { return path, false }

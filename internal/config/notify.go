@@ -68,7 +68,7 @@ func notifyKeys() []Key {
 
 func (l *loader) validateNotify() {
 	for i, t := range l.cfg.Notify.Targets {
-		block := entryPath("notify.targets", i, "")
+		block := listEntryPath("notify.targets", i, "")
 		switch t.Kind {
 		case "":
 		case mailKind:
@@ -117,7 +117,7 @@ func (l *loader) validateMailTarget(block string, t NotifyTarget) {
 	}
 	for i, to := range t.To {
 		if !isEmailAddress(to) {
-			l.reportError(entryPath(block+".to", i, ""), fmt.Sprintf("%q is not a valid email address", to), "use a value such as dba@example.com")
+			l.reportError(listEntryPath(block+".to", i, ""), fmt.Sprintf("%q is not a valid email address", to), "use a value such as dba@example.com")
 		}
 	}
 
@@ -127,7 +127,7 @@ func (l *loader) validateMailTarget(block string, t NotifyTarget) {
 		if t.User != "" {
 			l.reportError(block+".security", "the password would be sent over the network in plain text", "set security: starttls or implicit")
 		} else {
-			l.warn(block+".security", "mail sent to "+host+" can be read in transit",
+			l.reportWarning(block+".security", "mail sent to "+host+" can be read in transit",
 				"set security: starttls or implicit, or use a server on this host")
 		}
 	}

@@ -22,7 +22,7 @@ func readerKeys() []Key {
 			withDoc("The interface that binds the VIP."),
 		newKey("readers.addresses[].mac", Text).sameOnAllNodes().withExample("auto").
 			withDoc("A MAC address that moves with the VIP, as in addresses."),
-		siteKey("readers.addresses", "The site whose replicas bind the VIP. The VIP falls back to the primary only while the primary is in that site. If empty, replicas in all sites may bind it."),
+		newSiteKey("readers.addresses", "The site whose replicas bind the VIP. The VIP falls back to the primary only while the primary is in that site. If empty, replicas in all sites may bind it."),
 		newKey("readers.max_lag", Duration).withDefault("10s").withRange("1s", "24h").sameOnAllNodes().
 			withDoc("A replica with more replication lag than this releases its VIPs to another replica, and is left out of the endpoints that have replicas: true. The resolution is limited by timing.beat."),
 		newChoiceKey("readers.no_replica", "fallback for readers", FallbackPrimary, FallbackNone).withDefault(FallbackPrimary).sameOnAllNodes().
@@ -42,7 +42,7 @@ func (l *loader) validateReaders(seen, macs map[string]int) {
 	l.validateVIPs("readers.addresses", r.Addresses, seen, macs)
 	for i, a := range r.Addresses {
 		if a.Interface == loopbackInterface {
-			l.reportError(entryPath("readers.addresses", i, "interface"), "reader VIPs cannot be on lo, because no endpoint announces them to routers",
+			l.reportError(listEntryPath("readers.addresses", i, "interface"), "reader VIPs cannot be on lo, because no endpoint announces them to routers",
 				"specify an interface of the client network")
 		}
 	}

@@ -71,18 +71,18 @@ func (l *loader) separateLostNodes() {
 			continue
 		}
 		for path, line := range lines {
-			if rest, ok := strings.CutPrefix(path, entryPath("nodes", i, "")); ok {
-				c.lines[entryPath("nodes", len(c.Nodes), "")+rest] = line
+			if rest, ok := strings.CutPrefix(path, listEntryPath("nodes", i, "")); ok {
+				c.lines[listEntryPath("nodes", len(c.Nodes), "")+rest] = line
 			}
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
 }
 
-// SettingsWithout returns the cluster settings for generation g, in which the given nodes are
+// SettingsWithoutLostNodes returns the cluster settings for generation g, in which the given nodes are
 // declared lost. It relaxes the durability settings that would block all commits on the surviving
 // nodes. The caller sets the version and the author.
-func (c *Config) SettingsWithout(lost []cluster.NodeName, g cluster.Generation) (Shared, error) {
+func (c *Config) SettingsWithoutLostNodes(lost []cluster.NodeName, g cluster.Generation) (Shared, error) {
 	text, err := c.SharedSettingsText()
 	if err != nil {
 		return Shared{}, err
@@ -113,7 +113,7 @@ func (c *Config) settingsToRelax(lost []cluster.NodeName) (all []RelaxedSetting)
 		return nil
 	}
 	replicas, sites := -1, map[string]bool{}
-	for _, n := range c.Settings().NonCascadingDataNodes() { // a cascading replica never acknowledges
+	for _, n := range c.ProtocolSettings().NonCascadingDataNodes() { // a cascading replica never acknowledges
 		if !slices.Contains(lost, n) {
 			replicas, sites[c.SiteOf(n)] = replicas+1, true
 		}
@@ -127,14 +127,14 @@ func (c *Config) settingsToRelax(lost []cluster.NodeName) (all []RelaxedSetting)
 	if d.Alone == cluster.EmptyAckSetWait && replicas < 1 {
 		relax("durability.alone", string(cluster.EmptyAckSetContinue))
 	}
-	if c.Settings().IsStrictAcrossSites() && len(sites) < 2 {
+	if c.ProtocolSettings().IsStrictAcrossSites() && len(sites) < 2 {
 		relax("durability.across_sites", "true")
 	}
 	return all
 }
 
 func (c *Config) valueOfKey(key string) string {
-	for _, x := range c.values() {
+	for _, x := range c.flattenValues() {
 		if x.namedPath == key {
 			return formatValue(x.v)
 		}
@@ -142,8 +142,8 @@ func (c *Config) valueOfKey(key string) string {
 	return ""
 }
 
-// StillRelaxed returns the durability settings that a recovery relaxed and that still have the
+// StillRelaxedSettings returns the durability settings that a recovery relaxed and that still have the
 // relaxed value. It omits settings that were since restored or changed by the operator.
-func (c *Config) StillRelaxed() []RelaxedSetting {
+func (c *Config) StillRelaxedSettings() []RelaxedSetting {
 	return slices.DeleteFunc(slices.Clone(c.Shared.Recovery.Relaxed), func(s RelaxedSetting) bool { return c.valueOfKey(s.Key) != s.Value })
 }

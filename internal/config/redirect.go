@@ -48,15 +48,15 @@ func (c *Config) secretDestinations() map[string]string {
 			all[entry+".http"], all[entry+".host"] = check.HTTP, check.Host
 		}
 	}
-	values := c.values()
+	values := c.flattenValues()
 	for i, e := range c.Endpoints {
 		// Without a keys_file, a cloud endpoint sends the credentials of the instance.
 		if b, _ := c.endpointKindSpecOf(i); b.secretKey == "" || b.secretKey != "keys_file" && e.fieldValue(b.kind, b.secretKey).IsZero() {
 			continue
 		}
 		for _, x := range values {
-			rest, own := strings.CutPrefix(x.path, entryPath("endpoints", i, "")+".")
-			if own && (x.key.Name() == "url" || slices.Contains(destinationKeys, keyPattern(rest))) {
+			rest, own := strings.CutPrefix(x.path, listEntryPath("endpoints", i, "")+".")
+			if own && (x.key.Name() == "url" || slices.Contains(destinationKeys, keyDefinitionPath(rest))) {
 				all[fmt.Sprintf("endpoints[%s].%s", e.Name, rest)] = formatValue(x.v)
 			}
 		}

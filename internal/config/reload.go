@@ -38,11 +38,11 @@ func formatPossiblyEmptyValue(s string) string {
 // only in old come last.
 func Diff(old, new *Config) []Change {
 	before := make(map[string]configValue)
-	for _, x := range old.values() {
+	for _, x := range old.flattenValues() {
 		before[x.namedPath] = x
 	}
 	var changes []Change
-	for _, x := range new.values() {
+	for _, x := range new.flattenValues() {
 		was, had := before[x.namedPath]
 		delete(before, x.namedPath)
 		if had && formatValue(was.v) == formatValue(x.v) {
@@ -57,7 +57,7 @@ func Diff(old, new *Config) []Change {
 		changes = append(changes, c)
 	}
 
-	for _, x := range old.values() {
+	for _, x := range old.flattenValues() {
 		if _, gone := before[x.namedPath]; gone && x.redactedText() != "" && x.redactedText() != "[]" {
 			changes = append(changes, Change{Key: x.namedPath, Old: x.redactedText()})
 		}
@@ -78,12 +78,12 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	next = old.clone()
 	next.Shared, next.Previous = new.Shared, new.Previous
 	wanted := make(map[string]configValue)
-	for _, x := range new.values() {
+	for _, x := range new.flattenValues() {
 		wanted[x.namedPath] = x
 	}
 	next.lines = next.remapLineNumbers(new, wanted)
 	next.reloadServiceChecks(new)
-	for _, x := range next.values() {
+	for _, x := range next.flattenValues() {
 		w, ok := wanted[x.namedPath]
 		_, isSet := new.lines[w.path]
 		if ok && old.isReloadable(x.key) && (isSet || x.key.DefaultRule == "") {
@@ -92,7 +92,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	}
 
 	// Recompute the derived defaults from the values that are now active.
-	for _, x := range next.values() {
+	for _, x := range next.flattenValues() {
 		w, ok := wanted[x.namedPath]
 		if _, isSet := new.lines[w.path]; ok && !isSet && x.key.deriveDefault != nil && x.key.Reloadable {
 			x.key.parseInto(x.v, x.key.deriveDefault(next, x.path))
@@ -148,7 +148,7 @@ func (c *Config) remapLineNumbers(new *Config, wanted map[string]configValue) ma
 		}
 	}
 
-	for _, x := range c.values() {
+	for _, x := range c.flattenValues() {
 		// Do not record a line for a key with a hashedDefault if that would change the settings
 		// hash although the value stays the same.
 		if line, ok := new.lines[wanted[x.namedPath].path]; ok && !c.changesHashIfWritten(x) {

@@ -50,15 +50,15 @@ func mutateValue(v reflect.Value) {
 func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 	seen := 0
 	before := mustParse(t, configWithOptionalBlocks)
-	for i, old := range before.values() {
+	for i, old := range before.flattenValues() {
 		after := mustParse(t, configWithOptionalBlocks)
-		x := after.values()[i]
+		x := after.flattenValues()[i]
 		mutateValue(x.v)
 		if strings.HasSuffix(x.path, ".name") || x.path == "addresses[0].address" {
 			continue // these values identify list entries; see the tests below
 		}
 		seen++
-		if differs := before.Hash() != after.Hash(); differs != x.key.SameOnAllNodes {
+		if differs := before.SettingsHash() != after.SettingsHash(); differs != x.key.SameOnAllNodes {
 			t.Errorf("%s: the hash differs: %v, want %v", x.path, differs, x.key.SameOnAllNodes)
 		}
 		want := []Change{{Key: x.namedPath, Old: formatValue(old.v), New: formatValue(x.v),
@@ -73,7 +73,7 @@ func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 	}
 }
 
-func TestHash_IgnoresOrderAndNotation(t *testing.T) {
+func TestSettingsHash_IgnoresOrderAndNotation(t *testing.T) {
 	one := mustParse(t, validConfig+"addresses: [{address: 10.77.0.50, interface: eth0}, {address: \"fd77::50\", interface: eth0}]\n")
 	two := mustParse(t, `cluster: shop
 node: w1
@@ -90,11 +90,11 @@ server:
   probe: {password_file: elsewhere}
 `)
 
-	if one.Hash() != two.Hash() {
+	if one.SettingsHash() != two.SettingsHash() {
 		t.Errorf("the hashes differ: %v", Diff(one, two))
 	}
 	three := mustParse(t, strings.Replace(validConfig, "10.77.0.12", "10.77.0.13", 1))
-	if three.Hash() == mustParse(t, validConfig).Hash() {
+	if three.SettingsHash() == mustParse(t, validConfig).SettingsHash() {
 		t.Error("changing a node address does not change the hash")
 	}
 }

@@ -110,10 +110,10 @@ type TimingAdvice struct {
 	Problem, Remedy string
 }
 
-// Advise compares the timing with the longest round trip between two sites. `baton config check`
+// AdviseForRoundTrip compares the timing with the longest round trip between two sites. `baton config check`
 // and `baton doctor` both use it. Only availability depends on the timing: a lease that is too
 // short causes needless failovers, but never two primaries.
-func (t NetworkTiming) Advise(roundTrip time.Duration) TimingAdvice {
+func (t NetworkTiming) AdviseForRoundTrip(roundTrip time.Duration) TimingAdvice {
 	best, settings := fastestTiming(roundTrip, t.ExternalStore)
 	a := TimingAdvice{Settings: settings, TooFast: roundTrip > t.MaxRoundTrip}
 	measured := "the longest round trip between sites is " + formatRoundTrip(roundTrip)
@@ -138,7 +138,7 @@ func formatRoundTrip(d time.Duration) string { return d.Round(100 * time.Microse
 // host and another site. A lease is reported as too long only if it exceeds the lease of the
 // default profile.
 func (c *Config) CheckRoundTrip(roundTrip time.Duration) Findings {
-	a := c.NetworkTiming().Advise(roundTrip)
+	a := c.NetworkTiming().AdviseForRoundTrip(roundTrip)
 	if a.Problem == "" || !a.TooFast && c.Timing.Lease <= profileDefaults(BalancedProfile, 0, false).Timing.Lease {
 		return nil
 	}

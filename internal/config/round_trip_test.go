@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestAdvise_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
+func TestAdviseForRoundTrip_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
 	for _, tt := range []struct {
 		roundTrip time.Duration
 		external  bool
@@ -21,13 +21,13 @@ func TestAdvise_RecommendsFastestTimingThatToleratesRoundTrip(t *testing.T) {
 		{150 * time.Millisecond, true, "profile: wan"},
 		{150 * time.Millisecond, false, "profile: wan with store.heartbeat of at least 150ms and store.election of at least 1.5s"},
 	} {
-		if got := profileDefaults(ShortProfile, 0, tt.external).NetworkTiming().Advise(tt.roundTrip).Settings; got != tt.want {
+		if got := profileDefaults(ShortProfile, 0, tt.external).NetworkTiming().AdviseForRoundTrip(tt.roundTrip).Settings; got != tt.want {
 			t.Errorf("%s, external store %t: got %s, want %s", tt.roundTrip, tt.external, got, tt.want)
 		}
 	}
 }
 
-func TestAdvise_RecommendedTimingCausesNoFinding(t *testing.T) {
+func TestAdviseForRoundTrip_RecommendedTimingCausesNoFinding(t *testing.T) {
 	for _, roundTrip := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond} {
 		best, settings := fastestTiming(roundTrip, false)
 		c, found := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig+"timing: {lease: %s}\n", best.Profile, best.Timing.Lease))
@@ -68,7 +68,7 @@ func TestCheckRoundTrip_WarnsAboutTimingThatDoesNotSuitLink(t *testing.T) {
 	}
 }
 
-func TestDescribeMissingWitnesses_GivesOtherSitesMajority(t *testing.T) {
+func TestDescribeMissingWitnesses_SuggestsEnoughWitnessesForMajority(t *testing.T) {
 	for want, nodes := range map[string]map[string]int{
 		"a witness in site b and one in a third location":   {"a": 2, "b": 1},
 		"2 witnesses in site b and one in a third location": {"a": 3, "b": 1},

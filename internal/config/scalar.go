@@ -44,10 +44,10 @@ func (k Key) parseNumber(text string) (float64, error) {
 		d, err := time.ParseDuration(text)
 		return float64(d), err
 	case Size:
-		n, err := parseSize(text)
+		n, err := parseByteSize(text)
 		return float64(n), err
 	case Rate:
-		n, err := parseSpeed(text)
+		n, err := parseByteRate(text)
 		return float64(n), err
 	case Integer:
 		n, err := strconv.Atoi(text)

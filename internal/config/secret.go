@@ -103,15 +103,15 @@ func (c *Config) Passwords() (Passwords, Findings) {
 	p.Endpoints, p.Neighbors = make([]Secret, len(c.Endpoints)), make([][]Secret, len(c.Endpoints))
 	for i, e := range c.Endpoints {
 		b, _ := c.endpointKindSpecOf(i)
-		if !c.ManagesEndpoint(i) {
+		if !c.IsEndpointManagedByThisNode(i) {
 			continue
 		}
-		path := entryPath("endpoints", i, b.kind)
+		path := listEntryPath("endpoints", i, b.kind)
 		if b.secretKey != "" {
 			p.Endpoints[i] = c.readSecret(&found, path+"."+b.secretKey, e.fieldValue(b.kind, b.secretKey).String(), b.secretValidators()...)
 		}
 		for j, n := range e.BGP.Neighbors {
-			p.Neighbors[i] = append(p.Neighbors[i], c.readSecret(&found, entryPath(path+".neighbors", j, "password_file"), n.PasswordFile,
+			p.Neighbors[i] = append(p.Neighbors[i], c.readSecret(&found, listEntryPath(path+".neighbors", j, "password_file"), n.PasswordFile,
 				validateBGPPassword))
 		}
 	}
@@ -119,11 +119,11 @@ func (c *Config) Passwords() (Passwords, Findings) {
 	p.Login = c.readSecret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent can start without this secret
 	p.Prometheus = map[string]Secret{}
 	for i, q := range c.Health.Prometheus {
-		p.Prometheus[q.Name] = c.readPrometheusPassword(&found, entryPath("health.prometheus", i, ""), q)
+		p.Prometheus[q.Name] = c.readPrometheusPassword(&found, listEntryPath("health.prometheus", i, ""), q)
 	}
 	for i, check := range c.Service.Checks {
 		if check.Prometheus.URL != "" && !c.IsWitness() {
-			p.Prometheus[check.Name] = c.readPrometheusPassword(&found, entryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
+			p.Prometheus[check.Name] = c.readPrometheusPassword(&found, listEntryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
 		}
 	}
 
@@ -145,7 +145,7 @@ func (c *Config) readPrometheusPassword(found *Findings, block string, q Prometh
 // NotifySecrets reads the secret files of each entry in notify.targets, in order.
 func (c *Config) NotifySecrets() (all []NotifySecrets, found Findings) {
 	for i, t := range c.Notify.Targets {
-		path := entryPath("notify.targets", i, "")
+		path := listEntryPath("notify.targets", i, "")
 		all = append(all, NotifySecrets{
 			URL:      c.readSecret(&found, path+".url_file", t.URLFile, validateURLSecret),
 			Secret:   c.readSecret(&found, path+".secret_file", t.SecretFile),
@@ -213,7 +213,7 @@ func (b endpointKindSpec) secretValidators() []valueValidator {
 func (c *Config) localServerConfig() (path string, s Server) {
 	for i, n := range c.Nodes {
 		if n.Name == c.Node && n.Server != nil {
-			return entryPath("nodes", i, "server"), *n.Server
+			return listEntryPath("nodes", i, "server"), *n.Server
 		}
 	}
 	return "server", c.Server
@@ -222,9 +222,9 @@ func (c *Config) localServerConfig() (path string, s Server) {
 // newFinding returns an error finding for the key at path. If the key belongs to a node's server
 // block but is set only in the common block, the finding points to the common block.
 func (c *Config) newFinding(path, problem, remedy string) Finding {
-	if _, isSet := c.lines[path]; !isSet && keyPattern(path) != path {
-		if _, common := c.lines[keyPattern(path)]; common {
-			path = keyPattern(path)
+	if _, isSet := c.lines[path]; !isSet && keyDefinitionPath(path) != path {
+		if _, common := c.lines[keyDefinitionPath(path)]; common {
+			path = keyDefinitionPath(path)
 		}
 	}
 	file, line := c.sourceAndLineNumber(c.lineNumberOfKey(path))
@@ -248,13 +248,13 @@ const maxPasswordFileSize = 4096
 func readPassword(file string) (text, problem, remedy string) {
 	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe must not block the agent
 	if err != nil {
-		return "", fmt.Sprintf("read %s: %s", file, errorCause(err)), "write the password into it, on one line, with mode 0600"
+		return "", fmt.Sprintf("read %s: %s", file, errorTextWithoutPath(err)), "write the password into it, on one line, with mode 0600"
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return "", fmt.Sprintf("stat %s: %s", file, errorCause(err)), "specify a readable file"
+		return "", fmt.Sprintf("stat %s: %s", file, errorTextWithoutPath(err)), "specify a readable file"
 	case !info.Mode().IsRegular():
 		return "", file + " is not a regular file", "specify a file that contains the password on one line"
 	case info.Mode().Perm()&0o007 != 0:
@@ -264,7 +264,7 @@ func readPassword(file string) (text, problem, remedy string) {
 
 	content, err := io.ReadAll(io.LimitReader(f, maxPasswordFileSize+1))
 	if err != nil {
-		return "", fmt.Sprintf("read %s: %s", file, errorCause(err)), "specify a readable file"
+		return "", fmt.Sprintf("read %s: %s", file, errorTextWithoutPath(err)), "specify a readable file"
 	}
 	text = strings.TrimRight(string(DecodeToUTF8(content)), "\r\n")
 	switch {

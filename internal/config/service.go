@@ -73,8 +73,8 @@ func (c *Config) LocalServiceChecks() []ServiceCheck {
 	if c.IsWitness() {
 		return nil
 	}
-	host := c.Self().Address.String()
-	if c.Self().Address.Is6() {
+	host := c.LocalNode().Address.String()
+	if c.LocalNode().Address.Is6() {
 		host = "[" + host + "]"
 	}
 	checks := slices.Clone(c.Service.Checks)
@@ -124,7 +124,7 @@ func serviceKeys() []Key {
 		newKey(check+"name", Text).asRequiredWithHint("give the health check a name").sameOnAllNodes().withExample("page").
 			asListEntryName("a", "health check").
 			withDoc("The name of the check in `baton status`, the history and the metrics."),
-		newKey(check+"http", Text).sameOnAllNodes().withExample("http://127.0.0.1/health").withValidator(validateCheckURL).
+		newKey(check+"http", Text).sameOnAllNodes().withExample("http://127.0.0.1/health").withValidator(validateHealthCheckURL).
 			withDoc("The http or https URL of a GET request. Redirects are not followed. $address is replaced with the node's own address. The host must not be a VIP, because a standby node would then test the active node."),
 		newKey(check+"status", Integer).withRange("200", "599").sameOnAllNodes().withExample("200").
 			withDoc("With http: the required status code. If empty, any 2xx status passes."),
@@ -133,14 +133,14 @@ func serviceKeys() []Key {
 		newKey(check+"equals", Text).sameOnAllNodes().withExample("healthy").
 			withDoc("With json: the required value, which may be a string, a number, true or false."),
 		newKey(check+"host", Text).sameOnAllNodes().withExample("www.example.com").
-			withFormat(isHostName, "is not a valid host name", "").
+			withFormat(isHostNameOrIP, "is not a valid host name", "").
 			withDoc("With http: the Host header, and the name that the server's certificate must contain. If empty, Baton uses the host of the URL."),
 	}
 	keys = append(keys, tlsKeys(strings.TrimSuffix(check, "."))...)
 	keys = append(keys,
 		newKey(check+"insecure", Boolean).withDefault("false").sameOnAllNodes().
 			withDoc("With an https URL: accept any server certificate."),
-		newKey(check+"tcp", Text).sameOnAllNodes().withExample("127.0.0.1:9000").withValidator(validateCheckAddress).
+		newKey(check+"tcp", Text).sameOnAllNodes().withExample("127.0.0.1:9000").withValidator(validateHealthCheckAddress).
 			withDoc("A host and port that must accept a TCP connection. $address is replaced as in http. The host must not be a VIP."),
 		newKey(check+"command", StringList).withExample("[/usr/local/bin/check_nginx.sh]").asCommand().
 			withDoc("A program and its arguments. It runs without a shell, as the agent's user, and must exit with status 0. At the timeout, its process group is killed."))
@@ -264,7 +264,7 @@ func (l *loader) decodePorts(words []string, v reflect.Value, path string) {
 	var ports []int
 	seen := map[string]int{}
 	for i, word := range words {
-		entry := entryPath(path, i, "")
+		entry := listEntryPath(path, i, "")
 		port, ok := parsePort(word)
 		if !ok {
 			l.reportInvalidValue(entry, strconv.Quote(word)+" is not a TCP port", "use a number from 1 to 65535, and list each port separately")

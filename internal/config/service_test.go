@@ -55,7 +55,7 @@ func TestParse_SetsLeaseDurationOfServiceCluster(t *testing.T) {
 		if cfg == nil || strings.Contains(found.String(), "timing.") {
 			t.Fatalf("%q: %s", extra, found)
 		}
-		if s := cfg.Settings(); s.Lease != want || s.RenewInterval != want/4 {
+		if s := cfg.ProtocolSettings(); s.Lease != want || s.RenewInterval != want/4 {
 			t.Errorf("%q: the lease is %s and is renewed every %s, want a lease of %s", extra, s.Lease, s.RenewInterval, want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestParse_TwoNodeServiceNeedsWitnessOrExternalEtcd(t *testing.T) {
 
 func TestServiceSettings_DescribeClusterWithoutData(t *testing.T) {
 	cfg := mustParse(t, serviceConfig+"health: {cpu: {action: failover}}\n")
-	s := cfg.Settings()
+	s := cfg.ProtocolSettings()
 	if !s.Service || s.Durability != cluster.Async || s.BackFill != 0 || !slices.Equal(s.FailOverOn, []string{"cpu"}) ||
 		s.Rejoin != (cluster.RejoinPolicy{Acknowledged: cluster.RejoinHold, Unacknowledged: cluster.RejoinHold}) {
 		t.Errorf("the settings are %+v", s)
@@ -158,7 +158,7 @@ func TestConfigHash_CoversClusterWideServiceSettings(t *testing.T) {
 		{"name: script", "name: other", true},
 	} {
 		after := mustParse(t, strings.Replace(serviceConfig, tt.old, tt.new, 1))
-		if differs := before.Hash() != after.Hash(); differs != tt.differs || before.ElectionRulesHash() != after.ElectionRulesHash() {
+		if differs := before.SettingsHash() != after.SettingsHash(); differs != tt.differs || before.ElectionRulesHash() != after.ElectionRulesHash() {
 			t.Errorf("%s: the hash differs: %v, want %v, and no change may suspend failovers", tt.new, differs, tt.differs)
 		}
 	}
@@ -210,10 +210,10 @@ func TestSharedSettings_ChangeServiceChecksButNotCommands(t *testing.T) {
 	}
 }
 
-func TestCheckStart_ServiceWithVIPRequiresGate(t *testing.T) {
+func TestCheckAtStartup_ServiceWithVIPRequiresGate(t *testing.T) {
 	for text, want := range map[string]bool{serviceConfig: true, serviceNodes + serviceWitness + "service: {ports: [80]}\n": false} {
 		host := fakeHost{seen: HostInfo{FirewallGateError: "no nf_tables", SocketUnits: []string{"mariadb.socket"}}}
-		found := CheckStart(t.Context(), mustParse(t, text), host.InspectHost, nil) // a service never inspects a server
+		found := CheckAtStartup(t.Context(), mustParse(t, text), host.InspectHost, nil) // a service never inspects a server
 		if got := strings.Contains(found.Errors().String(), "no nf_tables"); got != want || strings.Contains(found.String(), "mariadb") {
 			t.Errorf("the missing gate is an error: %v, want %v:\n%s", got, want, found)
 		}
@@ -221,7 +221,7 @@ func TestCheckStart_ServiceWithVIPRequiresGate(t *testing.T) {
 }
 
 func TestCheckService_ReportsHostNameThatResolvesToVIP(t *testing.T) {
-	found := CheckService(mustParse(t, serviceConfig), ServiceInfo{Checks: []ServiceCheckInfo{
+	found := CheckService(mustParse(t, serviceConfig), ServiceInfo{Checks: []ServiceCheckResult{
 		{State: cluster.CheckPassing, Targets: []netip.Addr{netip.MustParseAddr("::ffff:10.0.0.60")}}}})
 	if len(found.Errors()) != 1 || !strings.Contains(found.String(), "check page resolves to the VIP 10.0.0.60") {
 		t.Errorf("the findings are: %s", found)

@@ -111,43 +111,43 @@ func (c *Config) readStoredSettings() (StoredSettings, error) {
 func (c *Config) CompatibleElectionRulesHashes(others ...*Config) []string {
 	var all []string
 	for _, o := range others {
-		if o != nil && c.onlyTimingDiffers(o) && !slices.Contains(all, o.ElectionRulesHash()) {
+		if o != nil && c.hasSameMembersAndDurability(o) && !slices.Contains(all, o.ElectionRulesHash()) {
 			all = append(all, o.ElectionRulesHash())
 		}
 	}
 	return all
 }
 
-// onlyTimingDiffers reports whether two configurations have the same cluster name, nodes and
+// hasSameMembersAndDurability reports whether two configurations have the same cluster name, nodes and
 // durability settings. Timing settings may safely differ between nodes, because each lease renewal
 // states its own duration (docs/dev/safety.md, rule 5).
-func (c *Config) onlyTimingDiffers(o *Config) bool {
+func (c *Config) hasSameMembersAndDurability(other *Config) bool {
 	rules := func(c *Config) string {
-		return c.hashOf(slices.DeleteFunc(c.values(), func(x configValue) bool {
+		return c.hashOf(slices.DeleteFunc(c.flattenValues(), func(x configValue) bool {
 			return !slices.Contains([]string{"cluster", "nodes", "durability"}, x.key.topLevelBlock())
 		}))
 	}
-	return rules(c) == rules(o)
+	return rules(c) == rules(other)
 }
 
 // warnOverriddenKeys returns a warning for each value in the file that the cluster settings
 // override.
-func (c *Config) warnOverriddenKeys(file *Config) Findings {
+func (c *Config) warnOverriddenKeys(fileConfig *Config) Findings {
 	active := map[string]string{}
 	entries := map[string]bool{}
-	for _, x := range c.values() {
+	for _, x := range c.flattenValues() {
 		active[x.namedPath] = formatValue(x.v)
 		entries[listEntryOf(x.namedPath)] = true
 	}
 	var found Findings
 	seen := map[string]bool{}
-	for _, x := range file.values() {
-		line, isSet := file.lines[x.path]
+	for _, x := range fileConfig.flattenValues() {
+		line, isSet := fileConfig.lines[x.path]
 		now, exists := active[x.namedPath]
 		if !isSet || exists && now == formatValue(x.v) || x.key.isHostOnly() && exists {
 			continue
 		}
-		f := Finding{File: file.File, Line: line, Key: x.namedPath, Severity: Warning,
+		f := Finding{File: fileConfig.File, Line: line, Key: x.namedPath, Severity: Warning,
 			Problem: fmt.Sprintf("%s is ignored: it is set to %s by the %s", formatPossiblyEmptyValue(x.redactedText()), formatPossiblyEmptyValue(redact.Credentials(now)), c.Shared),
 			Remedy:  "remove it here, or change it for all nodes with `baton config edit`"}
 		if entry := listEntryOf(x.namedPath); !entries[entry] {
@@ -163,6 +163,6 @@ func (c *Config) warnOverriddenKeys(file *Config) Findings {
 }
 
 // listEntryOf returns the list entry that contains a key: nodes[db2] for nodes[db2].prefer.
-func listEntryOf(named string) string {
-	return named[:strings.LastIndexByte(named, ']')+1]
+func listEntryOf(namedPath string) string {
+	return namedPath[:strings.LastIndexByte(namedPath, ']')+1]
 }

@@ -52,7 +52,7 @@ func mustLoad(t *testing.T, file string) (*Config, Findings) {
 
 // The first cluster settings are taken from the files, so they must not change the configuration of
 // any node.
-func TestSharedSettings_DoNotChangeConfigIfEqualToFile(t *testing.T) {
+func TestSharedSettings_LeaveConfigUnchangedIfTakenFromFile(t *testing.T) {
 	files := map[string]string{"rich": configWithOptionalBlocks, "endpoints": configWithEndpoints, "hooks": validConfig + "hooks: [{name: notify, command: [/bin/true], before: [handoff]}]\n"}
 	examples, _ := filepath.Glob("testdata/hash/*.yaml")
 	more, _ := filepath.Glob("../../docs/examples/*.yaml")
@@ -78,7 +78,7 @@ func TestSharedSettings_DoNotChangeConfigIfEqualToFile(t *testing.T) {
 		}
 		storeSharedSettings(t, file, StoredSettings{Shared: Shared{Version: 1, Text: part}})
 		after, found := mustLoad(t, file)
-		if d := Diff(before, after); len(d) > 0 || before.Hash() != after.Hash() {
+		if d := Diff(before, after); len(d) > 0 || before.SettingsHash() != after.SettingsHash() {
 			t.Errorf("%s: the cluster settings\n%s\nchange %v", name, part, d)
 		}
 		if strings.Contains(found.String(), "is ignored") {

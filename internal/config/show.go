@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Row is one key with its effective value, as printed by `baton config show`.
-type Row struct {
+// KeyValueRow is one key with its effective value, as printed by `baton config show`.
+type KeyValueRow struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Source string `json:"source"` // origin of the value, such as "line 12", "profile fast", "lease / 4" or "default"
@@ -24,9 +24,9 @@ type Row struct {
 
 // KeyValueRows returns every key with its value and the source of that value, in the order of the
 // documentation. For secrets, it shows only the file names.
-func (c *Config) KeyValueRows() []Row {
-	var rows []Row
-	for _, x := range c.values() {
+func (c *Config) KeyValueRows() []KeyValueRow {
+	var rows []KeyValueRow
+	for _, x := range c.flattenValues() {
 		source := "default"
 		line, isSet := c.lines[x.path]
 		switch {
@@ -34,14 +34,14 @@ func (c *Config) KeyValueRows() []Row {
 			continue // the key does not apply to this configuration
 		case isSet:
 			source = c.describeLine(line)
-		case strings.HasPrefix(keyPattern(x.path), "server.") && strings.HasPrefix(x.path, "nodes["):
+		case strings.HasPrefix(keyDefinitionPath(x.path), "server.") && strings.HasPrefix(x.path, "nodes["):
 			continue // the node inherits the value from the common server block
 		case x.key.DefaultRule != "":
 			source = x.key.DefaultRule
 		case x.key.FastDefault != x.key.BalancedDefault || x.key.BalancedDefault != x.key.WANDefault:
 			source = "profile " + string(c.Profile)
 		}
-		rows = append(rows, Row{Key: x.namedPath, Value: x.redactedText(), Source: source, Doc: x.key.Doc})
+		rows = append(rows, KeyValueRow{Key: x.namedPath, Value: x.redactedText(), Source: source, Doc: x.key.Doc})
 	}
 	return rows
 }
@@ -63,22 +63,22 @@ func (x configValue) redactedText() string {
 	return redact.Credentials(formatValue(x.v))
 }
 
-// values returns all scalars and string lists of the configuration, in field order.
-func (c *Config) values() []configValue {
+// flattenValues returns all scalars and string lists of the configuration, in field order.
+func (c *Config) flattenValues() []configValue {
 	var all []configValue
 	t := newKeyTable()
 	walkValues(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
-		if k, ok := t.lookup(path); ok && c.keyApplies(path) {
+		if k, ok := t.lookup(path); ok && c.isKeyRelevant(path) {
 			all = append(all, configValue{path: path, namedPath: c.replaceIndexesWithNames(path), key: k, v: v})
 		}
 	})
 	return all
 }
 
-// keyApplies reports whether a key is relevant in this configuration. Database keys are irrelevant
+// isKeyRelevant reports whether a key is relevant in this configuration. Database keys are irrelevant
 // in a service cluster, and service keys in a database cluster. An endpoint or a service health
 // check uses only the keys of its own kind.
-func (c *Config) keyApplies(path string) bool {
+func (c *Config) isKeyRelevant(path string) bool {
 	switch {
 	case c.IsService() && isDatabaseOnly(path), !c.IsService() && isKeyWithinBlock(path, "service"):
 		return false
@@ -89,7 +89,7 @@ func (c *Config) keyApplies(path string) bool {
 		return true
 	}
 	for i := range c.Endpoints {
-		rest, inEndpoint := strings.CutPrefix(path, entryPath("endpoints", i, "")+".")
+		rest, inEndpoint := strings.CutPrefix(path, listEntryPath("endpoints", i, "")+".")
 		block, _, inside := strings.Cut(rest, ".")
 		if inEndpoint && inside {
 			return block == c.EndpointKindOf(i)
@@ -102,18 +102,18 @@ func (c *Config) keyApplies(path string) bool {
 // reordering a list does not count as a change.
 func (c *Config) replaceIndexesWithNames(path string) string {
 	for i, n := range c.Nodes {
-		if rest, ok := strings.CutPrefix(path, entryPath("nodes", i, "")); ok {
+		if rest, ok := strings.CutPrefix(path, listEntryPath("nodes", i, "")); ok {
 			return "nodes[" + string(n.Name) + "]" + rest
 		}
 	}
 	for i, check := range c.Service.Checks {
-		if rest, ok := strings.CutPrefix(path, entryPath(serviceCheckList, i, "")); ok {
+		if rest, ok := strings.CutPrefix(path, listEntryPath(serviceCheckList, i, "")); ok {
 			return serviceCheckList + "[" + check.Name + "]" + rest
 		}
 	}
 	for list, all := range map[string][]Address{"addresses": c.Addresses, "readers.addresses": c.Readers.Addresses} {
 		for i, a := range all {
-			if rest, ok := strings.CutPrefix(path, entryPath(list, i, "")); ok {
+			if rest, ok := strings.CutPrefix(path, listEntryPath(list, i, "")); ok {
 				return list + "[" + a.Address.String() + "]" + rest
 			}
 		}
@@ -124,7 +124,7 @@ func (c *Config) replaceIndexesWithNames(path string) string {
 // YAML returns the effective configuration, including all defaults, in a form that Parse accepts.
 // Inline credentials are redacted.
 func (c *Config) YAML() ([]byte, error) {
-	b, err := yaml.Marshal(yamlTree(slices.DeleteFunc(c.values(), c.changesHashIfWritten)))
+	b, err := yaml.Marshal(yamlTree(slices.DeleteFunc(c.flattenValues(), c.changesHashIfWritten)))
 	if err != nil {
 		return nil, fmt.Errorf("encode the configuration of %s as YAML: %w", c.Cluster, err)
 	}
@@ -144,7 +144,7 @@ func (c *Config) String() string {
 // strings. It contains no secrets.
 func (c *Config) MarshalJSON() ([]byte, error) {
 	var plain map[string]any
-	if err := yamlTree(c.values()).Decode(&plain); err != nil {
+	if err := yamlTree(c.flattenValues()).Decode(&plain); err != nil {
 		return nil, fmt.Errorf("encode the configuration of %s as JSON: %w", c.Cluster, err)
 	}
 	return json.Marshal(plain)
@@ -222,4 +222,4 @@ func stringNode(s string) *yaml.Node {
 }
 
 // IsWitness reports whether this node is a witness, which has no database server.
-func (c *Config) IsWitness() bool { return c.Self().Role == cluster.WitnessRole }
+func (c *Config) IsWitness() bool { return c.LocalNode().Role == cluster.WitnessRole }

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// siteKey defines the key that limits a VIP or an endpoint to one site.
-func siteKey(list, doc string) Key {
+// newSiteKey defines the key that limits a VIP or an endpoint to one site.
+func newSiteKey(list, doc string) Key {
 	return newKey(list+"[].site", Text).sameOnAllNodes().asAddedInLaterRelease().withExample("a").withDoc(doc)
 }
 
@@ -25,15 +25,15 @@ func (c *Config) SiteOf(node cluster.NodeName) string {
 	return n.Site
 }
 
-// AddressesOf returns the VIPs that a node binds while it is the primary: the VIPs of the node's
+// WriterVIPsOf returns the VIPs that a node binds while it is the primary: the VIPs of the node's
 // site, and the VIPs that are not limited to a site.
-func (c *Config) AddressesOf(node cluster.NodeName) []Address {
+func (c *Config) WriterVIPsOf(node cluster.NodeName) []Address {
 	return addressesUsableIn(c.Addresses, c.SiteOf(node))
 }
 
-// ReaderAddressesOf returns the reader VIPs that may be assigned to a node: the reader VIPs of the
+// ReaderVIPsOf returns the reader VIPs that may be assigned to a node: the reader VIPs of the
 // node's site, and those that are not limited to a site.
-func (c *Config) ReaderAddressesOf(node cluster.NodeName) []Address {
+func (c *Config) ReaderVIPsOf(node cluster.NodeName) []Address {
 	return addressesUsableIn(c.Readers.Addresses, c.SiteOf(node))
 }
 
@@ -68,8 +68,8 @@ func (c *Config) SiteVIPs() map[cluster.NodeName]netip.Addr {
 	return all
 }
 
-// HasSiteAddresses reports whether a VIP, a reader VIP or an endpoint is limited to one site.
-func (c *Config) HasSiteAddresses() bool {
+// HasVIPOrEndpointLimitedToSite reports whether a VIP, a reader VIP or an endpoint is limited to one site.
+func (c *Config) HasVIPOrEndpointLimitedToSite() bool {
 	return slices.ContainsFunc(slices.Concat(c.Addresses, c.Readers.Addresses), func(a Address) bool { return a.Site != "" }) ||
 		slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Site != "" })
 }
@@ -78,5 +78,5 @@ func (c *Config) HasSiteAddresses() bool {
 // any VIP or endpoint is limited to a site, because the agent sets up VIPs and endpoints when it
 // starts.
 func (c *Config) isReloadable(k Key) bool {
-	return k.Reloadable && (k.Path != "nodes[].site" || !c.HasSiteAddresses())
+	return k.Reloadable && (k.Path != "nodes[].site" || !c.HasVIPOrEndpointLimitedToSite())
 }

@@ -32,7 +32,7 @@ const (
 	nameEndpoint   = "endpoints: [{name: db, dns: {name: db.example.org, zone: example.org, key: k, secret_file: s, servers: [%s]}}]\n"
 )
 
-func TestAddressesOf_SelectsVIPsOfNodesSite(t *testing.T) {
+func TestWriterVIPsOf_ReturnsOnlyVIPsUsableInSiteOfNode(t *testing.T) {
 	c := mustParse(t, hybridConfig+`addresses:
   - {address: 10.99.0.1, interface: lo}
   - {address: 10.1.0.51, interface: eth0, site: a}
@@ -41,7 +41,7 @@ func TestAddressesOf_SelectsVIPsOfNodesSite(t *testing.T) {
 `)
 	for node, want := range map[cluster.NodeName]string{
 		"a2": "[10.99.0.1 10.1.0.51 10.1.0.50]", "b1": "[10.99.0.1 10.99.0.2]", "c1": "[10.99.0.1]"} {
-		if got := fmt.Sprint(IPsOf(c.AddressesOf(node))); got != want {
+		if got := fmt.Sprint(IPsOf(c.WriterVIPsOf(node))); got != want {
 			t.Errorf("%s binds %s, want %s", node, got, want)
 		}
 	}
@@ -51,12 +51,12 @@ func TestAddressesOf_SelectsVIPsOfNodesSite(t *testing.T) {
 	if got := fmt.Sprint(c.AnnouncedVIPs(), c.RoutedVIPs(Endpoint{}), c.RoutedVIPs(Endpoint{Site: "b"})); got != "[10.99.0.1] [10.99.0.1] [10.99.0.2]" {
 		t.Errorf("announced VIPs, routed VIPs and routed VIPs of site b: %s", got)
 	}
-	if got := c.UnreachableAddresses(c.Self(), "10.1.0.11,10.1.0.50,10.99.0.1"); !slices.Equal(got, []netip.Addr{netip.MustParseAddr("10.1.0.51")}) {
+	if got := c.UnreachableAddresses(c.LocalNode(), "10.1.0.11,10.1.0.50,10.99.0.1"); !slices.Equal(got, []netip.Addr{netip.MustParseAddr("10.1.0.51")}) {
 		t.Errorf("bind_address lacks %v, want only the missing VIP of site a", got)
 	}
 }
 
-func TestValidate_SiteAddresses(t *testing.T) {
+func TestValidate_ChecksVIPsLimitedToSite(t *testing.T) {
 	const oneSite = "baton.yaml:15: warning: %s: all name servers are in site a, so clients cannot find the new primary if that site is lost; add a name server in another site"
 	const bgp = "{name: %s, site: %s, bgp: {as: 65001, neighbors: [{address: %s, as: 65000}]}}"
 	const loopbackVIPs = "addresses: [{address: 10.99.0.1, interface: lo, site: a}, {address: 10.99.0.2, interface: lo, site: b}]\ndns: {zone: shop.test}\n"
@@ -98,7 +98,7 @@ func TestValidate_SiteAddresses(t *testing.T) {
 	})
 }
 
-func TestCheck_VIPOutsideNetworkOfItsSite(t *testing.T) {
+func TestCheck_ReportsVIPOutsideNetworkOfItsSite(t *testing.T) {
 	host := HostInfo{Interfaces: []Interface{{Name: "eth0", Up: true, Networks: mustParsePrefixes("10.1.0.11/24")}}}
 	for name, tt := range map[string]struct{ vips, want string }{
 		"interface that only the other site has": {"{address: 10.1.0.50, interface: eth0, site: a}, {address: 10.2.0.50, interface: ens5, site: b}", ""},
@@ -121,17 +121,17 @@ func TestCheck_VIPOutsideNetworkOfItsSite(t *testing.T) {
 	}
 }
 
-func TestManagesEndpoint_OnlyInItsSite(t *testing.T) {
+func TestIsEndpointManagedByThisNode_IsTrueOnlyForNodesInSiteOfEndpoint(t *testing.T) {
 	for node, want := range map[string]bool{"a1": false, "c1": true} {
 		c := mustParse(t, strings.Replace(hybridConfig, "node: a1", "node: "+node, 1)+dataCentreVIPs+fmt.Sprintf(cloudEndpoint, "c1=i-1"))
 		_, found := c.Passwords()
-		if needsKeys := strings.Contains(found.String(), "aws.keys"); c.ManagesEndpoint(0) != want || needsKeys != want {
-			t.Errorf("%s manages the endpoint: %t, and needs its keys: %t; want %t", node, c.ManagesEndpoint(0), needsKeys, want)
+		if needsKeys := strings.Contains(found.String(), "aws.keys"); c.IsEndpointManagedByThisNode(0) != want || needsKeys != want {
+			t.Errorf("%s manages the endpoint: %t, and needs its keys: %t; want %t", node, c.IsEndpointManagedByThisNode(0), needsKeys, want)
 		}
 	}
 }
 
-func TestReload_SiteOfNodeNeedsRestartIfItSelectsVIPs(t *testing.T) {
+func TestReload_RefusesSiteChangeIfVIPsAreLimitedToSites(t *testing.T) {
 	for vips, wantApplied := range map[string]bool{"": true, dataCentreVIPs: false} {
 		old := mustParse(t, hybridConfig+vips)
 		moved := mustParse(t, strings.Replace(hybridConfig, "10.1.0.12, site: a", "10.1.0.12, site: b", 1)+vips)
@@ -142,9 +142,9 @@ func TestReload_SiteOfNodeNeedsRestartIfItSelectsVIPs(t *testing.T) {
 	}
 }
 
-func TestHash_DependsOnSiteOfVIP(t *testing.T) {
+func TestSettingsHash_DependsOnSiteOfVIP(t *testing.T) {
 	hash := func(site string) string {
-		return mustParse(t, hybridConfig+"addresses: [{address: 10.1.0.50, interface: eth0"+site+"}]\n").Hash()
+		return mustParse(t, hybridConfig+"addresses: [{address: 10.1.0.50, interface: eth0"+site+"}]\n").SettingsHash()
 	}
 	if none, a, b := hash(""), hash(", site: a"), hash(", site: b"); none == a || a == b {
 		t.Errorf("the hashes without a site and with two different sites are %s, %s and %s", none, a, b)

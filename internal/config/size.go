@@ -15,20 +15,20 @@ type BytesPerSecond int64
 
 const perSecond = "/s"
 
-func (b Bytes) String() string { return formatSize(int64(b)) }
+func (b Bytes) String() string { return formatByteSize(int64(b)) }
 
 func (s BytesPerSecond) String() string {
 	if s == 0 {
 		return "0"
 	}
-	return formatSize(int64(s)) + perSecond
+	return formatByteSize(int64(s)) + perSecond
 }
 
 // sizeUnits returns the size units, largest first.
 func sizeUnits() []string { return []string{"TiB", "GiB", "MiB", "KiB"} }
 
-// formatSize formats a size in the largest unit that gives a whole number.
-func formatSize(n int64) string {
+// formatByteSize formats a size in the largest unit that gives a whole number.
+func formatByteSize(n int64) string {
 	if n == 0 {
 		return "0"
 	}
@@ -40,8 +40,8 @@ func formatSize(n int64) string {
 	return fmt.Sprintf("%dB", n)
 }
 
-// parseSize parses a whole number followed by a unit. The value 0 needs no unit.
-func parseSize(text string) (int64, error) {
+// parseByteSize parses a whole number followed by a unit. The value 0 needs no unit.
+func parseByteSize(text string) (int64, error) {
 	if text == "0" {
 		return 0, nil
 	}
@@ -59,7 +59,7 @@ func parseSize(text string) (int64, error) {
 	return n * one, nil
 }
 
-func parseSpeed(text string) (int64, error) {
+func parseByteRate(text string) (int64, error) {
 	if text == "0" {
 		return 0, nil
 	}
@@ -67,5 +67,5 @@ func parseSpeed(text string) (int64, error) {
 	if !ok {
 		return 0, fmt.Errorf("%q is not a valid speed", text)
 	}
-	return parseSize(size)
+	return parseByteSize(size)
 }

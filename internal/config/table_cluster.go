@@ -98,7 +98,7 @@ func vipKeys() []Key {
 			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
 		newKey("addresses[].mac", Text).sameOnAllNodes().withExample("auto").
 			withDoc("A MAC address that moves with the VIP, for neighbours that ignore ARP announcements or have static entries. Use auto, or a unique locally administered address. The VIP is then bound on a macvlan of the interface. If empty, the interface's own MAC address is used and announced to the neighbours."),
-		siteKey("addresses", "The site whose network contains the VIP. The VIP is bound only while the primary is in that site, and DNS names then point to the site's first VIP. If empty, the primary binds the VIP in every site."),
+		newSiteKey("addresses", "The site whose network contains the VIP. The VIP is bound only while the primary is in that site, and DNS names then point to the site's first VIP. If empty, the primary binds the VIP in every site."),
 	}
 }
 
@@ -124,7 +124,7 @@ func durabilityKeys() []Key {
 	}
 }
 
-func miscellaneousKeys() []Key {
+func automationAndGeneralKeys() []Key {
 	return []Key{
 		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().asReloadable().
 			withDoc("For this long after an automatic failover, Baton does not replace a degraded primary that still serves clients. A primary on which no client can write is replaced after 10 s. A primary that has stopped serving is replaced immediately."),

@@ -131,9 +131,9 @@ func prometheusQueryKeys(block string) []Key {
 		newKey(block+"password_file", File).withDoc("The file that contains the user's password."),
 		newKey(block+"query", Text).asRequiredWithHint("specify the query").withExample(`node_load1{instance="$node:9100"}`).
 			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
-		newKey(block+"above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+		newKey(block+"above", Text).withExample("8").withFormat(isValidPrometheusLimit, "is not a valid limit", limitRemedy).
 			withDoc("The upper limit."),
-		newKey(block+"below", Text).withExample("0.5").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+		newKey(block+"below", Text).withExample("0.5").withFormat(isValidPrometheusLimit, "is not a valid limit", limitRemedy).
 			withDoc("The lower limit. Set either above or below."),
 	}
 }
@@ -181,11 +181,11 @@ func (l *loader) validateHealth() {
 	}
 	for i, q := range l.cfg.Health.Prometheus {
 		if taken[q.Name] {
-			l.reportError(entryPath("health.prometheus", i, "name"),
+			l.reportError(listEntryPath("health.prometheus", i, "name"),
 				fmt.Sprintf("another check is already named %s", q.Name), "choose another name")
 		}
 		taken[q.Name] = true
-		l.validatePrometheusQuery(entryPath("health.prometheus", i, ""), q)
+		l.validatePrometheusQuery(listEntryPath("health.prometheus", i, ""), q)
 	}
 }
 
@@ -196,16 +196,16 @@ func (l *loader) validatePrometheusQuery(block string, q PrometheusQuery) {
 	}
 }
 
-// hasCheck reports whether a Prometheus check or a built-in resource check has the given name. It
+// hasNonDatabaseCheck reports whether a Prometheus check or a built-in resource check has the given name. It
 // ignores the built-in checks that apply only to databases.
-func (h Health) hasCheck(name string) bool {
+func (h Health) hasNonDatabaseCheck(name string) bool {
 	return slices.ContainsFunc(builtinChecks(), func(r builtinCheck) bool { return r.name == name && !isDatabaseOnly("health."+name) }) ||
 		slices.ContainsFunc(h.Prometheus, func(q PrometheusQuery) bool { return q.Name == name })
 }
 
 const limitRemedy = "use a non-zero number, such as 0.5"
 
-func isValidLimit(text string) bool {
+func isValidPrometheusLimit(text string) bool {
 	n, err := strconv.ParseFloat(text, 64)
 	return err == nil && n != 0
 }

@@ -2,9 +2,9 @@ package config
 
 import "time"
 
-// fractionOfLease returns a function that computes a default duration as a fraction of
+// defaultAsFractionOfLease returns a function that computes a default duration as a fraction of
 // timing.lease. times is the numerator and parts is the denominator.
-func fractionOfLease(times, parts time.Duration) func(*Config) string {
+func defaultAsFractionOfLease(times, parts time.Duration) func(*Config) string {
 	return func(c *Config) string { return (c.Timing.Lease * times / parts).String() }
 }
 
@@ -21,7 +21,7 @@ func timingKeys() []Key {
 				"For a service, the default in the short profile is "+FormatDuration(ShortServiceLease)+".",
 				"If the agents cannot all reach each other on peer.port, the lease is renewed through the store and lasts at least timing.pace.",
 				"Change it with `baton config set`: if the files of the nodes have different values, automatic failovers are suspended."),
-		newKey("timing.renew", Duration).withDerivedDefault("lease / 4", fractionOfLease(1, 4)).withRange("10ms", "5m").sameOnAllNodes().
+		newKey("timing.renew", Duration).withDerivedDefault("lease / 4", defaultAsFractionOfLease(1, 4)).withRange("10ms", "5m").sameOnAllNodes().
 			withDoc("The maximum interval between lease renewals. In normal operation, the lease is renewed two or three times as often. The interval must be at most a third of the lease."),
 		newKey("timing.pace", Duration).withDerivedDefault("lease, but at least 750ms in the short profile", func(c *Config) string {
 			if c.Profile == ShortProfile {

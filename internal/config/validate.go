@@ -61,7 +61,7 @@ func (l *loader) validateNameAndDirs() {
 	if _, ok := c.NodeByName(c.Node); c.Node != "" && !ok && len(c.Nodes) > 0 {
 		l.reportUnknownValue("node", string(c.Node), "is not listed in nodes:", c.nodeNames())
 	}
-	if s := c.Socket(); len(s) > maxSocketPathLength {
+	if s := c.SocketPath(); len(s) > maxSocketPathLength {
 		l.reportError("run_dir", fmt.Sprintf("%s is too long for a unix socket, by %d bytes", s, len(s)-maxSocketPathLength),
 			"choose a shorter directory")
 	}
@@ -90,26 +90,26 @@ func (l *loader) validateMembers() {
 			"set role: data on at least two of them")
 	case n%2 == 0:
 		before := len(l.findings)
-		l.warn("nodes", fmt.Sprintf("%d voters survive no more losses than %d would", n, n-1),
+		l.reportWarning("nodes", fmt.Sprintf("%d voters survive no more losses than %d would", n, n-1),
 			"add a witness, or remove a node")
 		if len(l.findings) > before {
 			l.findings[before].Kind = EvenVoterCount
 		}
 	case n > 7:
-		l.warn("nodes", fmt.Sprintf("with %d voters, every lease renewal waits for %d of them", n, n/2+1),
+		l.reportWarning("nodes", fmt.Sprintf("with %d voters, every lease renewal waits for %d of them", n, n/2+1),
 			"three or five are enough; split the cluster, or use an external store")
 	}
 
 	for i, n := range c.Nodes {
 		switch {
 		case n.Address.IsUnspecified(), n.Address.IsMulticast():
-			l.reportError(entryPath("nodes", i, "address"), fmt.Sprintf("%s is not a valid host address", n.Address),
+			l.reportError(listEntryPath("nodes", i, "address"), fmt.Sprintf("%s is not a valid host address", n.Address),
 				"specify the address at which the other nodes reach this node")
 		case n.Address.IsLoopback():
-			l.warn(entryPath("nodes", i, "address"), fmt.Sprintf("%s is reachable only from its own host", n.Address),
+			l.reportWarning(listEntryPath("nodes", i, "address"), fmt.Sprintf("%s is reachable only from its own host", n.Address),
 				"specify the address at which the other nodes reach this node")
 		case n.Address.IsLinkLocalUnicast():
-			l.reportError(entryPath("nodes", i, "address"), fmt.Sprintf("%s is link-local and cannot be used without an interface", n.Address),
+			l.reportError(listEntryPath("nodes", i, "address"), fmt.Sprintf("%s is link-local and cannot be used without an interface", n.Address),
 				"specify an address that is valid in the whole network")
 		}
 	}
@@ -130,7 +130,7 @@ func (l *loader) validateRoles() {
 			set bool
 		}{{"server", n.Server != nil}, {"prefer", n.Prefer != 0}, {"never", n.Never}} {
 			if k.set {
-				l.reportError(entryPath("nodes", i, k.key), l.cfg.terminology().Text("a witness has no database server"), "remove this key, or set role: data")
+				l.reportError(listEntryPath("nodes", i, k.key), l.cfg.terminology().Text("a witness has no database server"), "remove this key, or set role: data")
 			}
 		}
 	}
@@ -141,7 +141,7 @@ func (l *loader) validateRoles() {
 		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terminology().PrimaryRoleName(),
 			"remove never: true from at least two of them")
 	case len(promotable) == 1:
-		l.warn("nodes", fmt.Sprintf("all data nodes except %s have never: true, so no node can take over from it", promotable[0]),
+		l.reportWarning("nodes", fmt.Sprintf("all data nodes except %s have never: true, so no node can take over from it", promotable[0]),
 			"remove never: true from another node")
 	}
 }
@@ -158,15 +158,15 @@ func (l *loader) validateSites() {
 		if near, ok := closestMatch(n.Site, c.Sites); ok {
 			remedy = fmt.Sprintf("did you mean %s?", near)
 		}
-		l.reportError(entryPath("nodes", i, "site"), fmt.Sprintf("%q is not listed in sites:", n.Site), remedy)
+		l.reportError(listEntryPath("nodes", i, "site"), fmt.Sprintf("%q is not listed in sites:", n.Site), remedy)
 	}
 
 	for i, s := range c.Sites {
 		switch {
 		case s == "":
-			l.reportError(entryPath("sites", i, ""), "a site needs a name", "remove it")
+			l.reportError(listEntryPath("sites", i, ""), "a site needs a name", "remove it")
 		case !used[s]:
-			l.warn(entryPath("sites", i, ""), fmt.Sprintf("no node is in site %q", s), "remove it, or assign a node to it with site: "+s)
+			l.reportWarning(listEntryPath("sites", i, ""), fmt.Sprintf("no node is in site %q", s), "remove it, or assign a node to it with site: "+s)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func (l *loader) validateStore() {
 
 	encrypted := false
 	for i, e := range s.Endpoints {
-		path := entryPath("store.endpoints", i, "")
+		path := listEntryPath("store.endpoints", i, "")
 		u, err := url.Parse(e)
 		switch {
 		case err != nil || u.Hostname() == "" || u.Port() == "" || u.Path != "" || u.Scheme != "http" && u.Scheme != "https":
@@ -219,7 +219,7 @@ func (l *loader) validateStore() {
 			l.reportError(path, "a password in the URL would be visible to all users",
 				"remove it, and use store.user and store.password_file")
 		case u.Scheme == "http":
-			l.warn(path, fmt.Sprintf("traffic to %s is not encrypted and can be read or modified in transit", u.Host), "use https:// and store.tls")
+			l.reportWarning(path, fmt.Sprintf("traffic to %s is not encrypted and can be read or modified in transit", u.Host), "use https:// and store.tls")
 		default:
 			encrypted = true
 		}
@@ -244,7 +244,7 @@ func (l *loader) validateElectionTimeout(s Store) {
 	// An etcd leader election takes up to twice the election timeout. The primary's lease should
 	// stay valid during the whole election without a renewal.
 	if need := 2*s.Election + l.cfg.Timing.Renew + l.cfg.Timing.Call; need > l.cfg.Timing.storeLeaseDuration() {
-		l.warn("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(l.cfg.Timing.Lease)),
+		l.reportWarning("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(l.cfg.Timing.Lease)),
 			fmt.Sprintf("use at most %s, or a lease of at least %s",
 				FormatDuration(max(0, (l.cfg.Timing.Lease-l.cfg.Timing.Renew-l.cfg.Timing.Call)/2).Truncate(time.Millisecond)),
 				FormatDuration(need)))

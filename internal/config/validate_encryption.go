@@ -15,7 +15,7 @@ import (
 func (l *loader) validateEncryption() {
 	c := l.cfg
 	for i, e := range c.Endpoints {
-		block := entryPath("endpoints", i, c.EndpointKindOf(i))
+		block := listEntryPath("endpoints", i, c.EndpointKindOf(i))
 		switch c.EndpointKindOf(i) {
 		case "consul":
 			l.validateURLEncryption(block, ".urls", e.Consul.TLS, e.Consul.URLs...)
@@ -32,7 +32,7 @@ func (l *loader) validateEncryption() {
 		}
 	}
 	for i, t := range c.Notify.Targets {
-		block := entryPath("notify.targets", i, "")
+		block := listEntryPath("notify.targets", i, "")
 		if t.Kind == mailKind && t.Security == "none" && t.TLS != (TLS{}) {
 			l.reportConfigCheckOnlyError(block+".tls", "has no effect with security: none", "set security: starttls or implicit, or remove tls")
 		}
@@ -41,10 +41,10 @@ func (l *loader) validateEncryption() {
 		}
 	}
 	for i, q := range c.Health.Prometheus {
-		l.warnPlaintextPrometheusLogin(entryPath("health.prometheus", i, ""), q)
+		l.warnPlaintextPrometheusLogin(listEntryPath("health.prometheus", i, ""), q)
 	}
 	for i, check := range c.Service.Checks {
-		l.warnPlaintextPrometheusLogin(entryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
+		l.warnPlaintextPrometheusLogin(listEntryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
 	}
 	l.validateURLEncryption("http.login", ".issuer", TLS{}, c.HTTP.Login.Issuer)
 }
@@ -79,7 +79,7 @@ func (l *loader) validateURLEncryption(block, key string, t TLS, urls ...string)
 	case plain && !encrypted && t != (TLS{}):
 		l.reportConfigCheckOnlyError(block+".tls", "has no effect: no URL is encrypted", "use https://, or remove tls")
 	case remote != "":
-		l.warn(block+key, "requests to "+remote+" are not encrypted, including any secrets in them", "use https://")
+		l.reportWarning(block+key, "requests to "+remote+" are not encrypted, including any secrets in them", "use https://")
 	}
 }
 
@@ -87,18 +87,18 @@ func (l *loader) validateURLEncryption(block, key string, t TLS, urls ...string)
 func (l *loader) warnPlaintextLogin(block string, plain bool, servers []string) {
 	for _, server := range servers {
 		if host, _, err := net.SplitHostPort(server); plain && err == nil && !auth.IsLoopback(host) {
-			l.warn(block+".user", "the password is sent to "+server+" in plain text", "add encrypted: true")
+			l.reportWarning(block+".user", "the password is sent to "+server+" in plain text", "add encrypted: true")
 			return
 		}
 	}
 }
 
-// checkNotifyURLs checks the encryption of the notification URLs that are stored in files.
-func (c *Config) checkNotifyURLs() Findings {
+// checkNotifyURLEncryption checks the encryption of the notification URLs that are stored in files.
+func (c *Config) checkNotifyURLEncryption() Findings {
 	l := &loader{cfg: c}
 	secrets, _ := c.NotifySecrets() // the error is ignored here, because Config.Passwords reports unreadable files
 	for i, t := range c.Notify.Targets {
-		l.validateURLEncryption(entryPath("notify.targets", i, ""), ".url_file", t.TLS, secrets[i].URL.Reveal())
+		l.validateURLEncryption(listEntryPath("notify.targets", i, ""), ".url_file", t.TLS, secrets[i].URL.Reveal())
 	}
 	return l.findings
 }
@@ -106,7 +106,7 @@ func (c *Config) checkNotifyURLs() Findings {
 // warnInlineCredentials warns about credentials that are written in the configuration itself
 // instead of in a separate secret file.
 func (l *loader) warnInlineCredentials() {
-	for _, x := range l.cfg.values() {
+	for _, x := range l.cfg.flattenValues() {
 		if !redact.HasCredentials(formatValue(x.v)) {
 			continue
 		}
@@ -121,7 +121,7 @@ func (l *loader) warnInlineCredentials() {
 		default:
 			continue
 		}
-		l.warn(x.path, "contains a credential, which every reader of the configuration can see", remedy)
+		l.reportWarning(x.path, "contains a credential, which every reader of the configuration can see", remedy)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // An agent can start with every file in this test. want lists the findings of `config check`.
-func TestValidateEncryption_ReportsUnusedTLSAndPlainText(t *testing.T) {
+func TestValidateEncryption_ReportsUnusedTLSSettingsAndUnencryptedConnections(t *testing.T) {
 	const login = "client_id: b, secret_file: s, url: 'https://db1:7482', roles: ['*=viewer']"
 	for text, want := range map[string]string{
 		"endpoints: [{name: e, consul: {urls: ['http://127.0.0.1:8500'], key: k}}]":                     "",
@@ -46,7 +46,7 @@ func TestNotifyURLFile_ReportsUnusedTLSSettings(t *testing.T) {
 	file := writeHostConfig(t, validConfig+"notify: {targets: [{name: t, kind: slack, url_file: url, tls: {ca: ca}}]}\n")
 	writeTestFile(t, filepath.Join(filepath.Dir(file), "url"), "http://chat/hunter2", 0o600)
 	c, _ := mustLoad(t, file)
-	found := c.checkNotifyURLs()
+	found := c.checkNotifyURLEncryption()
 	if len(found.Errors()) != 0 || len(found.WithStrictSeverity().Errors()) != 1 || strings.Contains(found.String(), "hunter2") {
 		t.Errorf("got %q", found)
 	}

@@ -16,7 +16,7 @@ func (l *loader) validateServers() {
 		if n.Server == nil {
 			continue
 		}
-		own := entryPath("nodes", i, "server")
+		own := listEntryPath("nodes", i, "server")
 		l.validateServer(own, *n.Server)
 		l.rejectPerNodeAccounts(own, *n.Server)
 		if n.Server.Flavor != l.cfg.Server.Flavor {
@@ -84,7 +84,7 @@ func (l *loader) validateServer(block string, s Server) {
 	}
 	if (s.User == s.Replication.User || s.User == s.Probe.User) && s.User != "" &&
 		setInBlock("user", "replication.user", "probe.user") {
-		l.warn(block+".user", fmt.Sprintf("%s has administrative privileges and is also used for connections from other hosts", s.User),
+		l.reportWarning(block+".user", fmt.Sprintf("%s has administrative privileges and is also used for connections from other hosts", s.User),
 			"use separate accounts for replication and for probes")
 	}
 
@@ -102,15 +102,15 @@ func (l *loader) validateAddresses() {
 	l.validateVIPs("addresses", l.cfg.Addresses, seen, macs)
 	for i, a := range l.cfg.Addresses {
 		if a.Interface == loopbackInterface && !l.cfg.hasRoutingEndpoint() {
-			l.warn(entryPath("addresses", i, "interface"), "an address on lo is unreachable from other hosts unless it is announced to routers", "add a bgp, frr or route endpoint, or announce it yourself, but only while this host holds it")
+			l.reportWarning(listEntryPath("addresses", i, "interface"), "an address on lo is unreachable from other hosts unless it is announced to routers", "add a bgp, frr or route endpoint, or announce it yourself, but only while this host holds it")
 		}
 	}
 	l.validateReaders(seen, macs)
-	l.validateSiteAddresses()
+	l.validateSiteVIPsAndEndpoints()
 	for i, t := range l.cfg.Detection.TrackedInterfaces {
-		l.validateInterfaceName(entryPath("detection.track", i, "interface"), t.Interface)
+		l.validateInterfaceName(listEntryPath("detection.track", i, "interface"), t.Interface)
 		if t.Interface == loopbackInterface {
-			l.reportError(entryPath("detection.track", i, "interface"), "lo never loses its carrier",
+			l.reportError(listEntryPath("detection.track", i, "interface"), "lo never loses its carrier",
 				"specify the interface of the client network")
 		}
 	}
@@ -119,7 +119,7 @@ func (l *loader) validateAddresses() {
 // validateVIPs validates each VIP in a list, and checks that it does not duplicate an earlier one.
 func (l *loader) validateVIPs(list string, all []Address, seen, macs map[string]int) {
 	for i, a := range all {
-		path := entryPath(list, i, "address")
+		path := listEntryPath(list, i, "address")
 		if a.Address.IsValid() {
 			l.requireUnique(seen, path, a.Address.String(), "list each address only once")
 		}
@@ -134,8 +134,8 @@ func (l *loader) validateVIPs(list string, all []Address, seen, macs map[string]
 			}
 		}
 
-		l.validateInterfaceName(entryPath(list, i, "interface"), a.Interface)
-		l.validateMAC(macs, entryPath(list, i, "mac"), a)
+		l.validateInterfaceName(listEntryPath(list, i, "interface"), a.Interface)
+		l.validateMAC(macs, listEntryPath(list, i, "mac"), a)
 	}
 }
 
@@ -188,15 +188,15 @@ func (l *loader) validateInterfaceName(path, name string) {
 
 func (l *loader) validateDurability() {
 	c, d := l.cfg, l.cfg.Durability
-	replicas := len(c.Settings().NonCascadingDataNodes()) - 1
-	if d.AcrossSites == AcrossSitesStrict && !c.Settings().IsStrictAcrossSites() {
+	replicas := len(c.ProtocolSettings().NonCascadingDataNodes()) - 1
+	if d.AcrossSites == AcrossSitesStrict && !c.ProtocolSettings().IsStrictAcrossSites() {
 		l.reportError("durability.across_sites", "strict needs durability.mode: lossless, and data nodes in at least two sites (nodes with follows do not count)",
 			"use across_sites: true until the cluster has both")
 	}
 	if d.Mode == cluster.Async {
 		for _, key := range []string{"acks", "alone", "across_sites"} {
 			if path := "durability." + key; l.isKeySet(path) {
-				l.warn(path, "has no effect in async mode", "remove it, or use mode: lossless")
+				l.reportWarning(path, "has no effect in async mode", "remove it, or use mode: lossless")
 			}
 		}
 		return
@@ -211,7 +211,7 @@ func (l *loader) validateDurability() {
 	}
 
 	if d.Alone == cluster.EmptyAckSetWait && replicas == 1 {
-		l.warn("durability.alone", "with only one replica, all commits block while that replica is unavailable",
+		l.reportWarning("durability.alone", "with only one replica, all commits block while that replica is unavailable",
 			"use continue, or add a data node")
 	}
 }

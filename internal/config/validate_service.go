@@ -50,7 +50,7 @@ func (l *loader) validateTwoNodeService(dataNodes int) {
 func (l *loader) validateService() {
 	c := l.cfg
 	for i, port := range c.Service.Ports {
-		path := entryPath("service.ports", i, "")
+		path := listEntryPath("service.ports", i, "")
 		if !c.Store.IsExternal() && port == c.Store.PeerPort {
 			l.reportError(path, fmt.Sprintf("the embedded store also uses port %d", port), "change store.peer_port")
 		}
@@ -59,7 +59,7 @@ func (l *loader) validateService() {
 		}
 	}
 	for i, check := range c.Service.Checks {
-		l.validateServiceCheck(entryPath(serviceCheckList, i, ""), check)
+		l.validateServiceCheck(listEntryPath(serviceCheckList, i, ""), check)
 	}
 }
 
@@ -77,10 +77,10 @@ func (l *loader) validateEndpointPort(path string, port int) {
 }
 
 func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
-	if l.cfg.Health.hasCheck(check.Name) {
+	if l.cfg.Health.hasNonDatabaseCheck(check.Name) {
 		l.reportError(block+".name", "a check in health: is already named "+check.Name, "choose another name")
 	}
-	l.requireOneCheckKind(block, check)
+	l.requireOneHealthCheckKind(block, check)
 	if _, isHTTP := l.cfg.lines[block+".http"]; isHTTP {
 		l.validateHTTPCheck(block, check)
 	} else {
@@ -91,17 +91,17 @@ func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
 		}
 	}
 	if host, _, err := net.SplitHostPort(check.TCP); err == nil {
-		l.validateCheckTarget(block+".tcp", host)
+		l.validateHealthCheckTarget(block+".tcp", host)
 	}
-	l.validateCheckCommand(block+".command", check.Command)
+	l.validateHealthCheckCommand(block+".command", check.Command)
 	if l.isKeySet(block + ".prometheus") {
 		l.validatePrometheusQuery(block+".prometheus", check.PrometheusQuery())
 	}
 }
 
-// requireOneCheckKind reports an error unless a service health check sets exactly one of http, tcp,
+// requireOneHealthCheckKind reports an error unless a service health check sets exactly one of http, tcp,
 // command and prometheus.
-func (l *loader) requireOneCheckKind(block string, check ServiceCheck) {
+func (l *loader) requireOneHealthCheckKind(block string, check ServiceCheck) {
 	isEmpty := map[string]bool{"http": check.HTTP == "", "tcp": check.TCP == "", "command": len(check.Command) == 0 || check.Command[0] == "",
 		"prometheus": l.emptyPaths[block+".prometheus"]}
 	var kinds []string
@@ -141,7 +141,7 @@ func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
 	if err != nil {
 		return
 	}
-	l.validateCheckTarget(block+".http", u.Hostname())
+	l.validateHealthCheckTarget(block+".http", u.Hostname())
 	for _, key := range []string{"tls", "insecure"} {
 		if path := block + "." + key; u.Scheme == "http" && l.isKeySet(path) && (key == "tls" || check.Insecure) {
 			l.reportError(path, "applies only to an https URL", "use https:// in http:, or remove this key")
@@ -151,9 +151,9 @@ func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
 
 var shellOperatorPattern = regexp.MustCompile(`^(\|\|?|&&|[12&]?>>?(/.*|&[12])?)$`)
 
-// validateCheckCommand reports a health check command that has a relative path or a shell operator.
+// validateHealthCheckCommand reports a health check command that has a relative path or a shell operator.
 // Such a command works in the operator's shell, but not when the agent runs it.
-func (l *loader) validateCheckCommand(path string, words []string) {
+func (l *loader) validateHealthCheckCommand(path string, words []string) {
 	if len(words) > 0 && strings.Contains(words[0], "/") && !filepath.IsAbs(words[0]) && !strings.Contains(words[0], " ") {
 		l.reportError(path, fmt.Sprintf("%s depends on the agent's working directory", words[0]), "specify the full path of the program")
 	}
@@ -163,9 +163,9 @@ func (l *loader) validateCheckCommand(path string, words []string) {
 	}
 }
 
-// validateCheckTarget reports a health check whose target is a VIP or a data node's address. Such a
+// validateHealthCheckTarget reports a health check whose target is a VIP or a data node's address. Such a
 // check would test another node instead of the node that runs the check.
-func (l *loader) validateCheckTarget(path, host string) {
+func (l *loader) validateHealthCheckTarget(path, host string) {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
 		return
@@ -182,7 +182,7 @@ func (l *loader) validateCheckTarget(path, host string) {
 	}
 }
 
-func validateCheckURL(text string) (problem, remedy string) {
+func validateHealthCheckURL(text string) (problem, remedy string) {
 	const example = "http://127.0.0.1:8080/health"
 	if problem, remedy = urlValidator("an HTTP or HTTPS server", example)(text); problem != "" {
 		if !strings.Contains(text, "://") && !strings.Contains(text, "@") && isHTTPURL("http://"+text) {
@@ -196,7 +196,7 @@ func validateCheckURL(text string) (problem, remedy string) {
 	if _, ok := parsePort(u.Port()); !ok && u.Port() != "" {
 		return fmt.Sprintf("%s is not a TCP port", u.Port()), "use a number from 1 to 65535"
 	}
-	if !isCheckHost(u.Hostname()) || isAddress(u.Host) && strings.Contains(u.Host, ":") {
+	if !isValidHealthCheckHost(u.Hostname()) || isIPAddress(u.Host) && strings.Contains(u.Host, ":") {
 		return fmt.Sprintf("%q has no valid host", text), "use a value such as " + example + ", and put an IPv6 address in square brackets"
 	}
 	if strings.ContainsAny(text, " \t") {
@@ -205,12 +205,12 @@ func validateCheckURL(text string) (problem, remedy string) {
 	return "", ""
 }
 
-func validateCheckAddress(text string) (problem, remedy string) {
+func validateHealthCheckAddress(text string) (problem, remedy string) {
 	if _, isPort := parsePort(strings.TrimPrefix(text, ":")); isPort {
 		return fmt.Sprintf("%q has no host", text), "use 127.0.0.1:" + strings.TrimPrefix(text, ":")
 	}
 	host, port, err := net.SplitHostPort(text)
-	if err != nil || !isCheckHost(host) {
+	if err != nil || !isValidHealthCheckHost(host) {
 		return fmt.Sprintf("%q is not a host with a port", redactURL(text)), `use a value such as 127.0.0.1:9000 or "[::1]:9000"`
 	}
 	if _, ok := parsePort(port); !ok {
@@ -226,10 +226,12 @@ var (
 	invalidPointerEscape = regexp.MustCompile(`~([^01]|$)`)
 )
 
-// isHostName reports whether text is a host name or an IP address.
-func isHostName(text string) bool { return isAddress(text) || hostNamePattern.MatchString(text) }
+// isHostNameOrIP reports whether text is a host name or an IP address.
+func isHostNameOrIP(text string) bool { return isIPAddress(text) || hostNamePattern.MatchString(text) }
 
-func isCheckHost(text string) bool { return text == ownAddressPlaceholder || isHostName(text) }
+func isValidHealthCheckHost(text string) bool {
+	return text == ownAddressPlaceholder || isHostNameOrIP(text)
+}
 
 // validateJSONPointer validates a pointer according to RFC 6901. For a JSONPath or a jq filter, it
 // suggests the equivalent pointer.

@@ -9,30 +9,30 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// validateSiteAddresses validates the VIPs and endpoints that are limited to one site.
-func (l *loader) validateSiteAddresses() {
+// validateSiteVIPsAndEndpoints validates the VIPs and endpoints that are limited to one site.
+func (l *loader) validateSiteVIPsAndEndpoints() {
 	c := l.cfg
-	if !c.HasSiteAddresses() {
+	if !c.HasVIPOrEndpointLimitedToSite() {
 		return
 	}
 	for i, a := range c.Addresses {
-		l.validateSiteReference(entryPath("addresses", i, "site"), a.Site, "this VIP")
+		l.validateSiteReference(listEntryPath("addresses", i, "site"), a.Site, "this VIP")
 	}
 	for i, a := range c.Readers.Addresses {
-		l.validateSiteReference(entryPath("readers.addresses", i, "site"), a.Site, "this VIP")
+		l.validateSiteReference(listEntryPath("readers.addresses", i, "site"), a.Site, "this VIP")
 	}
 	for i, e := range c.Endpoints {
-		l.validateSiteReference(entryPath("endpoints", i, "site"), e.Site, "this endpoint")
+		l.validateSiteReference(listEntryPath("endpoints", i, "site"), e.Site, "this endpoint")
 	}
-	sites := c.sitesOf(func(n Node) bool { return n.Role == cluster.DataRole && !n.Never })
-	l.warnUnreachableSites(sites)
+	sites := c.sitesOfMatchingNodes(func(n Node) bool { return n.Role == cluster.DataRole && !n.Never })
+	l.warnSitesWithoutVIPOrEndpoint(sites)
 	if len(sites) > 1 {
 		l.warnNameServersInOneSite()
 	}
 }
 
-// sitesOf returns the sites of the nodes that match, in the order of the nodes.
-func (c *Config) sitesOf(matches func(Node) bool) (sites []string) {
+// sitesOfMatchingNodes returns the sites of the nodes that match, in the order of the nodes.
+func (c *Config) sitesOfMatchingNodes(matches func(Node) bool) (sites []string) {
 	for _, n := range c.Nodes {
 		if matches(n) && !slices.Contains(sites, n.Site) {
 			sites = append(sites, n.Site)
@@ -46,7 +46,7 @@ func (c *Config) sitesOf(matches func(Node) bool) (sites []string) {
 // and add them again.
 func (l *loader) validateSiteReference(path, site, subject string) {
 	c := l.cfg
-	known := c.sitesOf(func(n Node) bool { return n.Site != "" && !slices.Contains(c.Sites, n.Site) })
+	known := c.sitesOfMatchingNodes(func(n Node) bool { return n.Site != "" && !slices.Contains(c.Sites, n.Site) })
 	known = append(known, c.Sites...)
 	switch {
 	case site == "":
@@ -55,13 +55,13 @@ func (l *loader) validateSiteReference(path, site, subject string) {
 	case !slices.Contains(known, site):
 		l.reportUnknownValue(path, site, "is not the site of any node", known)
 	case !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Site == site && n.Role == cluster.DataRole }):
-		l.warn(path, fmt.Sprintf("site %s has no data node, so %s is never used", site, subject), "add a data node with site: "+site+", or remove the entry")
+		l.reportWarning(path, fmt.Sprintf("site %s has no data node, so %s is never used", site, subject), "add a data node with site: "+site+", or remove the entry")
 	}
 }
 
-// warnUnreachableSites warns about each site that has neither a VIP nor an endpoint. Clients could
+// warnSitesWithoutVIPOrEndpoint warns about each site that has neither a VIP nor an endpoint. Clients could
 // not find a primary in such a site.
-func (l *loader) warnUnreachableSites(sites []string) {
+func (l *loader) warnSitesWithoutVIPOrEndpoint(sites []string) {
 	c := l.cfg
 	if c.DNS.Zone != "" || len(c.Addresses)+len(c.Endpoints) == 0 {
 		return
@@ -71,7 +71,7 @@ func (l *loader) warnUnreachableSites(sites []string) {
 			continue
 		}
 		i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Site == site && n.Role == cluster.DataRole })
-		l.warn(entryPath("nodes", i, "site"), fmt.Sprintf("%s has no VIP and no endpoint, so clients would not find the %s there",
+		l.reportWarning(listEntryPath("nodes", i, "site"), fmt.Sprintf("%s has no VIP and no endpoint, so clients would not find the %s there",
 			describeSite(site), c.terminology().Text("primary")), "add a VIP for that site or a DNS endpoint, or set never: true on its nodes")
 	}
 }
@@ -82,7 +82,7 @@ func (l *loader) warnNameServersInOneSite() {
 	c := l.cfg
 	warn := func(path string, sites []string) {
 		if sites = slices.Compact(sites); len(sites) == 1 && sites[0] != "" {
-			l.warn(path, fmt.Sprintf("all name servers are in site %s, so clients cannot find the new %s if that site is lost",
+			l.reportWarning(path, fmt.Sprintf("all name servers are in site %s, so clients cannot find the new %s if that site is lost",
 				sites[0], c.terminology().Text("primary")), "add a name server in another site")
 		}
 	}
@@ -92,9 +92,9 @@ func (l *loader) warnNameServersInOneSite() {
 		}
 		var sites []string
 		for _, server := range ParseDNSServers(e.DNS.Servers) {
-			sites = append(sites, c.siteNearestTo(server.Addr()))
+			sites = append(sites, c.guessSiteOfHost(server.Addr()))
 		}
-		warn(entryPath("endpoints", i, "dns.servers"), sites)
+		warn(listEntryPath("endpoints", i, "dns.servers"), sites)
 	}
 
 	var sites []string
@@ -106,19 +106,19 @@ func (l *loader) warnNameServersInOneSite() {
 	warn("dns.name_servers", sites)
 }
 
-// siteNearestTo guesses the site of a host from its IP address. It returns "" if it cannot.
+// guessSiteOfHost guesses the site of a host from its IP address. It returns "" if it cannot.
 //
 // The configuration lists no networks. So the function tries the networks around the address, from
 // /24 to /16 (IPv6: from /64 to /48). It uses the smallest network in which all nodes and site VIPs
 // belong to exactly one site.
-func (c *Config) siteNearestTo(host netip.Addr) string {
+func (c *Config) guessSiteOfHost(host netip.Addr) string {
 	longest, shortest := 24, 16
 	if host.Is6() {
 		longest, shortest = 64, 48
 	}
 	for bits := longest; bits >= shortest; bits-- {
 		network := netip.PrefixFrom(host, bits)
-		sites := c.sitesOf(func(n Node) bool {
+		sites := c.sitesOfMatchingNodes(func(n Node) bool {
 			return network.Contains(n.Address) ||
 				slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Site != "" && a.Site == n.Site && network.Contains(a.Address) })
 		})

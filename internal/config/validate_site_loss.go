@@ -24,7 +24,7 @@ func (l *loader) validateSiteLossTolerance() {
 		return
 	}
 	if len(promotable) > 1 && len(slices.Compact(slices.Clone(promotable))) == 1 {
-		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
+		l.reportWarning("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
 			describeSite(promotable[0]), l.cfg.terminology().PrimaryRoleName()), "add a data node in another site")
 	}
 	for _, s := range slices.Sorted(maps.Keys(nodes)) {
@@ -44,7 +44,7 @@ func (l *loader) validateSiteLossTolerance() {
 		if s != "" && slices.ContainsFunc(promotable, func(other string) bool { return other != s }) {
 			effect += " until an operator runs `baton recover --lost-site " + s + "`"
 		}
-		l.warn("nodes", fmt.Sprintf("if %s is lost, only %d of %d nodes remain, which is not a quorum, and %s", describeSite(s), left, all, effect),
+		l.reportWarning("nodes", fmt.Sprintf("if %s is lost, only %d of %d nodes remain, which is not a quorum, and %s", describeSite(s), left, all, effect),
 			"to keep a quorum, add "+describeMissingWitnesses(nodes, s)+": - {name: w1, role: witness, site: …, address: …}")
 	}
 }

@@ -455,7 +455,7 @@ func FuzzParse(f *testing.F) {
 		if err := cfg.DetectionLimits().Validate(); err != nil {
 			t.Errorf("accepted, but: %v", err)
 		}
-		if s := cfg.Settings(); s.Lease <= 0 || s.RenewInterval > s.Lease/3 || s.StoreTimeout > s.Lease/4 ||
+		if s := cfg.ProtocolSettings(); s.Lease <= 0 || s.RenewInterval > s.Lease/3 || s.StoreTimeout > s.Lease/4 ||
 			len(s.DataNodes()) < 2 || s.Majority() < 2 {
 			t.Errorf("accepted, but: %+v", s)
 		}

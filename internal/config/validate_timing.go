@@ -44,7 +44,7 @@ func (l *loader) validateLease() {
 		l.reportError("timing.margin", fmt.Sprintf("%s is too large for the lease of %s: the gate would close between two renewals", FormatDuration(t.Margin), lease),
 			"use less than "+FormatDuration((t.Lease-t.Renew-t.Call).Truncate(time.Millisecond)))
 	} else if left < t.Lease/8 {
-		l.warn("timing.margin", fmt.Sprintf("%s leaves only %s of the lease of %s for a late renewal",
+		l.reportWarning("timing.margin", fmt.Sprintf("%s leaves only %s of the lease of %s for a late renewal",
 			FormatDuration(t.Margin), FormatDuration(left), lease), "use a smaller margin, or a longer lease")
 	}
 }
@@ -57,7 +57,7 @@ func (l *loader) validateTimeouts() {
 			FormatDuration(t.Drain)), "use more than "+FormatDuration(t.Drain)+", such as "+FormatDuration(2*t.Drain+t.Lease))
 	}
 	if t.MaxBlock >= t.Handoff {
-		l.warn("timing.max_block", fmt.Sprintf("%s is not less than timing.handoff, %s, after which a switchover is rolled back",
+		l.reportWarning("timing.max_block", fmt.Sprintf("%s is not less than timing.handoff, %s, after which a switchover is rolled back",
 			FormatDuration(t.MaxBlock), FormatDuration(t.Handoff)), "use a smaller value, or a longer timing.handoff")
 	}
 	l.requireAtLeast("timing.promote_stall", t.PromoteStall, t.Lease,
@@ -80,7 +80,7 @@ func (l *loader) validateDetection() {
 	l.requireAtMost("detection.timeout.server", d.Timeout.Server, t.Hang,
 		fmt.Sprintf("more than timing.hang (%s), after which the server is already considered hung", FormatDuration(t.Hang)))
 	if d.Normal > t.Hang {
-		l.warn("detection.normal", fmt.Sprintf("detecting a frozen server can take up to %s, which is longer than timing.hang (%s)",
+		l.reportWarning("detection.normal", fmt.Sprintf("detecting a frozen server can take up to %s, which is longer than timing.hang (%s)",
 			FormatDuration(d.Normal+t.Hang*3/4), FormatDuration(t.Hang)), "use at most "+FormatDuration(t.Hang/4))
 	}
 }

@@ -25,7 +25,7 @@ func (l *loader) validateManualSites() {
 		if len(known) > 0 {
 			remedy = "use " + joinWithOr(known)
 		}
-		l.reportError(entryPath("automation.manual_sites", i, ""), fmt.Sprintf("there is no site %q", site), remedy)
+		l.reportError(listEntryPath("automation.manual_sites", i, ""), fmt.Sprintf("there is no site %q", site), remedy)
 	}
 }
 
@@ -37,7 +37,7 @@ func (l *loader) validateCascadingReplicas() {
 		if n.Follows == "" {
 			continue
 		}
-		path := entryPath("nodes", i, "follows")
+		path := listEntryPath("nodes", i, "follows")
 		if n.Role != cluster.DataRole {
 			l.reportError(path, "a witness has no database server", "remove this key, or set role: data")
 			continue
@@ -54,7 +54,7 @@ func (l *loader) validateCascadingReplicas() {
 			l.reportError(path, fmt.Sprintf("%s is a cascading replica itself", source.Name), "name a node without follows")
 		}
 	}
-	if direct := c.Settings().NonCascadingDataNodes(); len(direct) == 1 && len(c.dataNodeNames()) > 1 && c.Durability.Mode == cluster.Lossless {
+	if direct := c.ProtocolSettings().NonCascadingDataNodes(); len(direct) == 1 && len(c.dataNodeNames()) > 1 && c.Durability.Mode == cluster.Lossless {
 		l.reportError("nodes", fmt.Sprintf("all data nodes except %s are cascading replicas, so none can acknowledge commits", direct[0]),
 			"remove follows from one of them")
 	}

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-func TestValidate_ManualSites(t *testing.T) {
-	if got := mustParse(t, hybridConfig+dataCentreVIPs+"automation: {manual_sites: [cloud]}\n").Settings().ManualSites; len(got) != 1 || got[0] != "cloud" {
+func TestValidate_ChecksManualSites(t *testing.T) {
+	if got := mustParse(t, hybridConfig+dataCentreVIPs+"automation: {manual_sites: [cloud]}\n").ProtocolSettings().ManualSites; len(got) != 1 || got[0] != "cloud" {
 		t.Errorf("the manual sites are %q, want cloud", got)
 	}
 	wantFindings(t, hybridConfig+"dns: {zone: shop.test}\nautomation: {manual_sites: [clod]}\n",
 		`baton.yaml:15: automation.manual_sites[0]: there is no site "clod"; use a, b or cloud`)
 }
 
-func TestValidate_CascadingReplicas(t *testing.T) {
+func TestValidate_ChecksCascadingReplicas(t *testing.T) {
 	for name, tt := range map[string]struct {
 		keys map[string]string // additional keys of the node with this address
 		want []string

@@ -85,7 +85,7 @@ func (l *loader) validateValues() {
 
 	walkValues(reflect.ValueOf(l.cfg).Elem(), "", func(path string, v reflect.Value) {
 		k, _ := l.table.lookup(path)
-		if k.validator == nil && k.duplicateRemedy == "" && !k.isCommand || !l.isKeySet(path) || !l.cfg.keyApplies(path) {
+		if k.validator == nil && k.duplicateRemedy == "" && !k.isCommand || !l.isKeySet(path) || !l.cfg.isKeyRelevant(path) {
 			return
 		}
 		words, list := v.Interface().([]string)
@@ -94,7 +94,7 @@ func (l *loader) validateValues() {
 			l.validateCommand(path, words)
 		case list:
 			for i, word := range words {
-				validateText(k, path, entryPath(path, i, ""), word)
+				validateText(k, path, listEntryPath(path, i, ""), word)
 			}
 		default:
 			validateText(k, k.Path, path, formatValue(v))
@@ -157,13 +157,13 @@ func (l *loader) validateTLSPair(block string, t TLS) {
 		"set both tls.cert and tls.key, or neither")
 }
 
-// isAddress reports whether text is an IP address without an IPv6 zone.
-func isAddress(text string) bool {
+// isIPAddress reports whether text is an IP address without an IPv6 zone.
+func isIPAddress(text string) bool {
 	a, err := netip.ParseAddr(text)
 	return err == nil && a.Zone() == ""
 }
 
-func isAddressWithPort(text string) bool {
+func isIPAddressWithPort(text string) bool {
 	a, err := netip.ParseAddrPort(text)
 	return err == nil && a.Port() != 0
 }

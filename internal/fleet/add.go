@@ -84,7 +84,7 @@ func Add(ctx context.Context, path string, o AddOptions) (Added, error) {
 		return Added{}, seen.Err
 	}
 	added := Added{Name: seen.Status.Cluster, Agents: listAgents(address, seen.Status)}
-	if !config.IsClusterName(added.Name) {
+	if !config.IsValidClusterName(added.Name) {
 		return Added{}, fmt.Errorf("the agent on %s reports %q, which is not a cluster name", address, added.Name)
 	}
 

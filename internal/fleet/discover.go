@@ -40,7 +40,7 @@ func ListSockets(dir string) (entries []Entry, err error) {
 		return nil, fmt.Errorf("list the agents' sockets: %w", err)
 	}
 	for _, f := range files {
-		if name, ok := strings.CutSuffix(f.Name(), ".sock"); ok && config.IsClusterName(name) {
+		if name, ok := strings.CutSuffix(f.Name(), ".sock"); ok && config.IsValidClusterName(name) {
 			entries = append(entries, Entry{Name: name, Agents: []string{filepath.Join(dir, f.Name())}})
 		}
 	}
@@ -71,7 +71,7 @@ func discoverInEtcd(ctx context.Context, e Etcd, timeout time.Duration) (entries
 		if len(entry.Agents) == 0 {
 			entry.err = errors.New("no agent has published its address in etcd: set http.listen and upgrade the agents, or list them in the fleet file")
 		}
-		if config.IsClusterName(name) {
+		if config.IsValidClusterName(name) {
 			entries = append(entries, entry)
 		}
 	}

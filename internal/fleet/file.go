@@ -107,7 +107,7 @@ func parseFile(path string, content []byte) (File, error) {
 
 // normalize converts the agents' addresses to URLs, and returns the problems of the entry.
 func (e *Entry) normalize() (problems []string) {
-	if !config.IsClusterName(e.Name) {
+	if !config.IsValidClusterName(e.Name) {
 		problems = append(problems, fmt.Sprintf("%q is not a cluster name; set name to the name that `baton status` shows", e.Name))
 	}
 	for i, address := range e.Agents {

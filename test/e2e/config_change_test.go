@@ -82,7 +82,7 @@ func TestConfigSet_AppliesToAllNodes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var rows []config.Row
+			var rows []config.KeyValueRow
 			if err := json.Unmarshal(out, &rows); err != nil {
 				t.Fatal(err)
 			}

@@ -477,7 +477,7 @@ func TestRecover_NeedsUpgradedSurvivors(t *testing.T) {
 	noError(t, found.Err())
 	noError(t, l.Faults.HealOne(ctx, lab.ActiveFault{Fault: "power", Target: "db1"}))
 	waitForCondition(t, "the old agent of db1 is dismissed", func(context.Context) error {
-		_, err := os.Stat(returned.RemovalFile())
+		_, err := os.Stat(returned.RemovalMarkerFile())
 		return err
 	})
 	if writable := l.Servers.WritableNodes(ctx); len(writable) != 1 || writable[0] == "db1" {

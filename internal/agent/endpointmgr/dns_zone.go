@@ -47,7 +47,7 @@ func OpenDNSZone(c *config.Config, log *slog.Logger) *DNSZone {
 	for _, listen := range c.DNSListenAddresses() {
 		if at, err := netip.ParseAddrPort(listen); err == nil && !o.NotifySource.IsValid() {
 			if o.NotifySource = at.Addr(); o.NotifySource.IsUnspecified() {
-				o.NotifySource = c.Self().Address
+				o.NotifySource = c.LocalNode().Address
 			}
 		}
 	}

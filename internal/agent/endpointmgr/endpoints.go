@@ -64,7 +64,7 @@ type Manager struct {
 func Open(o Options) (*Manager, error) {
 	s := &Manager{opts: o, servers: o.Config.ServerAddresses()}
 	for i, e := range o.Config.Endpoints {
-		if o.Config.Mode == cluster.ModeObserve || !o.Config.ManagesEndpoint(i) {
+		if o.Config.Mode == cluster.ModeObserve || !o.Config.IsEndpointManagedByThisNode(i) {
 			continue
 		}
 		kind := o.Config.EndpointKindOf(i)

@@ -56,7 +56,7 @@ func newNginxEndpoint(o endpointParams) (endpoint.Endpoint, error) {
 		parameters.FailureLimit = &nginx.FailureLimit{MaxFails: n.MaxFails, Timeout: n.FailTimeout}
 	}
 	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Parameters: parameters, Port: n.Port, PIDFile: n.PIDFile,
-		CheckCommand: n.CheckCommand(), ReloadCommand: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
+		CheckCommand: n.ConfigTestCommand(), ReloadCommand: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
 		Cluster: o.config.Cluster, Servers: o.dataNodeServers()})
 }
 

@@ -128,7 +128,7 @@ func formatFindings(found config.Findings) string {
 // the new node is a data node, other agents are included only if they run on data nodes, because
 // those have the database passwords.
 func (m *Manager) admittingAgentAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
-	all := []netip.AddrPort{c.PeerLinkAddress(c.Self())}
+	all := []netip.AddrPort{c.PeerLinkAddress(c.LocalNode())}
 	for _, n := range c.Nodes {
 		if n.Name != c.Node && (role == cluster.WitnessRole || n.Role == cluster.DataRole) && len(all) < 5 {
 			all = append(all, c.PeerLinkAddress(n))
@@ -147,7 +147,7 @@ func (m *Manager) withSoftwareVersions(b join.Bundle) join.Bundle {
 
 // joinWarnings returns what the operator should know before a new node joins.
 func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.Node, b join.Bundle, found config.Findings) []string {
-	s := c.Settings()
+	s := c.ProtocolSettings()
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
 	all := []string{decide.DescribeFaultTolerance(s)}
 	_, current := config.Load(c.File)

@@ -34,7 +34,7 @@ func TestRemovedNode_AgentRefusesToStart(t *testing.T) {
 	if err := CheckNotRemoved(c); err != nil {
 		t.Errorf("error for a node that was not removed: %v", err)
 	}
-	if err := atomicfile.WriteJSON(c.RemovalFile(), removalInfo{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
+	if err := atomicfile.WriteJSON(c.RemovalMarkerFile(), removalInfo{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
 		t.Fatal(err)
 	}
 	err := CheckNotRemoved(c)
@@ -48,7 +48,7 @@ func TestStopNodeReplication_SkipsNodeInObserveMode(t *testing.T) {
 	c := newTestConfig(t)
 	fact := cluster.Fact{Mode: cluster.ModeObserve}
 	fact.Server.Replica.Started = true
-	snap := api.Snapshot{Mode: cluster.ModeActive, Settings: c.Settings(),
+	snap := api.Snapshot{Mode: cluster.ModeActive, Settings: c.ProtocolSettings(),
 		Facts: map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{"db2": {Value: fact}}}
 	snap.Record.Maintenance = []cluster.Maintenance{{Node: "db2"}}
 	if waits, err := New(Options{Config: c}).stopNodeReplication(t.Context(), snap, "db2", false); waits != "" || err != nil {

@@ -30,13 +30,13 @@ func (d removalInfo) toError(c *config.Config) error {
 	if c.Mode == cluster.ModeObserve || c.IsService() {
 		server = cluster.TerminologyFor(c.IsService()).Text("Its server was not changed")
 	}
-	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up a host that has no other cluster: apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.Self().Address)
+	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up a host that has no other cluster: apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.LocalNode().Address)
 }
 
 // CheckNotRemoved returns an error if this node no longer belongs to the cluster.
 func CheckNotRemoved(c *config.Config) error {
 	var d removalInfo
-	err := atomicfile.ReadJSON(c.RemovalFile(), &d)
+	err := atomicfile.ReadJSON(c.RemovalMarkerFile(), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -72,7 +72,7 @@ func (m *Manager) registerRemovalHandlers(link PeerLink) {
 			return false, errors.New(cluster.TerminologyFor(m.opts.Config.IsService()).Text("the node is the primary: run a switchover first"))
 		}
 		d := removalInfo{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
-		if err := atomicfile.WriteJSON(m.opts.Config.RemovalFile(), d); err != nil {
+		if err := atomicfile.WriteJSON(m.opts.Config.RemovalMarkerFile(), d); err != nil {
 			return false, err
 		}
 		m.opts.Log.Warn("this node was removed from the cluster", "by", by, "said", from)

@@ -140,7 +140,7 @@ func (o NetworkTrackerOptions) trackNetwork(ctx context.Context, prober linkProb
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
 		c := o.Config()
-		d, settings := c.Detection, c.Settings()
+		d, settings := c.Detection, c.ProtocolSettings()
 		began := clock.Now()
 		checkCtx, cancel := context.WithTimeout(ctx, d.Timeout.Host)
 		problem := findLinkProblem(checkCtx, prober, t)

@@ -190,7 +190,7 @@ func findRespondingAddresses(ctx context.Context, c *config.Config, lost []confi
 		if n.Role != cluster.DataRole {
 			continue
 		}
-		addClientPorts(n.Name, n.Address, c.Settings().Terminology().Sprintf("the server of %s", n.Name))
+		addClientPorts(n.Name, n.Address, c.ProtocolSettings().Terminology().Sprintf("the server of %s", n.Name))
 		for _, vip := range c.Addresses {
 			addClientPorts(n.Name, vip.Address, "the VIP")
 		}

@@ -30,7 +30,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 			"the agents have no certificates (tls), so they could not fence the lost nodes")
 	}
 
-	s := planInput{settings: c.Settings(), self: c.Node}
+	s := planInput{settings: c.ProtocolSettings(), self: c.Node}
 	for _, n := range s.settings.NodeNames() {
 		if slices.Contains(declared, n) {
 			s.lost = append(s.lost, n)
@@ -38,7 +38,7 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 			s.survivors = append(s.survivors, n)
 		}
 	}
-	if s.next, err = c.SettingsWithout(s.lost, s.settings.NextGeneration(m.currentGeneration(), s.survivors)); err != nil {
+	if s.next, err = c.SettingsWithoutLostNodes(s.lost, s.settings.NextGeneration(m.currentGeneration(), s.survivors)); err != nil {
 		return api.Recovery{}, err
 	}
 	s.inspections, s.now = m.inspectSurvivors(ctx, s.next, s.survivors), m.opts.Wall()
@@ -84,7 +84,7 @@ func (m *Manager) recoveryProgress(lostNodes []cluster.NodeName) (api.Recovery, 
 		return api.Recovery{}, false
 	}
 
-	p := api.Recovery{State: api.RecoveryRunning, Lost: r.Lost, Survivors: slices.DeleteFunc(c.Settings().NodeNames(), r.IsLost), Generation: r.Generation}
+	p := api.Recovery{State: api.RecoveryRunning, Lost: r.Lost, Survivors: slices.DeleteFunc(c.ProtocolSettings().NodeNames(), r.IsLost), Generation: r.Generation}
 	snap, _ := m.opts.Snapshot()
 	switch record := snap.Record; {
 	case unfinished:

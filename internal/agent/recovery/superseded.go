@@ -74,7 +74,7 @@ func (m *Manager) SupersededBy() cluster.Generation {
 // members.
 func (m *Manager) noticeOfOwnGeneration() generationNotice {
 	c := m.opts.ActiveConfig()
-	own := generationNotice{Generation: m.currentGeneration(), Members: c.Settings().NodeNames()}
+	own := generationNotice{Generation: m.currentGeneration(), Members: c.ProtocolSettings().NodeNames()}
 	if snap, _ := m.opts.Snapshot(); snap.Facts[c.Node].Value.ServingEpoch != 0 {
 		own.Position = snap.Facts[c.Node].Value.Server.Executed
 	}

@@ -30,7 +30,7 @@ const (
 // because on a primary the lease would expire meanwhile. In that case Run applies the settings
 // later.
 func (a *Applier) ApplyMissedSettings(ctx context.Context) {
-	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.Settings().StoreTimeout)
+	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.ProtocolSettings().StoreTimeout)
 	all, _, err := readVersions(call, a.opts.Store)
 	cancel()
 	next, now := newestVersion(all), a.opts.Agent.ActiveConfig()

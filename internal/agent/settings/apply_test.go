@@ -89,7 +89,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 	if wait := applier.applyVersion(t.Context(), next, clock.Now()); wait != 0 || len(agent.state.Conditions) != 0 {
 		t.Errorf("after the retry: retry in %s, conditions %v", wait, agent.state.Conditions)
 	}
-	if saved, hang := load().Shared.Version, agent.active.Settings().HangTimeout; saved != 1 || hang != 42*time.Second || agent.propagated != 1 {
+	if saved, hang := load().Shared.Version, agent.active.ProtocolSettings().HangTimeout; saved != 1 || hang != 42*time.Second || agent.propagated != 1 {
 		t.Errorf("after the retry: version %d is saved, timing.hang is %s, propagated %d times", saved, hang, agent.propagated)
 	}
 }
@@ -114,7 +114,7 @@ service: {ports: [80]}
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent := &fakeAgent{active: c, state: node.Node{Self: "lb2", Settings: c.Settings(), Cache: node.NewClusterCache()}}
+	agent := &fakeAgent{active: c, state: node.Node{Self: "lb2", Settings: c.ProtocolSettings(), Cache: node.NewClusterCache()}}
 	applier := NewApplier(ApplierOptions{Config: c, Agent: agent, Loop: agent, Log: slog.New(slog.DiscardHandler)})
 	next := config.Shared{Version: 1, Text: text}
 	var rev cluster.Revision

@@ -98,7 +98,7 @@ func (m *Manager) proposeSettingsChange(ctx context.Context, by string, q api.Se
 	next.Recovery.Lost = lost
 	if len(next.Recovery.Relaxed) > 0 {
 		if wanted, _ := config.LoadWithSettings(m.opts.Config.File, next); wanted != nil {
-			next.Recovery.Relaxed = wanted.StillRelaxed()
+			next.Recovery.Relaxed = wanted.StillRelaxedSettings()
 		}
 	}
 

@@ -52,4 +52,4 @@ type Manager struct {
 }
 
 // New returns a Manager that has no link to the other agents yet.
-func New(o Options) *Manager { return &Manager{opts: o, startupSettings: o.Config.Settings()} }
+func New(o Options) *Manager { return &Manager{opts: o, startupSettings: o.Config.ProtocolSettings()} }

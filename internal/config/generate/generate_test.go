@@ -112,7 +112,7 @@ func TestInit_ConfigsAreValidAndConsistent(t *testing.T) {
 		if err := found.Err(); err != nil {
 			t.Fatal(err)
 		}
-		hashes[cfg.Hash()] = true
+		hashes[cfg.SettingsHash()] = true
 		if cfg.Node != n.Name || cfg.Cluster != "shop" || cfg.Profile != config.FastProfile {
 			t.Errorf("%s: node %q, cluster %q, profile %q", n.Name, cfg.Node, cfg.Cluster, cfg.Profile)
 		}

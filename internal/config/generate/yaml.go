@@ -68,7 +68,7 @@ func minimalConfigText(opts Options, node cluster.NodeName) string {
 	w.b.WriteString(formatNodes(opts) + formatService(opts) + formatVIPs(opts))
 	for _, k := range config.Keys() {
 		if _, isExplicit := w.explicit[k.Path]; isExplicit {
-			w.writeRow(config.Row{Key: k.Path})
+			w.writeRow(config.KeyValueRow{Key: k.Path})
 		}
 	}
 	return w.b.String()
@@ -202,7 +202,7 @@ func (w *configWriter) writeList(name, text string) {
 	w.b.WriteString("\n" + wrapComment("", w.terms.Text(w.keys[name].Doc)) + text)
 }
 
-func (w *configWriter) writeRow(r config.Row) {
+func (w *configWriter) writeRow(r config.KeyValueRow) {
 	k := w.keys[r.Key]
 	parts := strings.Split(r.Key, ".")
 	w.writeParentBlockHeaders(parts[:len(parts)-1])

@@ -89,7 +89,7 @@ func (all Clusters) Configs() (configs []*config.Config) {
 
 // IsNodeRemoved reports whether `baton node remove` has removed the node from its cluster.
 func IsNodeRemoved(c *config.Config) bool {
-	_, err := os.Stat(c.RemovalFile())
+	_, err := os.Stat(c.RemovalMarkerFile())
 	return err == nil
 }
 
@@ -129,7 +129,7 @@ func listFiles() (all Clusters) {
 // dir. It is false for a backup copy in a directory with another name.
 func IsClusterDir(dir string) bool {
 	file, name := filepath.Join(dir, FileName), filepath.Base(dir)
-	if _, err := os.Stat(file); err != nil && !errors.Is(err, fs.ErrPermission) || !config.IsClusterName(name) {
+	if _, err := os.Stat(file); err != nil && !errors.Is(err, fs.ErrPermission) || !config.IsValidClusterName(name) {
 		return false
 	}
 	inFile := config.ReadClusterName(file)

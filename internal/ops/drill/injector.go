@@ -56,7 +56,7 @@ func (d *drill) newFaultSpec(ctx context.Context) (faultSpec, error) {
 			o.Duration = 0 // a kill is instant, so recovery can start immediately
 		}
 	case actionHangAgent:
-		socket = d.Config.Socket()
+		socket = d.Config.SocketPath()
 	case actionBlockNetwork:
 		return o, nil
 	}

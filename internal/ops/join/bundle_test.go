@@ -105,7 +105,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 	}
 
 	c := loadConfig(t, there)
-	if c.Node != "db4" || len(c.Nodes) != 4 || c.Self().Address != db4.Address {
+	if c.Node != "db4" || len(c.Nodes) != 4 || c.LocalNode().Address != db4.Address {
 		t.Errorf("the new configuration has node %s and nodes %v", c.Node, c.Nodes)
 	}
 	if _, err := pki.Load(pki.Files(c.TLS), "db4", []netip.Addr{db4.Address}, time.Now()); err != nil {

@@ -109,7 +109,7 @@ func CheckSuitableAsPrimary(ctx context.Context, c *config.Config, agent db.Acco
 		all = append(all, fmt.Sprintf("it filters out changes (%s)", strings.Join(seen.Filters, ", ")))
 	}
 	bind := seen.Settings["bind_address"]
-	if unreachable := c.UnreachableAddresses(c.Self(), bind); len(unreachable) > 0 {
+	if unreachable := c.UnreachableAddresses(c.LocalNode(), bind); len(unreachable) > 0 {
 		all = append(all, fmt.Sprintf("it listens only on %s, and not on %v (bind_address)", bind, unreachable))
 	}
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {

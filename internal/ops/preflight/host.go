@@ -148,7 +148,7 @@ func (h Host) pathUnderRoot(p string) string { return filepath.Join("/", h.root,
 // fencedTrafficScope returns the database ports and the node addresses that the firewall gate applies to.
 func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	own := c.ServerConfigOf(c.Node)
-	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
+	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.LocalNode().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		s.Ports = append(s.Ports, uint16(own.ExtraPort))
@@ -172,7 +172,7 @@ func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 		set := vip.Config{Cluster: c.Cluster, Group: of.group}
 		var keys []string // pairs of each VIP's key in the variable set and in the configuration file
 		for i, a := range of.addresses {
-			if !a.IsUsableIn(c.Self().Site) {
+			if !a.IsUsableIn(c.LocalNode().Site) {
 				continue
 			}
 			keys = append(keys, fmt.Sprintf("addresses[%d]", len(set.Addresses)), fmt.Sprintf("addresses[%d]", i))

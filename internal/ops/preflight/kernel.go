@@ -19,7 +19,7 @@ import (
 // k is valid even then.
 func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gateErr error) {
 	k = cluster.Kernel{Release: kernel.Release(), Mode: cluster.KernelModeNormal}
-	if c.IsWitness() || c.IsService() && len(c.AddressesOf(c.Node)) == 0 {
+	if c.IsWitness() || c.IsService() && len(c.WriterVIPsOf(c.Node)) == 0 {
 		return k, nil
 	}
 	k.Fallbacks, gateErr = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c)})

@@ -29,7 +29,7 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 // keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
 // columns. It reads row counts only for these tables, because reading a row count makes the server
 // open the table.
-func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableSize, error) {
+func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableRowEstimate, error) {
 	server := s.cfg.ServerConfigOf(s.cfg.Node)
 	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	if err != nil {
 		return nil, fmt.Errorf("read the row counts: %w", err)
 	}
-	var found []config.TableSize
+	var found []config.TableRowEstimate
 	counted := 0
 	for _, row := range sizes {
 		t := tableNameFromRow(row)
@@ -89,7 +89,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 			counted++
 			rows = max(rows, countRows(ctx, pool, t))
 		}
-		found = append(found, config.TableSize{Schema: t.schema, Name: t.name, Rows: rows})
+		found = append(found, config.TableRowEstimate{Schema: t.schema, Name: t.name, Rows: rows})
 	}
 	return found, nil
 }

@@ -79,6 +79,6 @@ func findUnreadableFile(cfg *config.Config) string {
 
 // CheckStart reports the problems of this host and its server that matter to a starting agent.
 func CheckStart(ctx context.Context, cfg *config.Config) config.Findings {
-	return config.CheckStart(ctx, cfg, Host{Config: cfg}.Inspect,
+	return config.CheckAtStartup(ctx, cfg, Host{Config: cfg}.Inspect,
 		newServerInspector(cfg, startupCheckTimeout).Inspect)
 }

@@ -397,7 +397,7 @@ func TestCheck_ReportsRemoteServerThatDeniesReplication(t *testing.T) {
 // busy machine.
 func checkAtStart(t *testing.T, cfg *config.Config) config.Findings {
 	t.Helper()
-	return config.CheckStart(t.Context(), cfg, Host{Config: cfg}.Inspect, newServerInspector(cfg, time.Minute).Inspect)
+	return config.CheckAtStartup(t.Context(), cfg, Host{Config: cfg}.Inspect, newServerInspector(cfg, time.Minute).Inspect)
 }
 
 func TestCheckStart_RejectsSocketOfWrongServer(t *testing.T) {

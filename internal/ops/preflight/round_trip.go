@@ -24,7 +24,7 @@ const (
 // longest time with the timing settings. It skips nodes that do not respond. It does nothing if
 // this host does not have the address of the configured node.
 func checkRoundTrips(ctx context.Context, cfg *config.Config) config.Findings {
-	self := cfg.Self()
+	self := cfg.LocalNode()
 	remote := slices.DeleteFunc(slices.Clone(cfg.Nodes), func(n config.Node) bool { return n.Site == self.Site })
 	if len(remote) == 0 || !isLocalAddress(self.Address) {
 		return nil

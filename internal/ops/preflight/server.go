@@ -94,7 +94,7 @@ func (s ServerInspector) openDriver(server config.Server, agent db.Account) (db.
 
 // IsServerReadOnly reports whether the local server rejects client writes.
 func IsServerReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
-	if cfg.Self().Role == cluster.WitnessRole {
+	if cfg.LocalNode().Role == cluster.WitnessRole {
 		return false, errors.New("this node is a witness and has no account on the server")
 	}
 	s := newServerInspector(cfg, serverCheckTimeout)
@@ -188,7 +188,7 @@ func (s ServerInspector) checkReplicationAccount(ctx context.Context, address st
 		if errors.Is(err, config.ErrServerUnreachable) {
 			return nil // ignore a lost connection here; a later check reports the unreachable server
 		}
-		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
+		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.LocalNode().Address.String(), account.PasswordFile, err)}
 	}
 
 	var grants int

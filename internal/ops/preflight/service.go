@@ -80,16 +80,16 @@ func inspectListeners(ctx context.Context, cfg *config.Config) ([]config.Listene
 }
 
 // runServiceChecks runs all health checks once, in parallel.
-func runServiceChecks(ctx context.Context, cfg *config.Config) []config.ServiceCheckInfo {
+func runServiceChecks(ctx context.Context, cfg *config.Config) []config.ServiceCheckResult {
 	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the password files
 	ctx = runcmd.WithSecrets(ctx, passwords.ValuesToRedact)
 	checks := cfg.LocalServiceChecks()
-	all := make([]config.ServiceCheckInfo, len(checks))
+	all := make([]config.ServiceCheckResult, len(checks))
 	var wg sync.WaitGroup
 	for i, check := range checks {
 		wg.Go(func() {
 			result := serviceprobe.Run(ctx, check, cfg.Node, passwords.Prometheus[check.Name])
-			all[i] = config.ServiceCheckInfo{State: result.Outcome, Detail: result.Detail, Targets: resolveCheckHost(ctx, check)}
+			all[i] = config.ServiceCheckResult{State: result.Outcome, Detail: result.Detail, Targets: resolveCheckHost(ctx, check)}
 		})
 	}
 	wg.Wait()

@@ -30,7 +30,7 @@ func (s ServerInspector) certificateProblem(ctx context.Context, driver db.Serve
 	}
 	chain, err := driver.Certificates(ctx)
 	if err == nil {
-		err = dbtls.Verify(ctx, chain, r.CA, s.cfg.Self().Address)
+		err = dbtls.Verify(ctx, chain, r.CA, s.cfg.LocalNode().Address)
 	}
 	if !dbtls.IsError(err) {
 		return ""

@@ -52,8 +52,8 @@ func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 		}
 	}
 	if !p.cfg.Store.IsExternal() {
-		checkPort("store.peer_port", p.cfg.StorePeerAddress(p.cfg.Self()))
-		checkPort("peer.port", p.cfg.PeerLinkAddress(p.cfg.Self()))
+		checkPort("store.peer_port", p.cfg.StorePeerAddress(p.cfg.LocalNode()))
+		checkPort("peer.port", p.cfg.PeerLinkAddress(p.cfg.LocalNode()))
 	}
 	return found
 }

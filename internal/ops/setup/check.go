@@ -28,10 +28,10 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 // checkInstallation returns the findings about this host's firewall and server installation. known
 // holds the findings that preflight.Check has already reported.
 func (p *plan) checkInstallation(ctx context.Context, known config.Findings) config.Findings {
-	if !hostHasAddress(p.cfg.Self().Address) {
+	if !hostHasAddress(p.cfg.LocalNode().Address) {
 		return nil
 	}
-	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
+	p.isAgentRunning = isSocketListening(ctx, p.cfg.SocketPath())
 	found := p.planFirewall(ctx)
 	if p.cfg.IsWitness() || p.cfg.IsService() {
 		return found

@@ -51,10 +51,10 @@ func findNodeDirectory(clusterDir string) (string, config.Findings) {
 		if cfg == nil {
 			return "", found
 		}
-		if hostHasAddress(cfg.Self().Address) {
+		if hostHasAddress(cfg.LocalNode().Address) {
 			return filepath.Dir(f), nil
 		}
-		known = append(known, fmt.Sprintf("%s (%s)", cfg.Node, cfg.Self().Address))
+		known = append(known, fmt.Sprintf("%s (%s)", cfg.Node, cfg.LocalNode().Address))
 	}
 	return "", config.Findings{errorFinding(clusterDir, fmt.Sprintf("this host has none of the addresses of %s",
 		strings.Join(known, ", ")), "run setup on one of these hosts, or correct the addresses")}

@@ -34,7 +34,7 @@ func portsOf(c *config.Config, n config.Node) []int {
 // remoteNodes returns the nodes that run on other hosts. It returns nil if the configuration is not
 // for this host, because then this host's network says nothing about the cluster.
 func remoteNodes(c *config.Config) []config.Node {
-	if !hostHasAddress(c.Self().Address) {
+	if !hostHasAddress(c.LocalNode().Address) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n config.Node) bool { return n.Address.IsLoopback() || hostHasAddress(n.Address) })
@@ -59,7 +59,7 @@ func (p *plan) planFirewallRules(firewall hostfirewall.Firewall) config.Findings
 	closedPorts, isCertain := map[int]bool{}, false
 	for _, n := range remoteNodes(p.cfg) {
 		from := sourceOf(n.Address)
-		closed := slices.DeleteFunc(portsOf(p.cfg, p.cfg.Self()), func(port int) bool {
+		closed := slices.DeleteFunc(portsOf(p.cfg, p.cfg.LocalNode()), func(port int) bool {
 			verdict := firewall.Verdict(from, port)
 			isCertain = isCertain || verdict == hostfirewall.Closed
 			return verdict == hostfirewall.Open
@@ -106,7 +106,7 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 		return nil
 	}
 	anyHost := hostfirewall.Source{Address: netip.IPv6Unspecified(), Interface: sourceOf(remoteNodes(p.cfg)[0].Address).Interface}
-	if p.cfg.Self().Address.Is4() {
+	if p.cfg.LocalNode().Address.Is4() {
 		anyHost.Address = netip.IPv4Unspecified()
 	}
 	closed := slices.DeleteFunc(slices.Clone(p.cfg.ClientPorts(p.cfg.Node)), func(port int) bool { return firewall.Verdict(anyHost, port) == hostfirewall.Open })

@@ -48,7 +48,7 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 		results[i] = make([]error, len(portsOf(c, n)))
 		for j, port := range portsOf(c, n) {
 			wg.Go(func() {
-				results[i][j] = checkPortPasses(ctx, c.Self().Address, netip.AddrPortFrom(n.Address, uint16(port)))
+				results[i][j] = checkPortPasses(ctx, c.LocalNode().Address, netip.AddrPortFrom(n.Address, uint16(port)))
 			})
 		}
 	}
@@ -65,7 +65,7 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 		if len(blocked) > 0 {
 			found = append(found, warningFinding("node "+string(n.Name), fmt.Sprintf("this host cannot reach %s of %s: %v", formatPorts(blocked), n.Address, cause),
 				fmt.Sprintf("if that host is up, run `baton setup --open-firewall` on it, and allow these ports from %s in every firewall or security group between the hosts",
-					c.Self().Address)))
+					c.LocalNode().Address)))
 		}
 	}
 	return found

@@ -133,7 +133,7 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	if misplaced := p.chooseConfigLocation(p.cfg.Cluster); len(misplaced) > 0 {
 		return misplaced
 	}
-	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
+	p.isAgentRunning = isSocketListening(ctx, p.cfg.SocketPath())
 	var noServer config.Findings
 	if !p.cfg.IsService() && !p.cfg.IsWitness() {
 		noServer = p.discoverLayout(ctx)
@@ -174,7 +174,7 @@ func (p *plan) checkAgentCanStart(ctx context.Context) config.Findings {
 		}
 		return seen, err
 	}
-	return config.CheckStart(ctx, p.cfg, host, predicted).Errors()
+	return config.CheckAtStartup(ctx, p.cfg, host, predicted).Errors()
 }
 
 // deduplicate returns the findings without duplicates.
