@@ -43,7 +43,7 @@ func (s *Servers) commonOptions(node string) string {
 		address := netip.MustParseAddr(s.address(node))
 		options := generate.ServerOptions(s.Flavor, address)
 		if flavor.IsMySQLBefore8026(s.Version) {
-			options = generate.ServerOptionsFor(map[string]string{"version": s.Version}, address)
+			options = generate.OptionsForRunningServer(map[string]string{"version": s.Version}, address)
 		}
 		for _, o := range options {
 			text += o.Name + "=" + o.Value + "\n"

@@ -14,7 +14,7 @@ type etcdFile struct {
 	plannedFile
 }
 
-func (e ExternalEtcd) files() (all []etcdFile) {
+func (e ExternalEtcd) tlsFiles() (all []etcdFile) {
 	for _, f := range []etcdFile{
 		{"store.tls.ca", plannedFile{"tls/etcd-ca.crt", e.CA, publicFileMode}},
 		{"store.tls.cert", plannedFile{"tls/etcd-client.crt", e.Cert, publicFileMode}},
@@ -27,19 +27,19 @@ func (e ExternalEtcd) files() (all []etcdFile) {
 	return all
 }
 
-// addKeys adds the configuration keys of the external etcd to keys, if an external etcd is used.
-func (e ExternalEtcd) addKeys(keys map[string]string) {
-	for _, f := range e.files() {
+// addConfigKeys adds the configuration keys of the external etcd to keys, if an external etcd is used.
+func (e ExternalEtcd) addConfigKeys(keys map[string]string) {
+	for _, f := range e.tlsFiles() {
 		keys[f.key] = f.path
 	}
 	if len(e.Endpoints) > 0 {
-		keys["store.endpoints"] = formatList(e.Endpoints, Quote)
+		keys["store.endpoints"] = formatList(e.Endpoints, QuoteYAML)
 		keys["tls.ca"] = "tls/ca.crt" // with an external store, the agents use their certificates only if tls: is set
 	}
 }
 
 func (p *outputPlan) addEtcdFiles(n config.Node) {
-	for _, f := range p.opts.Etcd.files() {
+	for _, f := range p.opts.Etcd.tlsFiles() {
 		p.addFile(f.mode, f.content, string(n.Name), f.path)
 	}
 }

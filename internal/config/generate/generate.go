@@ -82,9 +82,9 @@ type ExistingConfig struct {
 	Secrets map[string][]byte
 }
 
-// forNode returns the configuration text, changed to use the name and the addresses of the given
+// adaptToNode returns the configuration text, changed to use the name and the addresses of the given
 // node. It also returns warnings about values that the operator must check on that node.
-func (r ExistingConfig) forNode(node config.Node) (text []byte, found config.Findings) {
+func (r ExistingConfig) adaptToNode(node config.Node) (text []byte, found config.Findings) {
 	text = r.Text
 	if c, _ := config.Parse("baton.yaml", text); c != nil {
 		adapted, notes, err := c.AdaptToNode(string(text), node)
@@ -96,7 +96,7 @@ func (r ExistingConfig) forNode(node config.Node) (text []byte, found config.Fin
 		}
 		text = []byte(adapted)
 	}
-	return nodeLinePattern.ReplaceAllLiteral(text, []byte("node: "+Quote(string(node.Name)))), found
+	return nodeLinePattern.ReplaceAllLiteral(text, []byte("node: "+QuoteYAML(string(node.Name)))), found
 }
 
 // allVIPs returns the cluster's writer and reader VIPs.
@@ -254,7 +254,7 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 		mode := fs.FileMode(publicFileMode)
 		if len(p.opts.Existing.Text) > 0 {
 			var warnings config.Findings
-			text, warnings = p.opts.Existing.forNode(n)
+			text, warnings = p.opts.Existing.adaptToNode(n)
 			*found = append(*found, warnings...)
 			_, problems = config.Parse("baton.yaml", text)
 			mode = secretFileMode // hook arguments may contain passwords
@@ -392,7 +392,7 @@ func (p *outputPlan) describeOutput() GeneratedFiles {
 		b.NextSteps = append(b.NextSteps, "To open the web UI, run `"+baton+" ui` on any node. It prints the URL and a login link.")
 	}
 	if p.opts.optionGroupSuffix() != "" {
-		b.NextSteps = slices.Insert(b.NextSteps, 0, p.opts.instanceSetupInstruction())
+		b.NextSteps = slices.Insert(b.NextSteps, 0, p.opts.describeInstanceServerSetup())
 	}
 	return b
 }

@@ -139,7 +139,7 @@ func TestInit_ConfigsAreValidAndConsistent(t *testing.T) {
 	}
 }
 
-func TestInit_PasswordsAreRandomAndShared(t *testing.T) {
+func TestInit_PasswordsAreRandomAndSameOnAllNodes(t *testing.T) {
 	seen := map[string]bool{}
 	for range 2 {
 		dir := filepath.Join(t.TempDir(), "shop")

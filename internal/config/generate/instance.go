@@ -65,7 +65,7 @@ func (o Options) addInstanceKeys(keys map[string]string) {
 	}
 	maps.Copy(keys, instanceAgentPorts(o.Instance, len(o.Etcd.Endpoints) > 0))
 	if !IsDefaultServerUnit(o.ServerUnit) { // the distribution's default server keeps the default port and socket
-		keys["server.port"], keys["server.socket"] = strconv.Itoa(o.instanceServerPort()), Quote(o.instanceSocket())
+		keys["server.port"], keys["server.socket"] = strconv.Itoa(o.instanceServerPort()), QuoteYAML(o.instanceSocket())
 	}
 }
 
@@ -93,9 +93,9 @@ func (o *Options) applyInstancePorts() config.Findings {
 	return nil
 }
 
-// instanceSetupInstruction returns the instruction that tells the operator how to create the
+// describeInstanceServerSetup returns the instruction that tells the operator how to create the
 // database servers of a cluster generated with --instance.
-func (o Options) instanceSetupInstruction() string {
+func (o Options) describeInstanceServerSetup() string {
 	return fmt.Sprintf("On every data node, start the server %s with port = %d, socket = %s and its own datadir and pid_file in the option group [mysqld%s] (docs/multiple-clusters.md).",
 		o.ServerUnit, o.instanceServerPort(), o.instanceSocket(), o.optionGroupSuffix())
 }

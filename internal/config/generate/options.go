@@ -100,10 +100,10 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 	}...)
 }
 
-// ServerOptionsFor returns the options that Baton needs on a running server. For MySQL, the options
+// OptionsForRunningServer returns the options that Baton needs on a running server. For MySQL, the options
 // name the semi-sync plugins that the server already has. variables must contain the server's
 // version, and the variables that enable semi-sync if the server has them.
-func ServerOptionsFor(variables map[string]string, address netip.Addr) []Option {
+func OptionsForRunningServer(variables map[string]string, address netip.Addr) []Option {
 	flavorName := flavor.FlavorOf(variables)
 	all := ServerOptions(flavorName, address)
 	if flavorName != flavor.MySQL {

@@ -17,7 +17,7 @@ import (
 
 // The components of `baton init` must work together: on every node, the configuration loader and
 // package pki accept the generated files.
-func TestInit_BundleLoadsWithRealCertificates(t *testing.T) {
+func TestInit_GeneratedFilesLoadWithRealCertificates(t *testing.T) {
 	now := time.Now()
 	dir := filepath.Join(t.TempDir(), "shop")
 	opts := generate.Options{

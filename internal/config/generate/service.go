@@ -44,14 +44,14 @@ func formatService(opts Options) string {
 }
 
 func formatServiceCheck(c config.ServiceCheck) string {
-	text := "name: " + Quote(c.Name)
+	text := "name: " + QuoteYAML(c.Name)
 	for _, k := range [][2]string{{"http", c.HTTP}, {"json", c.JSON}, {"equals", c.Equals}, {"tcp", c.TCP}} {
 		if k[1] != "" {
-			text += fmt.Sprintf(", %s: %s", k[0], Quote(k[1]))
+			text += fmt.Sprintf(", %s: %s", k[0], QuoteYAML(k[1]))
 		}
 	}
 	if len(c.Command) > 0 {
-		text += ", command: " + formatList(c.Command, Quote)
+		text += ", command: " + formatList(c.Command, QuoteYAML)
 	}
 	return text
 }

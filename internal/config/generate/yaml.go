@@ -78,31 +78,31 @@ func minimalConfigText(opts Options, node cluster.NodeName) string {
 // syntax.
 func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	keys := map[string]string{
-		"node": Quote(string(node)), "cluster": Quote(opts.Cluster),
-		"profile": Quote(string(cmp.Or(opts.Profile, config.BalancedProfile))),
-		"mode":    Quote(string(cmp.Or(opts.Mode, cluster.ModeActive))),
+		"node": QuoteYAML(string(node)), "cluster": QuoteYAML(opts.Cluster),
+		"profile": QuoteYAML(string(cmp.Or(opts.Profile, config.BalancedProfile))),
+		"mode":    QuoteYAML(string(cmp.Or(opts.Mode, cluster.ModeActive))),
 
-		"server.flavor": Quote(cmp.Or(opts.Flavor, flavor.MariaDB)),
+		"server.flavor": QuoteYAML(cmp.Or(opts.Flavor, flavor.MariaDB)),
 		"server.user":   "baton", "server.password_file": "agent.password",
 		"server.replication.user": "baton_repl", "server.replication.password_file": "repl.password",
 		"server.probe.user": "baton_probe", "server.probe.password_file": "probe.password",
 	}
 
 	if opts.Socket != "" {
-		keys["server.socket"] = Quote(opts.Socket)
+		keys["server.socket"] = QuoteYAML(opts.Socket)
 	}
 	if opts.ServerUnit != "" {
-		keys["server.start"] = "[systemctl, start, " + Quote(opts.ServerUnit) + "]"
-		keys["server.stop"] = "[systemctl, stop, " + Quote(opts.ServerUnit) + "]"
+		keys["server.start"] = "[systemctl, start, " + QuoteYAML(opts.ServerUnit) + "]"
+		keys["server.stop"] = "[systemctl, stop, " + QuoteYAML(opts.ServerUnit) + "]"
 	}
 	if len(opts.Sites) > 0 {
-		keys["sites"] = formatList(opts.Sites, Quote)
+		keys["sites"] = formatList(opts.Sites, QuoteYAML)
 	}
 	if opts.WebUI {
 		keys["http.listen"] = opts.webUIListenValue()
 	}
 	opts.addInstanceKeys(keys)
-	opts.Etcd.addKeys(keys)
+	opts.Etcd.addConfigKeys(keys)
 	if opts.isService() {
 		maps.DeleteFunc(keys, func(key, _ string) bool { return strings.HasPrefix(key, "server.") })
 	}
@@ -122,10 +122,10 @@ func formatNodes(opts Options) string {
 	var b strings.Builder
 	b.WriteString("nodes:\n")
 	for _, n := range opts.Nodes {
-		fmt.Fprintf(&b, "  - {name: %s, role: %s, address: %s", Quote(string(n.Name)),
-			Quote(string(cmp.Or(n.Role, cluster.DataRole))), formatIP(n.Address))
+		fmt.Fprintf(&b, "  - {name: %s, role: %s, address: %s", QuoteYAML(string(n.Name)),
+			QuoteYAML(string(cmp.Or(n.Role, cluster.DataRole))), formatIP(n.Address))
 		if n.Site != "" {
-			fmt.Fprintf(&b, ", site: %s", Quote(n.Site))
+			fmt.Fprintf(&b, ", site: %s", QuoteYAML(n.Site))
 		}
 		if n.Prefer != 0 {
 			fmt.Fprintf(&b, ", prefer: %d", n.Prefer)
@@ -145,9 +145,9 @@ func formatVIPs(opts Options) string {
 	}
 	b.WriteString("addresses:\n")
 	for _, a := range opts.Addresses {
-		fmt.Fprintf(&b, "  - {address: %s, interface: %s", formatIP(a.Address), Quote(a.Interface))
+		fmt.Fprintf(&b, "  - {address: %s, interface: %s", formatIP(a.Address), QuoteYAML(a.Interface))
 		if a.Site != "" {
-			fmt.Fprintf(&b, ", site: %s", Quote(a.Site))
+			fmt.Fprintf(&b, ", site: %s", QuoteYAML(a.Site))
 		}
 		b.WriteString("}\n")
 	}
@@ -158,12 +158,12 @@ func formatIP(a netip.Addr) string {
 	if !a.IsValid() {
 		return `""`
 	}
-	return Quote(a.String())
+	return QuoteYAML(a.String())
 }
 
-// Quote quotes s if YAML would otherwise not parse it as the same string. The result is also valid
+// QuoteYAML quotes s if YAML would otherwise not parse it as the same string. The result is also valid
 // inside [...] and {...}.
-func Quote(s string) string {
+func QuoteYAML(s string) string {
 	b, err := yaml.Marshal(s)
 	text := strings.TrimSuffix(string(b), "\n")
 	if err != nil || strings.ContainsAny(s, ":,[]{}?#'\"\\\n") {

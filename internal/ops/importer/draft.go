@@ -221,7 +221,7 @@ func (d *configDraft) writeMailTargets() {
 			name = fmt.Sprintf("mail-%d", i+1)
 		}
 		d.addListEntry("notify.targets", fmt.Sprintf("{name: %s, kind: mail, server: %s, security: none, from: %s, to: %s}",
-			name, generate.Quote(t.server), generate.Quote(t.from), quoteList(t.to)))
+			name, generate.QuoteYAML(t.server), generate.QuoteYAML(t.from), quoteList(t.to)))
 	}
 	for i := range d.settings {
 		if s := &d.settings[i]; len(d.mailTargets) == 0 && strings.HasPrefix(s.Key, "notify.targets") {

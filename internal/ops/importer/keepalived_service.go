@@ -129,7 +129,7 @@ func (k *serviceImporter) importTrackedInterface(name string, tracked keepalived
 	if w := (trackWeight{}).withOptions(tracked.words); w.isReversed {
 		one.Outcome, one.Why = NoEquivalent, "Baton cannot prefer a node whose interface is down (reverse)"
 	} else {
-		k.addListEntry("detection.track", "{interface: "+generate.Quote(tracked.words[0])+"}")
+		k.addListEntry("detection.track", "{interface: "+generate.QuoteYAML(tracked.words[0])+"}")
 		one.markImported("detection.track", tracked.words[0])
 		one.Why = w.describeChange("the loss of its carrier")
 	}

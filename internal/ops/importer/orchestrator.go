@@ -308,7 +308,7 @@ func importConsulKey(d *configDraft, s *Setting, get func(string) string) {
 	}
 	d.lists["endpoints"] = append(d.lists["endpoints"], fmt.Sprintf(
 		"{name: consul, webhook: {url: %s, method: PUT, body: '{{.Primary.HostPort}}', expect: 'true'%s}}",
-		generate.Quote(strings.TrimSuffix(server, "/")+"/v1/kv/"+prefix+"/"+name), authentication))
+		generate.QuoteYAML(strings.TrimSuffix(server, "/")+"/v1/kv/"+prefix+"/"+name), authentication))
 	s.markImported("endpoints", "consul")
 	s.Why = "the key " + prefix + "/" + name + " gets the primary's address and port; hostname, port, ipv4 and ipv6 below it are not written"
 }

@@ -94,10 +94,10 @@ func (d *configDraft) setCommonKeys() {
 	}
 	name := Placeholder
 	if len(d.nodes) > 0 {
-		name = generate.Quote(d.nodes[0].name)
+		name = generate.QuoteYAML(d.nodes[0].name)
 	}
 	set("node", name)
-	set("cluster", generate.Quote(cmp.Or(d.clusterName(), Placeholder)))
+	set("cluster", generate.QuoteYAML(cmp.Or(d.clusterName(), Placeholder)))
 	set("mode", string(cmp.Or(d.flagValues.Mode, "observe")))
 	if p := d.flagValues.Profile; p != "" && p != config.BalancedProfile {
 		set("profile", string(p))
@@ -126,9 +126,9 @@ func (d *configDraft) sites() (sites []string) {
 
 // setServerKeys sets the keys that every database cluster needs.
 func (d *configDraft) setServerKeys(set func(key, value string)) {
-	set("server.flavor", generate.Quote(cmp.Or(d.serverFlavor(), Placeholder)))
+	set("server.flavor", generate.QuoteYAML(cmp.Or(d.serverFlavor(), Placeholder)))
 	if d.flagValues.Socket != "" {
-		set("server.socket", generate.Quote(d.flagValues.Socket))
+		set("server.socket", generate.QuoteYAML(d.flagValues.Socket))
 	}
 	set("server.user", "baton")
 	set("server.password_file", "agent.password")
@@ -141,8 +141,8 @@ func (d *configDraft) setServerKeys(set func(key, value string)) {
 		unit = d.serverUnitOf(name)
 	}
 	if unit = cmp.Or(d.flagValues.ServerUnit, unit); unit != "" {
-		set("server.start", "[systemctl, start, "+generate.Quote(unit)+"]")
-		set("server.stop", "[systemctl, stop, "+generate.Quote(unit)+"]")
+		set("server.start", "[systemctl, start, "+generate.QuoteYAML(unit)+"]")
+		set("server.stop", "[systemctl, stop, "+generate.QuoteYAML(unit)+"]")
 	}
 }
 
@@ -150,7 +150,7 @@ func ipOrPlaceholder(a netip.Addr) string {
 	if !a.IsValid() {
 		return Placeholder
 	}
-	return generate.Quote(a.String())
+	return generate.QuoteYAML(a.String())
 }
 
 func (d *configDraft) nodesText() string {
@@ -160,12 +160,12 @@ func (d *configDraft) nodesText() string {
 		b.WriteString("  # Some node names were generated. To choose others, pass --data NAME=ADDRESS\n")
 	}
 	for _, n := range d.nodes {
-		fmt.Fprintf(&b, "  - {name: %s, address: %s", generate.Quote(n.name), ipOrPlaceholder(n.ip))
+		fmt.Fprintf(&b, "  - {name: %s, address: %s", generate.QuoteYAML(n.name), ipOrPlaceholder(n.ip))
 		if n.role == cluster.WitnessRole {
 			b.WriteString(", role: witness")
 		}
 		if n.site != "" {
-			fmt.Fprintf(&b, ", site: %s", generate.Quote(n.site))
+			fmt.Fprintf(&b, ", site: %s", generate.QuoteYAML(n.site))
 		}
 		if n.preference != 0 {
 			fmt.Fprintf(&b, ", prefer: %d", n.preference)
@@ -198,12 +198,12 @@ func (d *configDraft) addressesText() string {
 
 // text renders a VIP as a YAML flow mapping.
 func (a address) text() string {
-	text := fmt.Sprintf("{address: %s, interface: %s", ipOrPlaceholder(a.ip), generate.Quote(cmp.Or(a.device, Placeholder)))
+	text := fmt.Sprintf("{address: %s, interface: %s", ipOrPlaceholder(a.ip), generate.QuoteYAML(cmp.Or(a.device, Placeholder)))
 	if a.mac != "" {
-		text += ", mac: " + generate.Quote(a.mac)
+		text += ", mac: " + generate.QuoteYAML(a.mac)
 	}
 	if a.site != "" {
-		text += ", site: " + generate.Quote(a.site)
+		text += ", site: " + generate.QuoteYAML(a.site)
 	}
 	return text + "}"
 }

@@ -19,7 +19,7 @@ func (d *configDraft) adoptReplicationAccount() {
 	if a.user == "root" || a.user != "" && a.user == d.adminUser {
 		cause = "the account is an administrator"
 	} else if a.user != "" && a.password != "" && isClearText(a.user) && isClearText(a.password) {
-		d.keys["server.replication.user"] = generate.Quote(a.user)
+		d.keys["server.replication.user"] = generate.QuoteYAML(a.user)
 		d.secrets["repl.password"] = config.NewSecret(a.password)
 		return
 	}

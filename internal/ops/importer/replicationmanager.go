@@ -95,8 +95,8 @@ func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
 		d.importSecret("endpoints", "proxysql.password", "proxysql-password", cmp.Or(get("proxysql-password"), "admin"))
 		d.addListEntry("endpoints", fmt.Sprintf(
 			"{name: proxysql, proxysql: {admins: %s, user: %s, writer_hostgroup: %s, reader_hostgroup: %s, password_file: proxysql.password}}",
-			quoteList(admins), generate.Quote(user), generate.Quote(cmp.Or(get("proxysql-writer-hostgroup"), "0")),
-			generate.Quote(cmp.Or(get("proxysql-reader-hostgroup"), "1"))))
+			quoteList(admins), generate.QuoteYAML(user), generate.QuoteYAML(cmp.Or(get("proxysql-writer-hostgroup"), "0")),
+			generate.QuoteYAML(cmp.Or(get("proxysql-reader-hostgroup"), "1"))))
 		s.markImported("endpoints", "proxysql")
 		if s.Why = ""; user == "admin" {
 			s.Why = "ProxySQL accepts the user admin only from its own host: create another user, or set nodes: on the endpoint"

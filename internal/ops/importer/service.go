@@ -78,7 +78,7 @@ func (s *serviceDraft) checksText() string {
 			mark = "  # "
 			fmt.Fprintf(&b, "  # Off: %s.\n", c.disabledReason)
 		}
-		fmt.Fprintf(&b, "%s- {name: %s, %s}\n", mark, generate.Quote(c.Name), c.keysText())
+		fmt.Fprintf(&b, "%s- {name: %s, %s}\n", mark, generate.QuoteYAML(c.Name), c.keysText())
 	}
 	return b.String()
 }
@@ -91,10 +91,10 @@ func (c serviceCheck) keysText() string {
 			keys = append(keys, key+": "+value)
 		}
 	}
-	add("http", generate.Quote(c.HTTP), c.HTTP != "")
-	add("json", generate.Quote(c.JSON), c.JSON != "")
-	add("equals", generate.Quote(c.Equals), c.Equals != "")
-	add("tcp", generate.Quote(c.TCP), c.TCP != "")
+	add("http", generate.QuoteYAML(c.HTTP), c.HTTP != "")
+	add("json", generate.QuoteYAML(c.JSON), c.JSON != "")
+	add("equals", generate.QuoteYAML(c.Equals), c.Equals != "")
+	add("tcp", generate.QuoteYAML(c.TCP), c.TCP != "")
 	add("command", quoteList(c.Command), len(c.Command) > 0)
 	add("every", formatDuration(c.Every), c.Every > 0)
 	add("timeout", formatDuration(c.Timeout), c.Timeout > 0)
@@ -107,7 +107,7 @@ func (c serviceCheck) keysText() string {
 func quoteList(words []string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
-		quoted[i] = generate.Quote(w)
+		quoted[i] = generate.QuoteYAML(w)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }

@@ -38,7 +38,7 @@ func (p *plan) discoverLayout(ctx context.Context) config.Findings {
 	}
 	set := func(name string, words ...string) {
 		for i, word := range words {
-			words[i] = generate.Quote(word)
+			words[i] = generate.QuoteYAML(word)
 		}
 		value := strings.Join(words, ", ")
 		if name != "socket" && name != "binlog_program" {

@@ -53,7 +53,7 @@ func TestLayout_IsDiscoveredAndRecorded(t *testing.T) {
 		"ssh.service": "ActiveState=active\nExecStart={ path=/usr/sbin/sshd ; }"})
 
 	gone := filepath.Join(t.TempDir(), "gone.sock")
-	h.editConfig("socket: "+generate.Quote(h.server.Socket), "socket: "+generate.Quote(gone))
+	h.editConfig("socket: "+generate.QuoteYAML(h.server.Socket), "socket: "+generate.QuoteYAML(gone))
 	h.assertAlwaysRefuses("no server listens on " + gone + "; this host runs " + h.servers[0].String() + " and " + other.Socket)
 	h.ServerSocket = gone
 	h.assertAlwaysRefuses("--server-socket: no server listens on " + gone)

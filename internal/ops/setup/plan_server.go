@@ -50,7 +50,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	}
 
 	isActive := p.cfg.Mode != cluster.ModeObserve // observe mode changes no setting
-	changes := isActive && len(s.missingOptions(generate.ServerOptionsFor(s.variables, p.cfg.LocalNode().Address))) > 0
+	changes := isActive && len(s.missingOptions(generate.OptionsForRunningServer(s.variables, p.cfg.LocalNode().Address))) > 0
 	found = a.checkAdministrator(ctx, about, s, driver.Privileges.ForVersion(s.version), changes)
 	failed := func(err error) config.Findings {
 		if len(found) > 0 {
@@ -103,7 +103,7 @@ func checkServerCompatible(about string, own config.Server, s serverState) (foun
 // planServerOptions adds the steps that write the server's option file, apply the dynamic settings, and
 // restart the server if other settings require it.
 func (p *plan) planServerOptions(ctx context.Context, own config.Server, about string) (found config.Findings) {
-	wanted := generate.ServerOptionsFor(p.serverState.variables, p.cfg.LocalNode().Address)
+	wanted := generate.OptionsForRunningServer(p.serverState.variables, p.cfg.LocalNode().Address)
 	missing := p.serverState.missingOptions(wanted)
 	var live, restart []string
 	for _, o := range missing {
