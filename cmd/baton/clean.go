@@ -13,7 +13,7 @@ import (
 
 // cleanHostNetworkState removes the network state that a dead agent left on this host.
 func cleanHostNetworkState(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
-	all, err := installed.ListWithAllAgents()
+	all, err := installed.ListWithAgentScanError()
 	if err != nil {
 		return cli.CleanResult{}, err
 	}

@@ -163,5 +163,5 @@ func joinClusterNames(all installed.Clusters) string { return strings.Join(clust
 // addClusterToSuggestedCommands adds the selected cluster to the baton commands that a message suggests.
 // The agents write many of these messages, and do not know whether the user's host needs --cluster.
 func (e *Env) addClusterToSuggestedCommands(text string) string {
-	return e.cluster.hint.AddToCommands(text)
+	return e.cluster.hint.QualifyCommandsIn(text)
 }

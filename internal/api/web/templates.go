@@ -128,7 +128,7 @@ func (s *webUI) addClusterToCommands(text string) string {
 	snap, _ := s.API.Live.Snapshot()
 	all := s.localClusters.get(s.Now(), func(context.Context) (installed.Clusters, error) { return s.InstalledClusters(), nil })
 	if own, ok := all.Find(snap.Settings.Cluster); ok && len(all) > 1 {
-		return own.AddToCommands(text)
+		return own.QualifyCommandsIn(text)
 	}
 	return text
 }

@@ -34,11 +34,11 @@ func findAgents(procDir string) (agents Clusters, err error) {
 		}
 		if command, err := os.ReadFile(filepath.Join(dir, "cmdline")); err == nil && isAgentCommandLine(command) {
 			environment, _ := os.ReadFile(filepath.Join(dir, "environ"))
-			if lastFlagValue(splitWords(environment), dirEnv) != os.Getenv(dirEnv) {
+			if lastFlagValue(splitAtNULBytes(environment), dirEnv) != os.Getenv(dirEnv) {
 				continue
 			}
 			workDir, _ := os.Readlink(filepath.Join(dir, "cwd"))
-			agent := clusterOfAgent(splitWords(command), splitWords(environment), workDir)
+			agent := clusterOfAgent(splitAtNULBytes(command), splitAtNULBytes(environment), workDir)
 			agent.PID = pid
 			agents = append(agents, agent)
 		}
@@ -48,12 +48,12 @@ func findAgents(procDir string) (agents Clusters, err error) {
 
 // isAgentCommandLine reports whether the content of /proc/PID/cmdline belongs to an agent.
 func isAgentCommandLine(cmdline []byte) bool {
-	words := splitWords(cmdline)
+	words := splitAtNULBytes(cmdline)
 	return strings.HasPrefix(filepath.Base(words[0]), "baton") && slices.Contains(words[1:], "run")
 }
 
-// splitWords splits the content of /proc/PID/cmdline or /proc/PID/environ.
-func splitWords(content []byte) []string {
+// splitAtNULBytes splits the content of /proc/PID/cmdline or /proc/PID/environ.
+func splitAtNULBytes(content []byte) []string {
 	return strings.Split(strings.TrimRight(string(content), "\x00"), "\x00")
 }
 
@@ -62,7 +62,7 @@ func clusterOfAgent(args, environment []string, workDir string) Cluster {
 	file, name := lastFlagValue(args, "--config"), cmp.Or(lastFlagValue(args, "--cluster"), lastFlagValue(environment, ClusterEnv))
 	switch {
 	case file == "" && name != "":
-		if c, ok := listFiles().Find(name); ok {
+		if c, ok := listClustersWithConfigFile().Find(name); ok {
 			return c
 		}
 		return Cluster{Name: name, File: ConfigFileOf(name)}

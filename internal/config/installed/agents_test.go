@@ -47,7 +47,7 @@ func TestList_MergesFilesAndRunningAgents(t *testing.T) {
 	}
 	want := Clusters{{"shop", DefaultConfigFile(), 1}, {"billing", ConfigFileOf("billing"), 2}, {"blog", ConfigFileOf("blog"), 0},
 		{"crm", ConfigFileOf("other"), 3}, {"deleted", ConfigFileOf("deleted"), 4}}
-	if got := mergeRunningAgents(listFiles(), agents); !slices.Equal(got, want) {
+	if got := mergeRunningAgents(listClustersWithConfigFile(), agents); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

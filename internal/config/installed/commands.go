@@ -10,15 +10,15 @@ var (
 	unitHintPattern = regexp.MustCompile("((?:systemctl [a-z]+(?: --now)?|journalctl -u) baton)($|[\\s`),;])")
 )
 
-// AddToCommands rewrites the baton and systemd commands in a message so that they apply to this
+// QualifyCommandsIn rewrites the baton and systemd commands in a message so that they apply to this
 // cluster. The zero Cluster leaves the message unchanged.
-func (c Cluster) AddToCommands(text string) string {
+func (c Cluster) QualifyCommandsIn(message string) string {
 	if c.Name == "" {
-		return text
+		return message
 	}
-	text = commandHintPattern.ReplaceAllString(text, "${1}baton --cluster "+c.Name+" ${2}")
+	message = commandHintPattern.ReplaceAllString(message, "${1}baton --cluster "+c.Name+" ${2}")
 	if c.Unit() != DefaultUnit {
-		text = unitHintPattern.ReplaceAllString(text, "${1}@"+c.Name+"${2}")
+		message = unitHintPattern.ReplaceAllString(message, "${1}@"+c.Name+"${2}")
 	}
-	return text
+	return message
 }

@@ -97,21 +97,21 @@ func IsNodeRemoved(c *config.Config) bool {
 // configuration files name the same cluster, List uses the file of the running agent.
 // If the running agents cannot be listed, List returns only the clusters that have files.
 func List() Clusters {
-	all, _ := ListWithAllAgents()
+	all, _ := ListWithAgentScanError()
 	return all
 }
 
-// ListWithAllAgents is like List, but also returns an error if the running agents cannot be listed,
+// ListWithAgentScanError is like List, but also returns an error if the running agents cannot be listed,
 // for example in a chroot without /proc. Use it before deleting anything that an agent may own.
-func ListWithAllAgents() (Clusters, error) {
+func ListWithAgentScanError() (Clusters, error) {
 	agents, err := findAgents("/proc")
 	if err != nil {
 		err = fmt.Errorf("list the running agents (is /proc mounted?): %w", err)
 	}
-	return mergeRunningAgents(listFiles(), agents), err
+	return mergeRunningAgents(listClustersWithConfigFile(), agents), err
 }
 
-func listFiles() (all Clusters) {
+func listClustersWithConfigFile() (all Clusters) {
 	if _, err := os.Stat(DefaultConfigFile()); err == nil {
 		all = append(all, Cluster{Name: config.ReadClusterName(DefaultConfigFile()), File: DefaultConfigFile()})
 	}
