@@ -42,10 +42,10 @@ type Manager struct {
 // Install.
 func (m *Manager) AttachPeerLink(link *peer.Link, identity *pki.Identity) {
 	m.link, m.identity = link, identity
-	link.HandleRenewal(describePath, peer.JSONHandler(func(context.Context, cluster.NodeName, struct{}) (api.NodeCertificate, error) {
+	link.HandleCertRenewal(describePath, peer.JSONHandler(func(context.Context, cluster.NodeName, struct{}) (api.NodeCertificate, error) {
 		return m.describeOwnCertificate(), nil
 	}))
-	link.HandleRenewal(installPath, peer.JSONHandler(func(_ context.Context, _ cluster.NodeName, r api.RenewedCertificate) (api.NodeCertificate, error) {
+	link.HandleCertRenewal(installPath, peer.JSONHandler(func(_ context.Context, _ cluster.NodeName, r api.RenewedCertificate) (api.NodeCertificate, error) {
 		return m.installLocally(r)
 	}))
 }
@@ -69,7 +69,7 @@ func (m *Manager) List(ctx context.Context) []api.NodeCertificate {
 		calls.Go(func() {
 			if n.Name == c.Node {
 				all[i] = m.describeOwnCertificate()
-			} else if err := m.link.CallRenewal(ctx, n.Name, describePath, struct{}{}, &all[i]); err != nil {
+			} else if err := m.link.CallCertRenewal(ctx, n.Name, describePath, struct{}{}, &all[i]); err != nil {
 				all[i] = api.NodeCertificate{Error: describeCallError(err)}
 			}
 			all[i].Node = n.Name
@@ -95,7 +95,7 @@ func (m *Manager) Install(ctx context.Context, node cluster.NodeName, r api.Rene
 	}
 	if node == c.Node {
 		installed, err = m.installLocally(r)
-	} else if err = m.link.CallRenewal(ctx, node, installPath, r, &installed); err != nil {
+	} else if err = m.link.CallCertRenewal(ctx, node, installPath, r, &installed); err != nil {
 		refusal, isRefusal := errors.AsType[peer.RemoteError](err)
 		if !isRefusal {
 			return installed, &api.Error{Status: http.StatusServiceUnavailable, Message: describeCallError(err)}

@@ -83,8 +83,8 @@ func (l *Link) HandleJoiningHost(path string, h func(ctx context.Context, from s
 // CallAsJoiningHost sends a request to a node from a host that has no client certificate yet. conf
 // must use JoinServerName as the server name. An error from the node's handler is returned as a
 // RemoteError.
-func CallAsJoiningHost(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
-	body, err := json.Marshal(question)
+func CallAsJoiningHost(ctx context.Context, addr netip.AddrPort, conf *tls.Config, path string, request, answer any) error {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
@@ -95,29 +95,29 @@ func CallAsJoiningHost(ctx context.Context, at netip.AddrPort, conf *tls.Config,
 	dialer := &net.Dialer{Timeout: dialTimeout}
 	client := http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", at.String())
+			return dialer.DialContext(ctx, "tcp", addr.String())
 		},
 		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, DisableKeepAlives: true,
 	}}
 
 	response, err := client.Do(r)
 	if err != nil {
-		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(unwrapHTTPError(err)))
+		return fmt.Errorf("call %s: %w", addr, wrapCertRequiredError(unwrapHTTPError(err)))
 	}
 	defer response.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(response.Body, maxBodyBytes+1))
 	switch {
 	case err != nil:
-		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(err))
+		return fmt.Errorf("call %s: %w", addr, wrapCertRequiredError(err))
 	case response.StatusCode == http.StatusUnprocessableEntity:
 		return RemoteError{Reason: strings.TrimSpace(string(b))}
 	case response.StatusCode == http.StatusServiceUnavailable:
-		return fmt.Errorf("call %s: %w: %s", at, ErrRetryLater, strings.TrimSpace(string(b)))
+		return fmt.Errorf("call %s: %w: %s", addr, ErrRetryLater, strings.TrimSpace(string(b)))
 	case response.StatusCode != http.StatusOK:
-		return fmt.Errorf("call %s: %s: %s", at, response.Status, strings.TrimSpace(string(b)))
+		return fmt.Errorf("call %s: %s: %s", addr, response.Status, strings.TrimSpace(string(b)))
 	}
 	if err := json.Unmarshal(b, answer); err != nil {
-		return fmt.Errorf("call %s: decode the response: %w", at, err)
+		return fmt.Errorf("call %s: decode the response: %w", addr, err)
 	}
 	return nil
 }

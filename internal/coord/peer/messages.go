@@ -31,8 +31,8 @@ const (
 
 // HandleMessages registers the handler for small messages from other nodes. It must be called
 // before Serve.
-func (l *Link) HandleMessages(answer func(from cluster.NodeName, message []byte) []byte) {
-	l.messageHandler = answer
+func (l *Link) HandleMessages(handler func(from cluster.NodeName, message []byte) []byte) {
+	l.messageHandler = handler
 }
 
 // protocolHandlers returns the handlers for the protocols that the peer port supports besides
@@ -67,7 +67,7 @@ func (l *Link) serveMessages(ctx context.Context, conn *tls.Conn) {
 	}
 }
 
-func readMessage(r io.Reader) (number uint32, message []byte, err error) {
+func readMessage(r io.Reader) (seq uint32, message []byte, err error) {
 	var head [messageHeaderSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
@@ -81,10 +81,10 @@ func readMessage(r io.Reader) (number uint32, message []byte, err error) {
 	return binary.BigEndian.Uint32(head[4:]), message, err
 }
 
-func writeMessage(w io.Writer, number uint32, message []byte) error {
+func writeMessage(w io.Writer, seq uint32, message []byte) error {
 	all := make([]byte, messageHeaderSize, messageHeaderSize+len(message))
 	binary.BigEndian.PutUint32(all, uint32(len(message)))
-	binary.BigEndian.PutUint32(all[4:], number)
+	binary.BigEndian.PutUint32(all[4:], seq)
 	_, err := w.Write(append(all, message...))
 	return err
 }

@@ -137,21 +137,21 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 	l := &Link{opts: o, listener: listener, mux: http.NewServeMux(), clients: map[cluster.NodeName]*http.Client{}}
 	for n, at := range o.Nodes {
 		if n != o.Self {
-			l.clients[n] = newClient(at, o.ClientTLS(n))
+			l.clients[n] = newHTTPClient(at, o.ClientTLS(n))
 		}
 	}
 	for n, at := range o.LostNodes {
-		l.clients[n] = newClient(at, o.ClientTLS(n))
+		l.clients[n] = newHTTPClient(at, o.ClientTLS(n))
 	}
 	return l, nil
 }
 
-func newClient(at netip.AddrPort, conf *tls.Config) *http.Client {
+func newHTTPClient(addr netip.AddrPort, conf *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: dialTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second,
 		Interval: 5 * time.Second, Count: 3}}
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", at.String())
+			return dialer.DialContext(ctx, "tcp", addr.String())
 		},
 		TLSClientConfig:     conf,
 		TLSHandshakeTimeout: dialTimeout,
@@ -176,7 +176,7 @@ func (l *Link) handle(path string, h Handler, acceptsLostNodes bool) {
 
 func (l *Link) httpHandler(path string, h Handler, acceptsLostNodes bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		request, from, ok := l.acceptRequest(w, r, acceptsLostNodes)
+		request, from, ok := l.authenticateAndReadRequest(w, r, acceptsLostNodes)
 		if !ok {
 			return
 		}
@@ -196,9 +196,9 @@ func (l *Link) httpHandler(path string, h Handler, acceptsLostNodes bool) http.H
 	}
 }
 
-// acceptRequest authenticates the caller and reads the request body. On failure it writes the error
+// authenticateAndReadRequest authenticates the caller and reads the request body. On failure it writes the error
 // response and returns false.
-func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request, acceptsLostNodes bool) (request []byte, from cluster.NodeName, ok bool) {
+func (l *Link) authenticateAndReadRequest(w http.ResponseWriter, r *http.Request, acceptsLostNodes bool) (request []byte, from cluster.NodeName, ok bool) {
 	from, err := l.authenticateCaller(r.TLS)
 	if err != nil && !(acceptsLostNodes && errors.Is(err, errLostNode)) {
 		l.logRejectedCaller(r.RemoteAddr, err)

@@ -246,7 +246,7 @@ func blockStream(n int) peer.StreamHandler {
 	}
 }
 
-func TestStream_IsCompleteOrReturnsError(t *testing.T) {
+func TestStream_DeliversAllDataOrReturnsError(t *testing.T) {
 	broken := errors.New("the backup ended with status 1")
 	db1 := newLinkPair(t, 0, func(l *peer.Link) {
 		l.HandleStream("whole", blockStream(512))

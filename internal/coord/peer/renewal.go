@@ -13,8 +13,8 @@ import (
 // certificate chain, so authenticateCaller rejects it for all handlers except the renewal handlers.
 const renewalServerName = "renewal.baton"
 
-// HandleRenewal is like Handle, but the handler also serves nodes whose certificates have expired.
-func (l *Link) HandleRenewal(path string, h Handler) {
+// HandleCertRenewal is like Handle, but the handler also serves nodes whose certificates have expired.
+func (l *Link) HandleCertRenewal(path string, h Handler) {
 	serve := l.httpHandler(path, h, false)
 	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS.ServerName == renewalServerName && l.opts.RenewalServerTLS != nil {
@@ -27,14 +27,14 @@ func (l *Link) HandleRenewal(path string, h Handler) {
 	})
 }
 
-// CallRenewal is like Call for a handler that was registered with HandleRenewal. It works even if
+// CallCertRenewal is like Call for a handler that was registered with HandleRenewal. It works even if
 // the certificates of both nodes have expired.
-func (l *Link) CallRenewal(ctx context.Context, to cluster.NodeName, path string, request, answer any) error {
+func (l *Link) CallCertRenewal(ctx context.Context, to cluster.NodeName, path string, request, answer any) error {
 	clients := map[cluster.NodeName]*http.Client{}
 	if at, isMember := l.opts.Nodes[to]; isMember {
 		conf := l.opts.RenewalClientTLS(to)
 		conf.ServerName = renewalServerName
-		clients[to] = newClient(at, conf)
+		clients[to] = newHTTPClient(at, conf)
 		defer clients[to].CloseIdleConnections()
 	}
 	return (&Link{opts: l.opts, clients: clients}).Call(ctx, to, path, request, answer)

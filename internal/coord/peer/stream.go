@@ -41,7 +41,7 @@ func JSONStreamHandler[Q any](f func(ctx context.Context, from cluster.NodeName,
 // called before Serve.
 func (l *Link) HandleStream(path string, s StreamHandler) {
 	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
-		request, from, ok := l.acceptRequest(w, r, false)
+		request, from, ok := l.authenticateAndReadRequest(w, r, false)
 		if !ok {
 			return
 		}
