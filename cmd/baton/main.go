@@ -137,7 +137,7 @@ func issueCertificates(clusterName string, nodes []config.Node, vips []netip.Add
 	certs := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
 		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
-		p, err := authority.Issue(string(n.Name), append([]netip.Addr{n.Address}, vips...), now)
+		p, err := authority.IssueNodeCert(string(n.Name), append([]netip.Addr{n.Address}, vips...), now)
 		if err != nil {
 			return generate.Certificates{}, err
 		}

@@ -43,7 +43,7 @@ func issueNodeCertificate(dir string, n config.Node, vips []netip.Addr) (generat
 	if err != nil {
 		return generate.KeyPair{}, err
 	}
-	p, err := a.Issue(string(n.Name), append([]netip.Addr{n.Address}, vips...), now)
+	p, err := a.IssueNodeCert(string(n.Name), append([]netip.Addr{n.Address}, vips...), now)
 	return generate.KeyPair(p), err
 }
 

@@ -128,14 +128,14 @@ func newLinkedPeer(t *testing.T, setup func(db1 *peer.Link)) *peer.Link {
 	listen := func(self, other cluster.NodeName, at netip.AddrPort) *peer.Link {
 		f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, string(self)+".crt"),
 			Key: filepath.Join(dir, string(self)+".key")}
-		pair, err := ca.Issue(string(self), []netip.Addr{here}, time.Now())
+		pair, err := ca.IssueNodeCert(string(self), []netip.Addr{here}, time.Now())
 		if err == nil {
 			err = pair.Write(f.Cert, f.Key)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		id, err := pki.Load(f, string(self), []netip.Addr{here}, time.Now())
+		id, err := pki.LoadIdentity(f, string(self), []netip.Addr{here}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

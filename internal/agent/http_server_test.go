@@ -144,7 +144,7 @@ func TestServeHTTP_ReportsAndRetriesListenError(t *testing.T) {
 // writeCertificate writes a certificate for the named node on 127.0.0.1.
 func writeCertificate(t *testing.T, ca *pki.Authority, name string) config.TLS {
 	t.Helper()
-	pair, err := ca.Issue(name, []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
+	pair, err := ca.IssueNodeCert(name, []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

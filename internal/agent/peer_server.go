@@ -22,7 +22,7 @@ func (a *Agent) listenForPeers(ctx context.Context) (*peer.Link, error) {
 		return nil, nil
 	}
 	self := c.LocalNode()
-	id, err := pki.Load(pki.Files(c.TLS), string(c.Node), []netip.Addr{self.Address}, a.Wall())
+	id, err := pki.LoadIdentity(pki.Files(c.TLS), string(c.Node), []netip.Addr{self.Address}, a.Wall())
 	if err != nil {
 		return nil, err
 	}

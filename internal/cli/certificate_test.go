@@ -28,7 +28,7 @@ func writeExpiredCertificates(t *testing.T) (authority string, node pki.Files) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := ca.Issue("db2", db2Addresses, then)
+	pair, err := ca.IssueNodeCert("db2", db2Addresses, then)
 	if err := errors.Join(err, pair.Write(node.Cert, node.Key), os.WriteFile(node.CA, ca.KeyPair().Cert, 0o644),
 		ca.KeyPair().Write(authority+"/ca.crt", authority+"/ca.key")); err != nil {
 		t.Fatal(err)
@@ -73,16 +73,16 @@ func TestCertificateRenew_RenewsExpiredFilesOnlyWithValidInput(t *testing.T) {
 	renew(exitUsage, "--lasts must be from 90d", "--lasts", "1d")
 	renew(exitRefused, `these come from "CN=Example Root"`, "--dir", writeForeignCertificates(t))
 	renew(exitOK, "db2.crt: would be renewed", "--dry-run")
-	if _, err := pki.Load(node, "db2", db2Addresses, time.Now()); err == nil || strings.Count(err.Error(), "expired on") != 2 {
+	if _, err := pki.LoadIdentity(node, "db2", db2Addresses, time.Now()); err == nil || strings.Count(err.Error(), "expired on") != 2 {
 		t.Fatalf("a refused command or a dry run changed a file: %v", err)
 	}
 
 	renew(exitOK, "for db2 db.example.com 10.0.0.12", "--add-name", "db.example.com")
 	renew(exitOK, "for db2 db.example.com 10.0.0.12", "--lasts", "825d")
-	if _, err := pki.Load(node, "db2", db2Addresses, time.Now().AddDate(0, 0, 826)); err == nil {
+	if _, err := pki.LoadIdentity(node, "db2", db2Addresses, time.Now().AddDate(0, 0, 826)); err == nil {
 		t.Error("the certificate is valid for longer than --lasts")
 	}
-	if _, err := pki.Load(node, "db2", db2Addresses, time.Now().AddDate(0, 0, 824)); err != nil {
+	if _, err := pki.LoadIdentity(node, "db2", db2Addresses, time.Now().AddDate(0, 0, 824)); err != nil {
 		t.Error(err)
 	}
 	if _, err := pki.ReadAuthority(authority+"/ca.crt", authority+"/ca.key", time.Now()); err != nil {

@@ -197,7 +197,7 @@ func writeWebCertificates(t *testing.T, l *lab.Lab) {
 	noError(t, err)
 	noError(t, authority.KeyPair().Write(fixtureFile(l, "ca.crt"), fixtureFile(l, "ca.key")))
 	for _, name := range []string{"db3", "ci", "guest"} {
-		pair, err := authority.Issue(name, []netip.Addr{hostAddress(l, "db3")}, time.Now())
+		pair, err := authority.IssueNodeCert(name, []netip.Addr{hostAddress(l, "db3")}, time.Now())
 		noError(t, err)
 		noError(t, pair.Write(fixtureFile(l, name+".crt"), fixtureFile(l, name+".key")))
 	}

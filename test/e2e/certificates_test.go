@@ -119,7 +119,7 @@ func checkServedCertificate(ctx context.Context, l *lab.Lab, node, serial, caFil
 		if err != nil {
 			return fmt.Errorf("port %d: %w", port, err)
 		}
-		if got := pki.Serial(secure.ConnectionState().PeerCertificates[0]); got != serial {
+		if got := pki.FormatSerialNumber(secure.ConnectionState().PeerCertificates[0]); got != serial {
 			return fmt.Errorf("port %d serves the certificate %s, want %s", port, got, serial)
 		}
 	}

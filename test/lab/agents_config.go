@@ -171,7 +171,7 @@ func (a *Agents) writeCertificates() error {
 		return err
 	}
 	for _, n := range append(a.Nodes(), a.StoreHosts()...) {
-		pair, err := authority.Issue(n, []netip.Addr{a.host(n).IPv4(), a.host(n).IPv6()}, now)
+		pair, err := authority.IssueNodeCert(n, []netip.Addr{a.host(n).IPv4(), a.host(n).IPv6()}, now)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func (s *Servers) writeCertificates() error {
 		if s.HostNames {
 			addresses = nil
 		}
-		pair, err := authority.Issue(n, addresses, now)
+		pair, err := authority.IssueNodeCert(n, addresses, now)
 		if err != nil {
 			return err
 		}

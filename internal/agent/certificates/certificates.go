@@ -114,7 +114,7 @@ func (m *Manager) installLocally(r api.RenewedCertificate) (api.NodeCertificate,
 	if err := errors.Join(certErr, caErr); err != nil {
 		return api.NodeCertificate{}, fmt.Errorf("read the new certificates: %w", err)
 	}
-	if err := m.identity.Install(cert, ca, m.Wall()); err != nil {
+	if err := m.identity.InstallRenewedCerts(cert, ca, m.Wall()); err != nil {
 		return api.NodeCertificate{}, err
 	}
 	installed := m.describeOwnCertificate()
@@ -128,7 +128,7 @@ func (m *Manager) describeOwnCertificate() api.NodeCertificate {
 	m.Reload()
 	c := m.ActiveConfig()
 	cert, ca := m.identity.Certificates()
-	d := api.NodeCertificate{Node: c.Node, Serial: pki.Serial(cert), Names: pki.Names(cert),
+	d := api.NodeCertificate{Node: c.Node, Serial: pki.FormatSerialNumber(cert), Names: pki.SubjectAltNames(cert),
 		Expires: cert.NotAfter.UTC().Format(time.RFC3339), CAExpires: ca.NotAfter.UTC().Format(time.RFC3339),
 		Cert: string(pki.EncodeCertificate(cert)), CA: string(pki.EncodeCertificate(ca))}
 	for _, vip := range c.AllVIPs() {

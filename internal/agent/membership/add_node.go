@@ -105,7 +105,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	if err := m.putInvitation(ctx, i); err != nil {
 		return result, api.NewStoreUnavailableError(err)
 	}
-	token := join.InvitationToken{Secret: secret, CAFingerprint: m.identity.Fingerprint(), Agents: m.admittingAgentAddresses(c, n.Role)}
+	token := join.InvitationToken{Secret: secret, CAFingerprint: m.identity.CAFingerprint(), Agents: m.admittingAgentAddresses(c, n.Role)}
 	result.Invitation, result.Expires = token.String(), i.Expires
 	if request.File {
 		bundle.Token = result.Invitation

@@ -34,7 +34,7 @@ func TestInit_GeneratedFilesLoadWithRealCertificates(t *testing.T) {
 			}
 			c := generate.Certificates{CA: ca.KeyPair().Cert, CAKey: ca.KeyPair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
-				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, now)
+				p, err := ca.IssueNodeCert(string(n.Name), []netip.Addr{n.Address}, now)
 				if err != nil {
 					return generate.Certificates{}, err
 				}
@@ -60,7 +60,7 @@ func TestInit_GeneratedFilesLoadWithRealCertificates(t *testing.T) {
 		if found := cfg.CheckFiles(now); len(found) > 0 {
 			t.Errorf("%s: %s", n.Name, found)
 		}
-		if _, err := pki.Load(pki.Files(cfg.TLS), string(n.Name), []netip.Addr{n.Address}, now); err != nil {
+		if _, err := pki.LoadIdentity(pki.Files(cfg.TLS), string(n.Name), []netip.Addr{n.Address}, now); err != nil {
 			t.Errorf("%s: %v", n.Name, err)
 		}
 	}

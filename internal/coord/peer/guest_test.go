@@ -40,7 +40,7 @@ func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]
 		t.Error("a guest reached a handler for nodes")
 		return "", nil
 	}))
-	return serve(t, l), id.Fingerprint()
+	return serve(t, l), id.CAFingerprint()
 }
 
 func TestJoiningHost_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {

@@ -49,14 +49,14 @@ func (a testCA) identity(t *testing.T, node cluster.NodeName) *pki.Identity {
 	t.Helper()
 	f := pki.Files{CA: filepath.Join(a.dir, "ca.crt"), Cert: filepath.Join(a.dir, string(node)+".crt"),
 		Key: filepath.Join(a.dir, string(node)+".key")}
-	pair, err := a.Issue(string(node), []netip.Addr{loopback}, a.now)
+	pair, err := a.IssueNodeCert(string(node), []netip.Addr{loopback}, a.now)
 	if err == nil {
 		err = pair.Write(f.Cert, f.Key)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := pki.Load(f, string(node), []netip.Addr{loopback}, a.now)
+	id, err := pki.LoadIdentity(f, string(node), []netip.Addr{loopback}, a.now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,14 +53,14 @@ type credentials struct {
 	ca      *x509.Certificate
 }
 
-// Load reads and validates a node's certificate files. The error lists all problems, one per line,
+// LoadIdentity reads and validates a node's certificate files. The error lists all problems, one per line,
 // each with the file name and the remedy.
-func Load(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, error) {
+func LoadIdentity(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, error) {
 	c, err := loadCredentials(f, node, addrs, now)
 	if err != nil {
 		return nil, err
 	}
-	anchor, err := trustAnchor(c.ca)
+	anchor, err := newNonExpiringCACert(c.ca)
 	if err != nil {
 		return nil, err
 	}
@@ -138,8 +138,8 @@ func (i *Identity) JoinServerTLS() *tls.Config {
 	}}
 }
 
-// Fingerprint returns the SHA-256 hash of the CA's public key.
-func (i *Identity) Fingerprint() [sha256.Size]byte { return fingerprint(i.current.Load().ca) }
+// CAFingerprint returns the SHA-256 hash of the CA's public key.
+func (i *Identity) CAFingerprint() [sha256.Size]byte { return fingerprint(i.current.Load().ca) }
 
 func fingerprint(c *x509.Certificate) [sha256.Size]byte {
 	return sha256.Sum256(c.RawSubjectPublicKeyInfo)
@@ -147,14 +147,14 @@ func fingerprint(c *x509.Certificate) [sha256.Size]byte {
 
 // JoinClientTLS returns a TLS configuration for a joining host that knows only the fingerprint of
 // the CA key. It accepts any node of that cluster as the server.
-func JoinClientTLS(name string, authority [sha256.Size]byte, now func() time.Time) *tls.Config {
+func JoinClientTLS(serverName string, caFingerprint [sha256.Size]byte, now func() time.Time) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: name,
+		MinVersion: tls.VersionTLS13, ServerName: serverName,
 		InsecureSkipVerify: true, // the CA is not known yet, so VerifyConnection checks the certificate instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			roots := x509.NewCertPool()
 			for _, c := range s.PeerCertificates[1:] {
-				if c.IsCA && fingerprint(c) == authority {
+				if c.IsCA && fingerprint(c) == caFingerprint {
 					roots.AddCert(c)
 				}
 			}
@@ -270,17 +270,17 @@ func readKey(file string) (*ecdsa.PrivateKey, error) {
 	return ec, nil
 }
 
-func readPEM(file, kind, what string) ([]byte, error) {
+func readPEM(file, blockType, description string) ([]byte, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("read the %s: %w", what, err)
+		return nil, fmt.Errorf("read the %s: %w", description, err)
 	}
 	block, _ := pem.Decode(b)
 	switch {
 	case block == nil:
-		return nil, fmt.Errorf("read the %s %s: the file contains no PEM block", what, file)
-	case block.Type != kind:
-		return nil, fmt.Errorf("read the %s %s: the file contains a %q, expected a %q", what, file, block.Type, kind)
+		return nil, fmt.Errorf("read the %s %s: the file contains no PEM block", description, file)
+	case block.Type != blockType:
+		return nil, fmt.Errorf("read the %s %s: the file contains a %q, expected a %q", description, file, block.Type, blockType)
 	}
 	return block.Bytes, nil
 }

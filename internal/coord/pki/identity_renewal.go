@@ -34,10 +34,10 @@ func (i *Identity) reload(now time.Time) error {
 	return nil
 }
 
-// Install writes the renewed node and CA certificates to the node's files and starts using them. It
+// InstallRenewedCerts writes the renewed node and CA certificates to the node's files and starts using them. It
 // changes nothing unless both certificates are valid, the CA is unchanged, and the node certificate
 // matches the node's existing key.
-func (i *Identity) Install(cert, ca *x509.Certificate, now time.Time) error {
+func (i *Identity) InstallRenewedCerts(cert, ca *x509.Certificate, now time.Time) error {
 	i.fileMu.Lock()
 	defer i.fileMu.Unlock()
 	if _, trusted := i.Certificates(); !IsSameCA(trusted, ca) {
@@ -84,5 +84,5 @@ func (i *Identity) RenewalClientTLS(node string) *tls.Config {
 
 func (i *Identity) verifyIgnoringExpiry(cert *x509.Certificate, node string) error {
 	_, ca := i.Certificates()
-	return (&Authority{cert: ca}).CheckIssued(cert, node)
+	return (&Authority{cert: ca}).CheckIssuedToNode(cert, node)
 }

@@ -33,7 +33,7 @@ func writeNodeFiles(t *testing.T, now time.Time) (pki.Files, *pki.Authority) {
 		t.Fatal(err)
 	}
 	writeKeyPair(t, ca.KeyPair(), f.CA, filepath.Join(dir, "ca.key"))
-	pair, err := ca.Issue("db1", addrs, now)
+	pair, err := ca.IssueNodeCert("db1", addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func overwrite(t *testing.T, file string, b []byte) {
 	}
 }
 
-func TestIssue_SetsExpectedCertificateFields(t *testing.T) {
+func TestIssueNodeCert_SetsExpectedCertificateFields(t *testing.T) {
 	f, ca := writeNodeFiles(t, issuedAt)
 	cert := parseCertFile(t, f.Cert)
 	root := parseCertFile(t, f.CA)
@@ -74,7 +74,7 @@ func TestIssue_SetsExpectedCertificateFields(t *testing.T) {
 		}
 	}
 
-	later, err := ca.Issue("db2", nil, issuedAt.Add(pki.CertLifetime-time.Hour))
+	later, err := ca.IssueNodeCert("db2", nil, issuedAt.Add(pki.CertLifetime-time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestKeyPairWrite_KeepsKeyPrivateAndNeverOverwrites(t *testing.T) {
 	}
 }
 
-func TestLoad_ReportsAllCertificateProblems(t *testing.T) {
+func TestLoadIdentity_ReportsAllCertificateProblems(t *testing.T) {
 	for name, tt := range map[string]struct {
 		corrupt func(t *testing.T, f *pki.Files)
 		node    string
@@ -154,7 +154,7 @@ func TestLoad_ReportsAllCertificateProblems(t *testing.T) {
 			if tt.now.IsZero() {
 				tt.now = issuedAt
 			}
-			_, err := pki.Load(f, tt.node, tt.addrs, tt.now)
+			_, err := pki.LoadIdentity(f, tt.node, tt.addrs, tt.now)
 			if err == nil {
 				if tt.want != nil {
 					t.Fatalf("Load succeeded, want the errors %q", tt.want)
@@ -193,7 +193,7 @@ func replaceKey(t *testing.T, f *pki.Files) {
 func TestTLS_AcceptsOnlyClusterNodes(t *testing.T) {
 	now := time.Now()
 	f, ca := writeNodeFiles(t, now)
-	server, err := pki.Load(f, "db1", addrs, now)
+	server, err := pki.LoadIdentity(f, "db1", addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,12 +227,12 @@ func issueIdentity(t *testing.T, ca *pki.Authority, node string, now time.Time) 
 	dir := t.TempDir()
 	f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "n.crt"), Key: filepath.Join(dir, "n.key")}
 	overwrite(t, f.CA, ca.KeyPair().Cert)
-	pair, err := ca.Issue(node, addrs, now)
+	pair, err := ca.IssueNodeCert(node, addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	writeKeyPair(t, pair, f.Cert, f.Key)
-	id, err := pki.Load(f, node, addrs, now)
+	id, err := pki.LoadIdentity(f, node, addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,9 +39,9 @@ func EncodeCertificate(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: c.Raw})
 }
 
-// ClusterOfCA returns the name of the cluster if c is a CA certificate that `baton init` created.
+// ClusterNameFromCA returns the name of the cluster if c is a CA certificate that `baton init` created.
 // It returns "" for any other certificate.
-func ClusterOfCA(c *x509.Certificate) string {
+func ClusterNameFromCA(c *x509.Certificate) string {
 	cluster, isBatons := strings.CutPrefix(c.Subject.CommonName, authorityNamePrefix)
 	if !isBatons || !c.IsCA || c.CheckSignatureFrom(c) != nil {
 		return ""
@@ -55,8 +55,8 @@ func IsSameCA(a, b *x509.Certificate) bool {
 	return bytes.Equal(a.RawSubject, b.RawSubject) && fingerprint(a) == fingerprint(b) && b.CheckSignatureFrom(a) == nil
 }
 
-// Names returns the DNS names and IP addresses in a certificate.
-func Names(c *x509.Certificate) []string {
+// SubjectAltNames returns the DNS names and IP addresses in a certificate.
+func SubjectAltNames(c *x509.Certificate) []string {
 	names := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
 		names = append(names, ip.String())
@@ -106,8 +106,8 @@ func sign(template, issuer *x509.Certificate, publicKey any, issuerKey *ecdsa.Pr
 	return x509.ParseCertificate(der)
 }
 
-// CheckIssued returns an error unless this CA has issued the certificate to the node.
-func (a *Authority) CheckIssued(cert *x509.Certificate, node string) error {
+// CheckIssuedToNode returns an error unless this CA has issued the certificate to the node.
+func (a *Authority) CheckIssuedToNode(cert *x509.Certificate, node string) error {
 	const name = "the certificate"
 	if err := cert.CheckSignatureFrom(a.cert); err != nil {
 		return fmt.Errorf("%s was issued by %q with a key that is not the key of this cluster's CA", name, cert.Issuer.CommonName)
@@ -115,16 +115,16 @@ func (a *Authority) CheckIssued(cert *x509.Certificate, node string) error {
 	return errors.Join(checkCertNames(name, cert, node, nil), checkKeyUsage(name, cert))
 }
 
-// Renew returns a new certificate for the key and the names in a node's old certificate, which may
+// RenewNodeCert returns a new certificate for the key and the names in a node's old certificate, which may
 // have expired. It adds the given DNS names and IP addresses.
-func (a *Authority) Renew(old *x509.Certificate, node string, names []string, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {
-	if err := a.CheckIssued(old, node); err != nil {
+func (a *Authority) RenewNodeCert(old *x509.Certificate, node string, extraNames []string, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {
+	if err := a.CheckIssuedToNode(old, node); err != nil {
 		return nil, err
 	}
 	template := &x509.Certificate{RawSubject: old.RawSubject, KeyUsage: old.KeyUsage, ExtKeyUsage: old.ExtKeyUsage, BasicConstraintsValid: true,
 		DNSNames: slices.Clone(old.DNSNames), IPAddresses: slices.Clone(old.IPAddresses),
 		NotBefore: now.Add(-clockSkewAllowance), NotAfter: now.Add(lifetime)}
-	for _, name := range names {
+	for _, name := range extraNames {
 		switch ip := net.ParseIP(name); {
 		case ip != nil && !slices.ContainsFunc(template.IPAddresses, ip.Equal):
 			template.IPAddresses = append(template.IPAddresses, ip)
@@ -172,15 +172,15 @@ func UpdateCAFile(file string, renewed *x509.Certificate) error {
 	return ReplaceCertificate(file, renewed)
 }
 
-// trustAnchor returns a non-expiring certificate with the same name and public key as ca. It
+// newNonExpiringCACert returns a non-expiring certificate with the same name and public key as ca. It
 // returns nil if Baton did not create that CA.
 //
 // TLS listeners, and etcd in particular, read their trusted CAs only once. With the non-expiring
 // certificate, they keep working after the original CA certificate expires. Each node certificate
 // still expires. A temporary key signs the returned certificate, because a verifier does not check
 // the signature of a trusted certificate (RFC 5280, section 6.1.1).
-func trustAnchor(ca *x509.Certificate) (*x509.Certificate, error) {
-	if ClusterOfCA(ca) == "" {
+func newNonExpiringCACert(ca *x509.Certificate) (*x509.Certificate, error) {
+	if ClusterNameFromCA(ca) == "" {
 		return nil, nil
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -203,12 +203,12 @@ func ReadTrustedCAs(file string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the CA certificate %s: %w", file, err)
 	}
-	anchor, err := trustAnchor(ca)
+	anchor, err := newNonExpiringCACert(ca)
 	if anchor == nil {
 		return text, err
 	}
 	return append(EncodeCertificate(anchor), text...), nil
 }
 
-// Serial returns a certificate's serial number as openssl prints it.
-func Serial(c *x509.Certificate) string { return fmt.Sprintf("%X", c.SerialNumber.Bytes()) }
+// FormatSerialNumber returns a certificate's serial number as openssl prints it.
+func FormatSerialNumber(c *x509.Certificate) string { return fmt.Sprintf("%X", c.SerialNumber.Bytes()) }

@@ -199,7 +199,7 @@ func writeCerts(t testing.TB, dir string, addr netip.Addr) {
 	if err := ca.KeyPair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
-	pair, err := ca.Issue("etcd", []netip.Addr{addr}, time.Now())
+	pair, err := ca.IssueNodeCert("etcd", []netip.Addr{addr}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

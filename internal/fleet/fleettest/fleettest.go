@@ -88,7 +88,7 @@ func (f *Fleet) Add(name string, s api.Snapshot, labels ...string) *Cluster {
 	f.t.Helper()
 	authority, err := pki.NewAuthority(name, time.Now())
 	f.check(err)
-	issued, err := authority.Issue("agent", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
+	issued, err := authority.IssueNodeCert("agent", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
 	f.check(err)
 	pair, err := tls.X509KeyPair(issued.Cert, issued.Key)
 	f.check(err)

@@ -21,7 +21,7 @@ func TestOpenDBClient_VerifiesWithCA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pair, err := authority.Issue("db1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
+		pair, err := authority.IssueNodeCert("db1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
 		if err := errors.Join(err, pair.Write(file(name+".crt"), file(name+".key")),
 			authority.KeyPair().Write(file(name+".ca"), file(name+".ca.key"))); err != nil {
 			t.Fatal(err)

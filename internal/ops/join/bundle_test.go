@@ -36,7 +36,7 @@ func initCluster(t *testing.T) (dir string, ca *pki.Authority) {
 			}
 			c = generate.Certificates{CA: ca.KeyPair().Cert, CAKey: ca.KeyPair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
-				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())
+				p, err := ca.IssueNodeCert(string(n.Name), []netip.Addr{n.Address}, time.Now())
 				if err != nil {
 					return c, err
 				}
@@ -79,7 +79,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 	writeFile(t, dir, "ca/ca.key", string(ca.KeyPair().Key), 0o600) // a CA key that an operator left in the directory
 	writeFile(t, dir, "hooks/notify.sh", "#!/bin/sh\n", 0o755)
 	writeFile(t, dir, "baton.yaml~", "old", 0o644)
-	pair, err := ca.Issue("db4", []netip.Addr{netip.MustParseAddr("10.0.0.14")}, time.Now())
+	pair, err := ca.IssueNodeCert("db4", []netip.Addr{netip.MustParseAddr("10.0.0.14")}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 	if c.Node != "db4" || len(c.Nodes) != 4 || c.LocalNode().Address != db4.Address {
 		t.Errorf("the new configuration has node %s and nodes %v", c.Node, c.Nodes)
 	}
-	if _, err := pki.Load(pki.Files(c.TLS), "db4", []netip.Addr{db4.Address}, time.Now()); err != nil {
+	if _, err := pki.LoadIdentity(pki.Files(c.TLS), "db4", []netip.Addr{db4.Address}, time.Now()); err != nil {
 		t.Error(err)
 	}
 	if info, err := os.Stat(filepath.Join(there, "hooks/notify.sh")); err != nil || info.Mode().Perm() != 0o755 {

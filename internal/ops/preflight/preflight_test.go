@@ -93,7 +93,7 @@ server:
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := authority.Issue("db1", []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.4")},
+	pair, err := authority.IssueNodeCert("db1", []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.4")},
 		time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -99,7 +99,7 @@ type renewal struct {
 // start begins a renewal. It renews the CA certificate, and updates the file ca.crt in the
 // directory of the CA key.
 func start(ca *x509.Certificate, o Options) (*renewal, error) {
-	cluster := pki.ClusterOfCA(ca)
+	cluster := pki.ClusterNameFromCA(ca)
 	if cluster == "" {
 		return nil, foreignCAError(ca)
 	}
@@ -132,16 +132,16 @@ func (r *renewal) updateCAFile(file string) error {
 // renew signs a new certificate for a node and adds the result to the report. Unless this is a dry
 // run, it also passes the certificate to install.
 func (r *renewal) renew(result Result, old *x509.Certificate, vips []string, install func(*x509.Certificate) error) {
-	cert, err := r.authority.Renew(old, result.Node, slices.Concat(vips, r.Names), r.Now, r.Lifetime)
+	cert, err := r.authority.RenewNodeCert(old, result.Node, slices.Concat(vips, r.Names), r.Now, r.Lifetime)
 	if err == nil && !r.DryRun {
 		if err = install(cert); err == nil {
-			result.Serial = pki.Serial(cert)
+			result.Serial = pki.FormatSerialNumber(cert)
 		}
 	}
 	if err != nil {
 		result.Error = err.Error()
 	} else {
-		result.Expires, result.Names = cert.NotAfter, pki.Names(cert)
+		result.Expires, result.Names = cert.NotAfter, pki.SubjectAltNames(cert)
 	}
 	r.report.Certificates = append(r.report.Certificates, result)
 }
@@ -177,7 +177,7 @@ func RenewCluster(ctx context.Context, c *api.Client, o Options) (Report, error)
 		r.renew(Result{Node: string(n.Node)}, old, n.MissingVIPs, func(cert *x509.Certificate) error {
 			installed, err := c.InstallCertificate(ctx, n.Node, api.RenewedCertificate{
 				Cert: string(pki.EncodeCertificate(cert)), CA: string(pki.EncodeCertificate(r.authority.Certificate()))})
-			if err == nil && installed.Serial != pki.Serial(cert) {
+			if err == nil && installed.Serial != pki.FormatSerialNumber(cert) {
 				err = fmt.Errorf("the node uses the certificate %s, possibly from a concurrent renewal", installed.Serial)
 			}
 			return err
@@ -212,7 +212,7 @@ func RenewDirectory(dir string, o Options) (Report, error) {
 		}
 	}
 	for _, f := range files {
-		if node := f.cert.Subject.CommonName; r.authority.CheckIssued(f.cert, node) == nil {
+		if node := f.cert.Subject.CommonName; r.authority.CheckIssuedToNode(f.cert, node) == nil {
 			r.renew(Result{Node: node, File: f.path}, f.cert, nil, func(cert *x509.Certificate) error { return pki.ReplaceCertificate(f.path, cert) })
 		}
 	}
@@ -251,7 +251,7 @@ func chooseCA(dir string, files []certificateFile) (*x509.Certificate, error) {
 		hasIssued := slices.ContainsFunc(files, func(o certificateFile) bool { return !o.cert.IsCA && o.cert.CheckSignatureFrom(f.cert) == nil })
 		switch {
 		case !hasIssued:
-		case pki.ClusterOfCA(f.cert) == "":
+		case pki.ClusterNameFromCA(f.cert) == "":
 			foreign = f.cert
 		case own != nil && !pki.IsSameCA(own, f.cert):
 			return nil, fmt.Errorf("%w: %s contains the certificates of several clusters; name the tls directory of one", ErrInvalidInput, dir)

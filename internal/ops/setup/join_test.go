@@ -33,11 +33,11 @@ func startFakeAgent(t *testing.T, respond func(join.Request) (any, error)) join.
 	}
 	dir := t.TempDir()
 	f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "db2.crt"), Key: filepath.Join(dir, "db2.key")}
-	pair, err := authority.Issue("db2", []netip.Addr{here}, time.Now())
+	pair, err := authority.IssueNodeCert("db2", []netip.Addr{here}, time.Now())
 	if err := errors.Join(err, authority.KeyPair().Write(f.CA, filepath.Join(dir, "ca.key")), pair.Write(f.Cert, f.Key)); err != nil {
 		t.Fatal(err)
 	}
-	id, err := pki.Load(f, "db2", []netip.Addr{here}, time.Now())
+	id, err := pki.LoadIdentity(f, "db2", []netip.Addr{here}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func startFakeAgent(t *testing.T, respond func(join.Request) (any, error)) join.
 		}
 	})
 	unreachableAgent := netip.AddrPortFrom(here, 1) // an agent that is restarting
-	return join.InvitationToken{Secret: join.NewSecret(), CAFingerprint: id.Fingerprint(),
+	return join.InvitationToken{Secret: join.NewSecret(), CAFingerprint: id.CAFingerprint(),
 		Agents: []netip.AddrPort{unreachableAgent, netip.MustParseAddrPort(link.Addr().String())}}
 }
 

@@ -98,7 +98,7 @@ func issueCertificates(name string, nodes []config.Node, _ []netip.Addr) (genera
 	c := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
 		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
-		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())
+		p, err := authority.IssueNodeCert(string(n.Name), []netip.Addr{n.Address}, time.Now())
 		if err != nil {
 			return c, err
 		}

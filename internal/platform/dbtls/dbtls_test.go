@@ -30,7 +30,7 @@ func writeCerts(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := authority.Issue("no_name", []netip.Addr{loopback}, time.Now())
+	pair, err := authority.IssueNodeCert("no_name", []netip.Addr{loopback}, time.Now())
 	if err == nil {
 		err = pair.Write(filepath.Join(dir, "server.crt"), filepath.Join(dir, "server.key"))
 	}

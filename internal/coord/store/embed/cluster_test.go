@@ -69,7 +69,7 @@ func newTestCluster(t testing.TB) *testCluster {
 
 func (n *testCluster) writeCert(name cluster.NodeName, ca *pki.Authority) {
 	n.t.Helper()
-	pair, err := ca.Issue(string(name), []netip.Addr{uniqueLoopback()}, time.Now())
+	pair, err := ca.IssueNodeCert(string(name), []netip.Addr{uniqueLoopback()}, time.Now())
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -251,14 +251,14 @@ func TestPeerListener_RejectsNonMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	pair, err := other.Issue("w1", nil, time.Now())
+	pair, err := other.IssueNodeCert("w1", nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := pair.Write(filepath.Join(dir, "w1.crt"), filepath.Join(dir, "w1.key")); err != nil {
 		t.Fatal(err)
 	}
-	client, err := n.ca.Issue("outsider", nil, time.Now()) // signed by the cluster CA, but not a node
+	client, err := n.ca.IssueNodeCert("outsider", nil, time.Now()) // signed by the cluster CA, but not a node
 	if err != nil {
 		t.Fatal(err)
 	}
