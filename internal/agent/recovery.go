@@ -46,7 +46,7 @@ func (s recoveryStoreAdapter) LocalCopy(ctx context.Context) (cluster.Record, st
 }
 
 func (s recoveryStoreAdapter) FormerEndpoints(ctx context.Context) ([]string, error) {
-	return s.etcd.FormerEndpoints(ctx)
+	return s.etcd.FormerMemberEndpoints(ctx)
 }
 
 // recoveryAgentAdapter implements recovery.Agent.

@@ -75,7 +75,7 @@ func (u *Compactor) RunOnce(ctx context.Context, now time.Time) (problem string,
 
 // detectNonBatonKeys returns the current revision and whether etcd has keys that do not belong to
 // Baton. If Baton lacks permission to read all keys, it assumes that other keys exist.
-func (u *Compactor) detectNonBatonKeys(ctx context.Context) (rev int64, others bool, err error) {
+func (u *Compactor) detectNonBatonKeys(ctx context.Context) (rev int64, hasOtherKeys bool, err error) {
 	err = u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
 		own, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err != nil {
@@ -84,18 +84,18 @@ func (u *Compactor) detectNonBatonKeys(ctx context.Context) (rev int64, others b
 		rev = own.Header.Revision
 		all, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(rev))
 		if errors.Is(err, rpctypes.ErrPermissionDenied) {
-			others = true
+			hasOtherKeys = true
 			return nil
 		}
 		if err == nil {
-			others = all.Count > own.Count
+			hasOtherKeys = all.Count > own.Count
 		}
 		return err
 	})
 	if err != nil {
 		return 0, false, fmt.Errorf("check whether other applications use the store: %w", err)
 	}
-	return rev, others, nil
+	return rev, hasOtherKeys, nil
 }
 
 // compact discards all key versions that were replaced before the given time.

@@ -48,7 +48,7 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 		n := e.currentEndpoint.Load()
 		err := e.callOnce(ctx, k, e.endpoints[int(n)%len(e.endpoints)], call)
 		if err == nil || errors.Is(err, ErrConflict) {
-			e.preconnect(int(n) + 1)
+			e.preconnectEndpoint(int(n) + 1)
 			return err
 		}
 		v := classifyError(err)
@@ -64,14 +64,14 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 	}
 }
 
-// preconnect connects in advance to the endpoint that will be used if the current endpoint fails.
+// preconnectEndpoint connects in advance to the endpoint that will be used if the current endpoint fails.
 // The first call to that endpoint then needs no handshake. On a busy machine the handshake could
 // exceed connectTimeout, and the call would be sent to the failed endpoint again.
-func (e *Etcd) preconnect(n int) {
+func (e *Etcd) preconnectEndpoint(index int) {
 	if e.isEmbedded || len(e.endpoints) == 1 {
 		return
 	}
-	if conn := e.endpoints[n%len(e.endpoints)].client.ActiveConnection(); conn.GetState() == connectivity.Idle {
+	if conn := e.endpoints[index%len(e.endpoints)].client.ActiveConnection(); conn.GetState() == connectivity.Idle {
 		conn.Connect()
 	}
 }

@@ -116,7 +116,7 @@ func (s *flakyBackend) Watch(ctx context.Context, _ string, after cluster.Revisi
 	return out
 }
 
-func TestWatch_ReportsInterruptionThenSnapshot(t *testing.T) {
+func TestWatch_ReportsInterruptionThenSendsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		in := New(&flakyBackend{failuresLeft: 3}, "shop", Options{}).Watch(ctx, 4)

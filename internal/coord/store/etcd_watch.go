@@ -37,7 +37,7 @@ func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.R
 	}
 	in := end.client.Watch(ctx, prefix, clientv3.WithPrefix(),
 		clientv3.WithRev(int64(after)+1), clientv3.WithCreatedNotify())
-	idle := idleDetector{idleTimeout: e.watchIdleTimeout, timer: time.NewTimer(e.watchIdleTimeout)}
+	idle := watchIdleDetector{idleTimeout: e.watchIdleTimeout, timer: time.NewTimer(e.watchIdleTimeout)}
 	defer idle.timer.Stop()
 	for {
 		select {
@@ -105,22 +105,22 @@ func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Re
 	return events, nil
 }
 
-// idleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks like
+// watchIdleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks like
 // a watch without changes, so the detector requests a progress notification after some idle time.
-type idleDetector struct {
+type watchIdleDetector struct {
 	idleTimeout       time.Duration
 	timer             *time.Timer
 	progressRequested bool
 }
 
-func (s *idleDetector) reset() {
+func (s *watchIdleDetector) reset() {
 	s.progressRequested = false
 	s.timer.Reset(s.idleTimeout)
 }
 
 // requestProgress requests a progress notification. It returns false if the request fails or if the
 // previous request got no response.
-func (s *idleDetector) requestProgress(ctx context.Context, c *clientv3.Client) bool {
+func (s *watchIdleDetector) requestProgress(ctx context.Context, c *clientv3.Client) bool {
 	if s.progressRequested {
 		return false
 	}

@@ -58,8 +58,8 @@ const (
 // Every write requires that this document does not exist yet, so any number of nodes may call
 // BeginGeneration any number of times. After the first complete call, further calls change nothing
 // and return ErrConflict.
-func (s *Store) BeginGeneration(ctx context.Context, archive Archive, kind, name string, value []byte) error {
-	document := s.fullKey(notesDir, kind, "/", name)
+func (s *Store) BeginGeneration(ctx context.Context, archive Archive, documentKind, documentName string, value []byte) error {
+	document := s.fullKey(notesDir, documentKind, "/", documentName)
 	var batches [][]Op
 	size := 0
 	for _, key := range slices.Sorted(maps.Keys(archive)) {
@@ -80,11 +80,11 @@ func (s *Store) BeginGeneration(ctx context.Context, archive Archive, kind, name
 	return nil
 }
 
-// FormerEndpoints returns the configured endpoints of an external etcd that do not respond and do
+// FormerMemberEndpoints returns the configured endpoints of an external etcd that do not respond and do
 // not belong to a current member. After etcd was restored from one member, these endpoints belong
 // to the former members. If the former members start again, they form a second etcd cluster with
 // the old data.
-func (e *Etcd) FormerEndpoints(ctx context.Context) ([]string, error) {
+func (e *Etcd) FormerMemberEndpoints(ctx context.Context) ([]string, error) {
 	var list *clientv3.MemberListResponse
 	err := e.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) (err error) {
 		list, err = c.MemberList(ctx)

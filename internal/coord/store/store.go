@@ -70,44 +70,44 @@ func historyKey(epoch cluster.Epoch, node cluster.NodeName) string {
 //
 // It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the write may have
 // been applied. It can also return ErrNoQuorum and ErrNoSpace.
-func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
-	done ...string) (cluster.Revision, error) {
-	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, done)
+func (s *Store) SwapRecord(ctx context.Context, recordRev cluster.Revision, leaseRev *cluster.Revision, next cluster.Record,
+	completedRequestIDs ...string) (cluster.Revision, error) {
+	return s.compareAndSwapRecord(ctx, recordRev, leaseRev, next, nil, completedRequestIDs)
 }
 
 // SwapRecordForRequest is like SwapRecord for one operator request, but also requires that the
 // request is still at the given revision. The cluster record is therefore not changed if the
 // request has been withdrawn.
-func (s *Store) SwapRecordForRequest(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
-	id string, request cluster.Revision) (cluster.Revision, error) {
-	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, []string{id}, RevisionPrecondition{s.fullKey(requestsPrefix, id), request})
+func (s *Store) SwapRecordForRequest(ctx context.Context, recordRev cluster.Revision, leaseRev *cluster.Revision, next cluster.Record,
+	requestID string, requestRev cluster.Revision) (cluster.Revision, error) {
+	return s.compareAndSwapRecord(ctx, recordRev, leaseRev, next, nil, []string{requestID}, RevisionPrecondition{s.fullKey(requestsPrefix, requestID), requestRev})
 }
 
 // SwapRecordAndLease replaces the cluster record and writes the lease key in one transaction. It is
 // used when the set of nodes that grant the lease changes, or when another agent process takes over
 // the lease. The lease key must still be at revision leaseRev. Afterwards both keys have the
 // returned revision.
-func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
-	key cluster.Lease) (cluster.Revision, error) {
-	b, err := cluster.Encode(key)
+func (s *Store) SwapRecordAndLease(ctx context.Context, recordRev, leaseRev cluster.Revision, next cluster.Record,
+	nextLease cluster.Lease) (cluster.Revision, error) {
+	b, err := cluster.Encode(nextLease)
 	if err != nil {
 		return 0, err
 	}
-	return s.compareAndSwapRecord(ctx, prev, &lease, next, []Op{{Key: s.fullKey(leaseKey), Value: b}}, nil)
+	return s.compareAndSwapRecord(ctx, recordRev, &leaseRev, next, []Op{{Key: s.fullKey(leaseKey), Value: b}}, nil)
 }
 
-func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
-	more []Op, done []string, guards ...RevisionPrecondition) (cluster.Revision, error) {
+func (s *Store) compareAndSwapRecord(ctx context.Context, recordRev cluster.Revision, leaseRev *cluster.Revision, next cluster.Record,
+	extraOps []Op, completedRequestIDs []string, guards ...RevisionPrecondition) (cluster.Revision, error) {
 	b, err := cluster.Encode(next)
 	if err != nil {
 		return 0, err
 	}
-	guards = append([]RevisionPrecondition{{s.fullKey(clusterRecordKey), prev}}, guards...)
-	if lease != nil {
-		guards = append(guards, RevisionPrecondition{s.fullKey(leaseKey), *lease})
+	guards = append([]RevisionPrecondition{{s.fullKey(clusterRecordKey), recordRev}}, guards...)
+	if leaseRev != nil {
+		guards = append(guards, RevisionPrecondition{s.fullKey(leaseKey), *leaseRev})
 	}
-	ops := append([]Op{{Key: s.fullKey(clusterRecordKey), Value: b}}, more...)
-	for _, id := range done {
+	ops := append([]Op{{Key: s.fullKey(clusterRecordKey), Value: b}}, extraOps...)
+	for _, id := range completedRequestIDs {
 		ops = append(ops, Op{Key: s.fullKey(requestsPrefix, id)})
 	}
 	rev, err := s.backend.Commit(ctx, guards, ops)
@@ -120,16 +120,16 @@ func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision,
 // RenewLease writes the primary's lease if the cluster record is still at the given revision, and
 // returns the new revision of the lease. It is a single transaction, and repeating it is harmless.
 // It returns the same errors as SwapRecord; ErrConflict means that the cluster record has changed.
-func (s *Store) RenewLease(ctx context.Context, record cluster.Revision,
+func (s *Store) RenewLease(ctx context.Context, recordRev cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), record})
+	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), recordRev})
 }
 
 // AcquireLease is like RenewLease, but also requires that the lease key has not changed since the
 // given revision.
-func (s *Store) AcquireLease(ctx context.Context, record, key cluster.Revision,
+func (s *Store) AcquireLease(ctx context.Context, recordRev, leaseRev cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), record}, RevisionPrecondition{s.fullKey(leaseKey), key})
+	return s.putLease(ctx, lease, RevisionPrecondition{s.fullKey(clusterRecordKey), recordRev}, RevisionPrecondition{s.fullKey(leaseKey), leaseRev})
 }
 
 func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...RevisionPrecondition) (cluster.Revision, error) {

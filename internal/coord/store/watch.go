@@ -58,11 +58,11 @@ type watcher struct {
 func (w *watcher) run(ctx context.Context) {
 	defer close(w.out)
 	if w.revision == 0 {
-		w.relist(ctx, nil)
+		w.reloadSnapshot(ctx, nil)
 	}
 	for ctx.Err() == nil {
 		reason := w.forwardChanges(ctx)
-		w.relist(ctx, reason)
+		w.reloadSnapshot(ctx, reason)
 	}
 }
 
@@ -112,9 +112,9 @@ func (w *watcher) addEvents(events EventBatch) bool {
 	return len(w.pendingBatch.Changes) <= w.store.opts.WatchBacklog
 }
 
-// relist reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
+// reloadSnapshot reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
 // pending batch, because it already includes the changes in that batch.
-func (w *watcher) relist(ctx context.Context, reason error) {
+func (w *watcher) reloadSnapshot(ctx context.Context, reason error) {
 	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
 		snap, err := w.readSnapshot(ctx)
 		if err == nil {
