@@ -85,7 +85,7 @@ func (s *Store) startMemberWith(host string, extraFlags ...string) error {
 func (s *Store) dial(node string) (*store.Etcd, error) {
 	if s.Store != StoreExternal {
 		socket := embed.Options{Cluster: s.ClusterName(), Self: cluster.NodeName(node),
-			RunDir: filepath.Dir(s.ControlSocket(node))}.Socket()
+			RunDir: filepath.Dir(s.ControlSocket(node))}.SocketPath()
 		return store.Dial(store.DialOptions{Endpoints: []string{"unix://" + socket}})
 	}
 	tls, err := s.storeTLS().ClientTLS()

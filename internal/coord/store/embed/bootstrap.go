@@ -54,8 +54,8 @@ func (m *Member) chooseBootstrapConfig(ctx context.Context) (bootstrapConfig, er
 // negotiateBootstrap polls the other nodes until their responses show whether this etcd member may
 // start with an empty data directory. While it waits, it tells the other nodes that this node is
 // new.
-func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity) (bootstrapConfig, error) {
-	stopAnnouncing, err := m.announceNewNode(marked)
+func (m *Member) negotiateBootstrap(ctx context.Context, savedIdentity *memberIdentity) (bootstrapConfig, error) {
+	stopAnnouncing, err := m.announceNewNode(savedIdentity)
 	if err != nil {
 		return bootstrapConfig{}, err
 	}
@@ -63,7 +63,7 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity)
 	lastLogged := ""
 	for {
 		responses := m.queryAllPeers(ctx)
-		f, missing, err := m.decideBootstrap(marked, responses)
+		f, missing, err := m.decideBootstrap(savedIdentity, responses)
 		if err != nil || f != (bootstrapConfig{}) {
 			return f, err
 		}
@@ -82,19 +82,19 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity)
 // decideBootstrap decides from the other nodes' responses how this etcd member may start. If it
 // returns neither a configuration nor an error, the caller must wait until the returned unreachable
 // nodes respond.
-func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.NodeName]peerResponse) (f bootstrapConfig,
-	missing []cluster.NodeName, err error) {
+func (m *Member) decideBootstrap(savedIdentity *memberIdentity, responses map[cluster.NodeName]peerResponse) (config bootstrapConfig,
+	unreachable []cluster.NodeName, err error) {
 	started, absent := false, cluster.NodeName("")
 	for name, a := range responses {
 		switch a.state {
 		case peerUnreachable:
-			missing = append(missing, name)
+			unreachable = append(unreachable, name)
 		case peerRunning:
 			e, listed := m.findLocalMember(a.members)
 			switch {
 			case !listed:
 				absent = name
-			case e.Name == "" && (marked == nil || marked.Member != formatMemberID(e.ID)):
+			case e.Name == "" && (savedIdentity == nil || savedIdentity.Member != formatMemberID(e.ID)):
 				return m.joinConfig(a.members, e), nil, nil
 			case e.Name == "" || len(e.ClientURLs) > 0:
 				started = true
@@ -102,14 +102,14 @@ func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.N
 		}
 	}
 
-	slices.Sort(missing)
+	slices.Sort(unreachable)
 	switch {
-	case started || marked != nil:
+	case started || savedIdentity != nil:
 		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s is empty, but this node was a member of the store. It must not start with its old identity. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
 	case absent != "":
 		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s does not list this node as a member. %s", ErrNotMember, absent, m.memberReplaceHint())
-	case len(missing) > 0:
-		return bootstrapConfig{}, missing, nil
+	case len(unreachable) > 0:
+		return bootstrapConfig{}, unreachable, nil
 	}
 
 	return m.newClusterConfig(), nil, nil
@@ -120,12 +120,12 @@ func (m *Member) memberReplaceHint() string {
 }
 
 // findLocalMember returns this node's entry in the etcd member list.
-func (m *Member) findLocalMember(members []memberEntry) (memberEntry, bool) {
-	i := slices.IndexFunc(members, func(e memberEntry) bool {
+func (m *Member) findLocalMember(members []etcdMemberListEntry) (etcdMemberListEntry, bool) {
+	i := slices.IndexFunc(members, func(e etcdMemberListEntry) bool {
 		return e.Name == string(m.opts.Self) || slices.Contains(e.PeerURLs, m.opts.peerURL(m.opts.Self))
 	})
 	if i < 0 {
-		return memberEntry{}, false
+		return etcdMemberListEntry{}, false
 	}
 	return members[i], true
 }
@@ -141,7 +141,7 @@ func (m *Member) newClusterConfig() bootstrapConfig {
 
 // joinConfig returns the configuration for joining a running store that has invited this node. etcd
 // requires the exact current member list.
-func (m *Member) joinConfig(members []memberEntry, self memberEntry) bootstrapConfig {
+func (m *Member) joinConfig(members []etcdMemberListEntry, self etcdMemberListEntry) bootstrapConfig {
 	var all []string
 	for _, e := range members {
 		name := e.Name
@@ -160,8 +160,8 @@ func (m *Member) joinConfig(members []memberEntry, self memberEntry) bootstrapCo
 
 // announceNewNode starts an HTTPS server that reports to the other nodes that this node has never
 // been an etcd member. It starts none if this node has been a member before.
-func (m *Member) announceNewNode(marked *memberIdentity) (stopAnnouncing func(), err error) {
-	if marked != nil {
+func (m *Member) announceNewNode(savedIdentity *memberIdentity) (stopAnnouncing func(), err error) {
+	if savedIdentity != nil {
 		return func() {}, nil
 	}
 	info := m.opts.tlsInfo()

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestDecideBootstrap_StartsEmptyMemberOnlyIfSafe(t *testing.T) {
+func TestDecideBootstrap_StartsMemberWithoutDataOnlyIfSafe(t *testing.T) {
 	at := func(port uint16) netip.AddrPort {
 		return netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)
 	}
@@ -18,12 +18,12 @@ func TestDecideBootstrap_StartsEmptyMemberOnlyIfSafe(t *testing.T) {
 		Cluster: "shop", Self: "db1", DataDir: "/data",
 		Peers: map[cluster.NodeName]netip.AddrPort{"db1": at(1), "db2": at(2), "w1": at(3)},
 	}}
-	entry := func(id uint64, name, url string, client ...string) memberEntry {
-		return memberEntry{ID: id, Name: name, PeerURLs: []string{url}, ClientURLs: client}
+	entry := func(id uint64, name, url string, client ...string) etcdMemberListEntry {
+		return etcdMemberListEntry{ID: id, Name: name, PeerURLs: []string{url}, ClientURLs: client}
 	}
 	const url1, url2, url3 = "https://10.0.0.1:1", "https://10.0.0.1:2", "https://10.0.0.1:3"
-	others := []memberEntry{entry(2, "db2", url2, "unix:///x"), entry(3, "w1", url3, "unix:///x")}
-	with := func(self ...memberEntry) peerResponse {
+	others := []etcdMemberListEntry{entry(2, "db2", url2, "unix:///x"), entry(3, "w1", url3, "unix:///x")}
+	with := func(self ...etcdMemberListEntry) peerResponse {
 		return peerResponse{state: peerRunning, members: slices.Concat(self, others)}
 	}
 	newOne, none := peerResponse{state: peerAwaitingBootstrap}, peerResponse{state: peerUnreachable, err: errors.New("refused")}
@@ -60,7 +60,7 @@ func TestDecideBootstrap_StartsEmptyMemberOnlyIfSafe(t *testing.T) {
 			initial: "db1=" + url1 + ",db2=" + url2 + ",w1=" + url3},
 		"the invitation was already used": {marked: memory("9"), db2: with(invited), w1: none, err: ErrDataLost},
 		"another node is invited as well": {db2: peerResponse{state: peerRunning,
-			members: []memberEntry{invited, others[0], entry(0xa, "", url3)}}, w1: none,
+			members: []etcdMemberListEntry{invited, others[0], entry(0xa, "", url3)}}, w1: none,
 			state: "existing", initial: "db1=" + url1 + ",db2=" + url2 + ",unstarted-a=" + url3},
 	} {
 		t.Run(name, func(t *testing.T) {

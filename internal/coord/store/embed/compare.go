@@ -48,7 +48,7 @@ func (m *Member) CheckConsistency(ctx context.Context) (string, error) {
 		}
 		sums[hash] = append(sums[hash], string(n))
 	}
-	return describeMismatch(sums), nil
+	return describeHashMismatch(sums), nil
 }
 
 // hashAtRevision returns the data hash and the compaction revision of another member at revision
@@ -71,14 +71,14 @@ func (m *Member) hashAtRevision(ctx context.Context, n cluster.NodeName, rev int
 	}
 }
 
-// describeMismatch names the members whose hash differs from the most common one. It returns "" if
+// describeHashMismatch names the members whose hash differs from the most common one. It returns "" if
 // all hashes are equal.
-func describeMismatch(sums map[uint32][]string) string {
-	if len(sums) < 2 {
+func describeHashMismatch(membersByHash map[uint32][]string) string {
+	if len(membersByHash) < 2 {
 		return ""
 	}
 	var groups [][]string
-	for _, names := range sums {
+	for _, names := range membersByHash {
 		slices.Sort(names)
 		groups = append(groups, names)
 	}

@@ -91,14 +91,14 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = nil, nil
 	if o.RunDir != "" {
-		if err := ensurePrivateDir(filepath.Dir(o.Socket())); err != nil {
+		if err := ensurePrivateDir(filepath.Dir(o.SocketPath())); err != nil {
 			return nil, err
 		}
-		cfg.ListenClientUrls = []url.URL{{Scheme: "unix", Path: o.Socket()}}
+		cfg.ListenClientUrls = []url.URL{{Scheme: "unix", Path: o.SocketPath()}}
 	}
 	// An etcd member counts as started once it has published client URLs, so it needs one. No
 	// client connects to this URL.
-	cfg.AdvertiseClientUrls = []url.URL{{Scheme: "unix", Path: filepath.Join("/", o.Socket())}}
+	cfg.AdvertiseClientUrls = []url.URL{{Scheme: "unix", Path: filepath.Join("/", o.SocketPath())}}
 	cfg.EnableGRPCGateway = false
 
 	cfg.QuotaBackendBytes = quotaBytes

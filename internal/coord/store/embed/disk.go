@@ -29,8 +29,8 @@ type diskMonitor struct {
 
 // newDiskMonitor returns a monitor for the file system of dir. A write counts as slow at half the
 // election timeout, because the member then appears unresponsive to the others.
-func newDiskMonitor(dir string, election time.Duration, log *slog.Logger) *diskMonitor {
-	return &diskMonitor{path: filepath.Join(dir, "member", "disk"), slowThreshold: election / 2, log: log}
+func newDiskMonitor(dir string, electionTimeout time.Duration, log *slog.Logger) *diskMonitor {
+	return &diskMonitor{path: filepath.Join(dir, "member", "disk"), slowThreshold: electionTimeout / 2, log: log}
 }
 
 // run probes the disk until done is closed. A hung write is not aborted, because that is not

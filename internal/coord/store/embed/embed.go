@@ -129,7 +129,7 @@ func (m *Member) start(ctx context.Context) error {
 	go m.diskMonitor.run(m.done)
 	err = writeMemberIDFile(m.opts, m.etcd.Server.MemberID())
 	if m.opts.RunDir != "" { // etcd sets the socket's mode from the umask; the private directory protects it until now
-		err = errors.Join(err, os.Chmod(m.opts.Socket(), 0o600))
+		err = errors.Join(err, os.Chmod(m.opts.SocketPath(), 0o600))
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -278,9 +278,9 @@ func (o Options) nodeNames() []cluster.NodeName { return slices.Sorted(maps.Keys
 // peerURL returns the URL on which the member of node n listens for its peers.
 func (o Options) peerURL(n cluster.NodeName) string { return "https://" + o.Peers[n].String() }
 
-// Socket returns the path of the etcd member's Unix socket, which is meant for tools such as
+// SocketPath returns the path of the etcd member's Unix socket, which is meant for tools such as
 // etcdctl.
-func (o Options) Socket() string {
+func (o Options) SocketPath() string {
 	return filepath.Join(o.RunDir, o.Cluster+".store", "etcd.sock")
 }
 

@@ -305,7 +305,7 @@ func sendPeerRequest(addr string, certs []tls.Certificate) error {
 	return err
 }
 
-func TestSocket_AccessibleOnlyToOwner(t *testing.T) {
+func TestSocketPath_IsAccessibleOnlyToOwner(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	run, err := os.MkdirTemp("/tmp", "bst-") // a socket path is limited to 108 bytes
@@ -325,13 +325,13 @@ func TestSocket_AccessibleOnlyToOwner(t *testing.T) {
 	for _, c := range []struct {
 		path string
 		want os.FileMode
-	}{{o.Socket(), 0o600}, {filepath.Dir(o.Socket()), 0o700}, {o.DataDir, 0o700}} {
+	}{{o.SocketPath(), 0o600}, {filepath.Dir(o.SocketPath()), 0o700}, {o.DataDir, 0o700}} {
 		if st, err := os.Stat(c.path); err != nil || st.Mode().Perm() != c.want {
 			t.Errorf("%s: mode %v, %v", c.path, st.Mode(), err)
 		}
 	}
 
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"unix:" + o.Socket()}, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"unix:" + o.SocketPath()}, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 // PromoteLearners turns each etcd learner (non-voting member) that has joined and caught up into a
 // voting member, and returns their node names. It does nothing unless this member is the leader,
 // because only the leader knows the learners' progress.
-func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err error) {
+func (m *Member) PromoteLearners(ctx context.Context) (promoted []string, err error) {
 	if !m.IsLeader() {
 		return nil, nil
 	}
@@ -26,13 +26,13 @@ func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err er
 		case errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrMemberNotLearner),
 			errors.Is(err, rpctypes.ErrMemberNotFound):
 		case err != nil:
-			return admitted, fmt.Errorf("promote the store member of node %s to a voting member: %w", e.Name, err)
+			return promoted, fmt.Errorf("promote the store member of node %s to a voting member: %w", e.Name, err)
 		default:
-			admitted = append(admitted, e.Name)
+			promoted = append(promoted, e.Name)
 			m.log.Info("promoted a new store member to a voting member", "node", e.Name, "member", formatMemberID(uint64(e.ID)))
 		}
 	}
-	return admitted, nil
+	return promoted, nil
 }
 
 // RemoveMember permanently removes the etcd member of node n, whether it is running or not. It

@@ -32,7 +32,7 @@ const (
 // peerResponse is another node's response to a request for the member list.
 type peerResponse struct {
 	state   peerState
-	members []memberEntry
+	members []etcdMemberListEntry
 	err     error // why the peer is unreachable; nil in other states
 }
 
@@ -44,8 +44,8 @@ const (
 	peerRunning                            // the peer's etcd member runs and returned the member list
 )
 
-// memberEntry is an entry of the member list that etcd serves to its peers.
-type memberEntry struct {
+// etcdMemberListEntry is an entry of the member list that etcd serves to its peers.
+type etcdMemberListEntry struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
 	Learner    bool     `json:"isLearner"`
@@ -129,7 +129,7 @@ func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) 
 func (m *Member) isMissingFromPeerMemberList() bool {
 	self := uint64(m.etcd.Server.MemberID())
 	for _, a := range m.queryAllPeers(context.Background()) {
-		if a.state == peerRunning && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
+		if a.state == peerRunning && !slices.ContainsFunc(a.members, func(e etcdMemberListEntry) bool { return e.ID == self }) {
 			return true
 		}
 	}

@@ -120,10 +120,10 @@ func (m *Member) checkNotRunning(ctx context.Context, e *pb.Member) error {
 
 // retryMemberChange retries an etcd membership change while it fails with one of transientErrors or
 // with one of the additional errors that the caller passes.
-func (m *Member) retryMemberChange(ctx context.Context, change func() error, also ...error) error {
+func (m *Member) retryMemberChange(ctx context.Context, change func() error, extraRetryErrors ...error) error {
 	for {
 		err := change()
-		if !slices.ContainsFunc(slices.Concat(transientErrors, also), func(e error) bool { return errors.Is(err, e) }) {
+		if !slices.ContainsFunc(slices.Concat(transientErrors, extraRetryErrors), func(e error) bool { return errors.Is(err, e) }) {
 			return err
 		}
 		if !clock.Sleep(ctx, memberChangeRetryDelay) {
