@@ -18,7 +18,7 @@ func checkSource(t *testing.T, source string) []string {
 }
 
 // The checker must report each of these violations exactly once.
-func TestPurityChecker_ReportsViolations(t *testing.T) {
+func TestSideEffectChecker_ReportsViolations(t *testing.T) {
 	for name, tt := range map[string]struct{ source, want string }{
 		"wall clock":                    {`import "time"; func f() { _ = time.Now() }`, "uses time.Now"},
 		"elapsed time":                  {`import "time"; func f(t time.Time) { _ = time.Since(t) }`, "uses time.Since"},
@@ -67,7 +67,7 @@ func TestPurityChecker_ReportsViolations(t *testing.T) {
 	}
 }
 
-func TestPurityChecker_AcceptsPureCode(t *testing.T) {
+func TestSideEffectChecker_AcceptsCodeWithoutSideEffects(t *testing.T) {
 	for name, source := range map[string]string{
 		"durations and times as values":   `import "time"; func f(t time.Time, d time.Duration) time.Time { return t.Add(d * time.Second) }`,
 		"texts":                           `import "fmt"; func f() string { return fmt.Sprintf("%d", 1) }`,
