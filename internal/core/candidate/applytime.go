@@ -31,7 +31,7 @@ func (f *candidatePool) compareByApplyTime(a, b *evaluatedReplica) (int, string)
 	case byCount != 0:
 		return byCount, fmt.Sprintf("%d transactions to apply, compared with %d", max(x, y), min(x, y))
 	}
-	wa, wb := a.activeTransaction(), b.activeTransaction()
+	wa, wb := a.progressingLongTransaction(), b.progressingLongTransaction()
 	return cmp.Or(cmp.Compare(wb.Rows, wa.Rows), cmp.Compare(int(wb.Seconds), int(wa.Seconds))),
 		"it has applied less of the current transaction"
 }
@@ -44,16 +44,16 @@ func (f *candidatePool) transactionsToApply(r *evaluatedReplica) uint64 {
 // measurements into account. A transaction that is slow on another replica is assumed to be slow on
 // r too, unless r's own apply rate shows otherwise.
 func (f *candidatePool) applyTime(r *evaluatedReplica) time.Duration {
-	longest := f.reportedApplyTime(r)
+	longest := f.selfReportedApplyTime(r)
 	for _, other := range f.contenders {
-		current := other.activeTransaction()
+		current := other.progressingLongTransaction()
 		if other == r || current.State == "" || !other.isUp() || !other.Server.Executed.Contains(r.Server.Executed) {
 			continue
 		}
 		// An apply rate in bytes or rows per second predicts how long row changes take, but not how
 		// long DDL takes.
-		t := f.reportedApplyTime(other)
-		hasRate := r.activeTransaction().RowRate > 0 || r.Server.Replica.Backlog.ByteRate > 0 && f.transactionsToApply(r) > f.transactionsToApply(other)
+		t := f.selfReportedApplyTime(other)
+		hasRate := r.progressingLongTransaction().RowRate > 0 || r.Server.Replica.Backlog.ByteRate > 0 && f.transactionsToApply(r) > f.transactionsToApply(other)
 		if !hasRate || current.TotalRows == 0 || t == unknownApplyTime {
 			longest = max(longest, t)
 		}
@@ -61,12 +61,12 @@ func (f *candidatePool) applyTime(r *evaluatedReplica) time.Duration {
 	return longest
 }
 
-// reportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses only
+// selfReportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses only
 // the state that r itself published.
-func (f *candidatePool) reportedApplyTime(r *evaluatedReplica) time.Duration {
+func (f *candidatePool) selfReportedApplyTime(r *evaluatedReplica) time.Duration {
 	s := r.Server
 	var blocked time.Duration
-	if state := s.Replica.Backlog.Current.State; state != "" && r.activeTransaction().State == "" && f.transactionsToApply(r) > 0 {
+	if state := s.Replica.Backlog.Current.State; state != "" && r.progressingLongTransaction().State == "" && f.transactionsToApply(r) > 0 {
 		s.Replica.Backlog.Current, blocked = cluster.LongTransaction{}, blockedApplierPenalty
 	}
 	t, known := s.EstimateApplyTime(f.applyTarget)
@@ -76,9 +76,9 @@ func (f *candidatePool) reportedApplyTime(r *evaluatedReplica) time.Duration {
 	return (t + blocked).Truncate(time.Second)
 }
 
-// activeTransaction returns the long transaction in which the applier of r is making progress. It
+// progressingLongTransaction returns the long transaction in which the applier of r is making progress. It
 // returns the zero value if there is no such transaction, or if the applier is rolling it back.
-func (r *evaluatedReplica) activeTransaction() cluster.LongTransaction {
+func (r *evaluatedReplica) progressingLongTransaction() cluster.LongTransaction {
 	if t := r.Server.Replica.Backlog.Current; t.IsProgressing() && t.State != cluster.ApplierRollback {
 		return t
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestChoose_RanksByApplyTime(t *testing.T) {
+func TestChoosePrimary_RanksByApplyTime(t *testing.T) {
 	const mb = 1 << 20
 	replica := func(name cluster.NodeName, executed string, b cluster.Backlog, more ...replicaOption) Replica {
 		r := newTestReplica(name, "0-1-9000", append(more, withApplied(executed))...)
@@ -40,8 +40,8 @@ func TestChoose_RanksByApplyTime(t *testing.T) {
 		"preference outranks apply time":                {replica("db2", "0-1-9000", cluster.Backlog{}), replica("db3", "0-1-1000", fast, withPreference(1))},
 	} {
 		for _, e := range []Election{electionAmong(tt.db2, tt.db3), electionAmong(tt.db2, tt.db3).asSwitchover()} {
-			if c, _ := Choose(e); c.Winner != "db3" {
-				t.Errorf("%s (planned: %t): %s wins; %s", name, e.Planned, c.Winner, c.Summary())
+			if c, _ := ChoosePrimary(e); c.Winner != "db3" {
+				t.Errorf("%s (planned: %t): %s wins; %s", name, e.Planned, c.Winner, c.DescribeRejections())
 			}
 		}
 	}

@@ -107,7 +107,7 @@ type Rejection struct {
 	Detail string // the evidence for the rejection, shown to operators
 }
 
-// Choose elects a primary. If no node is eligible, it returns false, and the Choice gives the
+// ChoosePrimary elects a primary. If no node is eligible, it returns false, and the Choice gives the
 // overall reason and a reason for each node.
 //
 // The function first rejects the nodes that must not become primary (see disqualify). It also
@@ -119,11 +119,11 @@ type Rejection struct {
 // Transactions written directly on a replica are normally treated as errant. They become required
 // only if the election has no winner without that replica. A forced election gives up transactions
 // only if no node can become primary with them.
-func Choose(e Election) (Choice, bool) {
+func ChoosePrimary(e Election) (Choice, bool) {
 	if e.Force {
 		unforced := e
 		unforced.Force = false
-		if c, found := Choose(unforced); found {
+		if c, found := ChoosePrimary(unforced); found {
 			return c, true
 		}
 	}
@@ -142,19 +142,19 @@ func Choose(e Election) (Choice, bool) {
 
 // chooseAllowingLocalWrites elects a primary. It treats transactions written directly on a replica
 // as errant, except on allowedNode. It also returns the other replicas that have such transactions.
-func chooseAllowingLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
-	f := newCandidatePool(e, counted)
+func chooseAllowingLocalWrites(e Election, allowedNode cluster.NodeName) (c Choice, othersWithLocalWrites []cluster.NodeName, found bool) {
+	f := newCandidatePool(e, allowedNode)
 	c, found = f.chooseWinner()
 	for _, r := range f.contenders {
 		switch {
 		case r.localWrites.IsZero():
-		case r.Node.Name == counted && c.Winner == counted:
+		case r.Node.Name == allowedNode && c.Winner == allowedNode:
 			c.WinnerOnly = r.localWrites
-		case r.Node.Name != counted:
-			strays = append(strays, r.Node.Name)
+		case r.Node.Name != allowedNode:
+			othersWithLocalWrites = append(othersWithLocalWrites, r.Node.Name)
 		}
 	}
-	return c, strays, found
+	return c, othersWithLocalWrites, found
 }
 
 func (f *candidatePool) chooseWinner() (Choice, bool) {

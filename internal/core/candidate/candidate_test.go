@@ -30,9 +30,9 @@ func summarizeChoice(c Choice) choiceSummary {
 
 func checkChoice(t *testing.T, e Election, want choiceSummary) {
 	t.Helper()
-	c, ok := Choose(e)
+	c, ok := ChoosePrimary(e)
 	if diff := cmp.Diff(want, summarizeChoice(c)); diff != "" {
-		t.Errorf("(-want +got)\n%s\n%s", diff, c.Summary())
+		t.Errorf("(-want +got)\n%s\n%s", diff, c.DescribeRejections())
 	}
 	if ok != (c.Winner != "") {
 		t.Errorf("ok is %t with winner %q", ok, c.Winner)
@@ -44,7 +44,7 @@ func checkChoice(t *testing.T, e Election, want choiceSummary) {
 	}
 }
 
-func TestChoose_RejectsIneligibleNodes(t *testing.T) {
+func TestChoosePrimary_RejectsIneligibleNodes(t *testing.T) {
 	ok := newTestReplica("db3", "0-1-100")
 	// Each of these nodes would win by name if it were eligible.
 	for name, tt := range map[string]struct {
@@ -78,7 +78,7 @@ func TestChoose_RejectsIneligibleNodes(t *testing.T) {
 	}
 }
 
-func TestChoose_RanksEligibleNodes(t *testing.T) {
+func TestChoosePrimary_RanksEligibleNodes(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -119,7 +119,7 @@ func TestChoose_RanksEligibleNodes(t *testing.T) {
 	}
 }
 
-func TestChoose_RequiresAcknowledgedWrites(t *testing.T) {
+func TestChoosePrimary_RequiresAcknowledgedWrites(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -207,7 +207,7 @@ func TestChoose_RequiresAcknowledgedWrites(t *testing.T) {
 	}
 }
 
-func TestChoose_FailedNodeIsLastResort(t *testing.T) {
+func TestChoosePrimary_PicksNodeThatAlreadyFailedOnlyAsLastResort(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -235,7 +235,7 @@ func TestChoose_FailedNodeIsLastResort(t *testing.T) {
 	}
 }
 
-func TestChoose_AvoidsIncompatibleServerVersions(t *testing.T) {
+func TestChoosePrimary_AvoidsIncompatibleServerVersions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -281,7 +281,7 @@ func TestChoose_AvoidsIncompatibleServerVersions(t *testing.T) {
 	}
 }
 
-func TestChoose_HonorsNodeRequestedByOperator(t *testing.T) {
+func TestChoosePrimary_HonorsNodeRequestedByOperator(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -320,7 +320,7 @@ func TestChoose_HonorsNodeRequestedByOperator(t *testing.T) {
 	}
 }
 
-func TestChoose_SelectsSwitchoverCandidate(t *testing.T) {
+func TestChoosePrimary_SelectsSwitchoverCandidate(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -342,8 +342,8 @@ func TestChoose_SelectsSwitchoverCandidate(t *testing.T) {
 	}
 }
 
-func TestChoose_ExplainsEachRejection(t *testing.T) {
-	c, _ := Choose(electionAmong(
+func TestChoosePrimary_ExplainsEachRejection(t *testing.T) {
+	c, _ := ChoosePrimary(electionAmong(
 		newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-90"), newTestReplica("db4", "0-1-100", atSite("far")),
 		newTestReplica("db5", "0-1-100,0-5-3", withErrant("0-5-3"))))
 	want := []Rejection{
@@ -356,7 +356,7 @@ func TestChoose_ExplainsEachRejection(t *testing.T) {
 	}
 }
 
-func TestNewReplica_IgnoresElectionPromiseOfOtherEpoch(t *testing.T) {
+func TestNewReplica_IgnoresVoteForAnotherEpoch(t *testing.T) {
 	fact := cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp}, Errant: gtid.MustParse("0-2-1"), HoldReason: "why",
 		Promise: &cluster.Promise{Epoch: electionEpoch - 1}}
 	n := cluster.Node{Name: "db2"}
@@ -371,19 +371,19 @@ func TestNewReplica_IgnoresElectionPromiseOfOtherEpoch(t *testing.T) {
 
 // The other nodes would permanently lack a diverged node's errant transactions. So it is chosen
 // only if the operator forces the election and no other node can serve.
-func TestChoose_DivergedNodeNeedsForce(t *testing.T) {
+func TestChoosePrimary_PicksNodeWithErrantGTIDsOnlyIfForced(t *testing.T) {
 	less, more := newTestReplica("db2", "0-1-90,0-2-7", withErrant("0-2-7")), newTestReplica("db3", "0-1-100,0-3-7", withErrant("0-3-7"))
 	less.HoldReason, more.HoldReason = "it has transactions that the primary does not", "it has errant transactions too"
-	if c, ok := Choose(electionAmong(less, more)); ok {
+	if c, ok := ChoosePrimary(electionAmong(less, more)); ok {
 		t.Errorf("%s was chosen without force", c.Winner)
 	}
-	if c, _ := Choose(electionAmong(less, more).withForce()); c.Winner != "db3" {
-		t.Errorf("got %q, want db3, which has more non-errant transactions: %s", c.Winner, c.Summary())
+	if c, _ := ChoosePrimary(electionAmong(less, more).withForce()); c.Winner != "db3" {
+		t.Errorf("got %q, want db3, which has more non-errant transactions: %s", c.Winner, c.DescribeRejections())
 	}
-	if c, _ := Choose(electionAmong(less, more, newTestReplica("db4", "0-1-80")).withForce()); c.Winner != "db4" {
-		t.Errorf("got %q, want db4, which has not diverged: %s", c.Winner, c.Summary())
+	if c, _ := ChoosePrimary(electionAmong(less, more, newTestReplica("db4", "0-1-80")).withForce()); c.Winner != "db4" {
+		t.Errorf("got %q, want db4, which has not diverged: %s", c.Winner, c.DescribeRejections())
 	}
-	if c, ok := Choose(electionAmong(less, more).withForce().asSwitchover()); ok {
+	if c, ok := ChoosePrimary(electionAmong(less, more).withForce().asSwitchover()); ok {
 		t.Errorf("%s was chosen in a switchover", c.Winner)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // A user wrote directly on the replica db2 just before the primary failed, and its agent has not
 // noticed yet. If those writes were required, no node could be elected.
-func TestChoose_CandidateMayLackWritesMadeDirectlyOnReplica(t *testing.T) {
+func TestChoosePrimary_CandidateMayLackWritesMadeDirectlyOnReplica(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
 	settled := cluster.AckQuorum{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}
 	before := cluster.AckQuorum{Epoch: previousEpoch - 1, Primary: "db2", Members: []cluster.NodeName{"db1", "db3"}, K: 1}
@@ -33,7 +33,7 @@ func TestChoose_CandidateMayLackWritesMadeDirectlyOnReplica(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := electionAmong(newTestReplica("db2", "0-1-100,0-2-101..103", id(2)), tt.other)
 			e.OldPrimary, e.Quorums = "db1", tt.quorums
-			c, _ := Choose(e)
+			c, _ := ChoosePrimary(e)
 			if c.Required.Contains(written) != tt.asked || tt.wins != "" && c.Winner != tt.wins {
 				t.Errorf("got winner %q with required set %s; want %q, direct writes required: %t", c.Winner,
 					c.Required, tt.wins, tt.asked)
@@ -44,26 +44,26 @@ func TestChoose_CandidateMayLackWritesMadeDirectlyOnReplica(t *testing.T) {
 
 // Only db2 has the acknowledged writes, and it also has direct writes. So db2 must serve. The
 // choice records the direct writes, because another replica may be past their sequence numbers.
-func TestChoose_ReplicaWithLocalWritesIsLastResort(t *testing.T) {
+func TestChoosePrimary_PicksDirectlyWrittenReplicaOnlyAsLastResort(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
 	e := electionAmong(newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-100,0-3-101", id(3)))
 	e.OldPrimary, e.Quorums = "db1", []cluster.AckQuorum{
 		{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
-	c, found := Choose(e)
+	c, found := ChoosePrimary(e)
 	if !found || c.Winner != "db2" || !gtid.MustParse("0-2-106").Contains(c.WinnerOnly) || c.WinnerOnly.IsZero() {
-		t.Errorf("got winner %q with WinnerOnly %s: %s", c.Winner, c.WinnerOnly, c.Summary())
+		t.Errorf("got winner %q with WinnerOnly %s: %s", c.Winner, c.WinnerOnly, c.DescribeRejections())
 	}
 }
 
 // No replica acknowledged db1's last writes, and its server lost them in a restart. db2 had
 // received them, and has had a direct write since.
-func TestChoose_CandidateNeedsWritesThatPrimaryLostInRestart(t *testing.T) {
+func TestChoosePrimary_CandidateNeedsWritesThatPrimaryLostInRestart(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
 	again := func(r *Replica) { r.Server.Incarnation, r.Promise.Incarnation = "second", "second" }
 	e := electionAmong(newTestReplica("db1", "0-1-100", id(1), again), newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-90", id(3)))
 	e.Quorums = []cluster.AckQuorum{{Epoch: previousEpoch, Primary: "db1", K: 1, PrimaryIncarnation: "first"}}
-	c, found := Choose(e)
+	c, found := ChoosePrimary(e)
 	if !found || c.Winner != "db2" || !c.Required.Contains(gtid.MustParse("0-1-105")) {
-		t.Errorf("%q wins and must have %s: %s", c.Winner, c.Required, c.Summary())
+		t.Errorf("%q wins and must have %s: %s", c.Winner, c.Required, c.DescribeRejections())
 	}
 }

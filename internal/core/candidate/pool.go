@@ -36,7 +36,7 @@ func (r *evaluatedReplica) reject(why cluster.Reason, detail string) {
 	r.rejectReason, r.rejectDetail = why, detail
 }
 
-func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
+func newCandidatePool(e Election, allowLocalWritesOn cluster.NodeName) *candidatePool {
 	f := &candidatePool{election: e, oldSeries: parseReleaseSeries(e.OldVersion)}
 	for _, r := range e.Replicas {
 		f.contenders = append(f.contenders,
@@ -44,19 +44,19 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	}
 	slices.SortFunc(f.contenders, func(a, b *evaluatedReplica) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
 	if !e.Planned {
-		f.findLocalWrites(counted)
+		f.markLocalWritesAsErrant(allowLocalWritesOn)
 	}
 	for _, r := range f.contenders {
-		r.disqualify(e)
+		r.rejectIfIneligible(e)
 	}
-	f.rejectManualSites()
-	f.rejectDiverged()
+	f.rejectNodesInManualSites()
+	f.rejectNodesWithErrantGTIDs()
 	if e.Planned {
 		for _, r := range f.contenders {
 			f.applyTarget = f.applyTarget.Union(r.availableGTIDs)
 		}
 	} else {
-		f.rejectOldEpochs()
+		f.rejectNodesFromOldEpochs()
 		f.requiredGTIDs = f.requiredTransactions()
 		f.applyTarget = f.requiredGTIDs
 	}
@@ -71,9 +71,9 @@ func (f *candidatePool) eligibleNodes() []*evaluatedReplica {
 	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return r.rejectReason != "" })
 }
 
-// disqualify rejects the node if it must not be chosen, regardless of the other nodes. It checks
+// rejectIfIneligible rejects the node if it must not be chosen, regardless of the other nodes. It checks
 // the long-lasting reasons before the temporary ones, because they are more useful to the operator.
-func (r *evaluatedReplica) disqualify(e Election) {
+func (r *evaluatedReplica) rejectIfIneligible(e Election) {
 	s, planned, force := r.Server, e.Planned, e.Force && !e.Planned
 	switch {
 	case r.Node.NeverPromote:
@@ -83,7 +83,7 @@ func (r *evaluatedReplica) disqualify(e Election) {
 	case r.Maintenance != "":
 		r.reject(cluster.RejectedMaintenance, r.Maintenance)
 	case e.Service:
-		r.disqualifyServiceNode(e)
+		r.rejectIneligibleServiceNode(e)
 	case !planned && r.Promise == nil:
 		r.reject(cluster.RejectedNoPromise, "it has not stopped replication and promised yet")
 	case !r.Errant.IsZero() && !force:
@@ -96,7 +96,7 @@ func (r *evaluatedReplica) disqualify(e Election) {
 		r.reject(cluster.RejectedServerDown, "its server is "+cmp.Or(string(s.State), "unknown"))
 	case s.LoginError != "":
 		r.reject(cluster.RejectedServerDown, "its server refuses the agent's login: "+s.LoginError)
-	case !planned && r.restartedSincePromise():
+	case !planned && r.hasRestartedSinceVote():
 		r.reject(cluster.RejectedRestarted, "its server restarted after its promise, and it has not promised again")
 	case !s.BinLog:
 		r.reject(cluster.RejectedNoBinLog, "its binary log is disabled")
@@ -104,15 +104,15 @@ func (r *evaluatedReplica) disqualify(e Election) {
 		r.reject(cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log")
 	case planned && s.Connection.UnfitReason != "": // the other replicas could not connect to this server over TLS
 		r.reject(cluster.UnfitAsPrimary, s.Connection.UnfitReason)
-	case planned && s.Replica.Broken, !planned && !force && r.isPermanentlyBroken():
+	case planned && s.Replica.Broken, !planned && !force && r.isFailedWithBrokenApplier():
 		r.reject(cluster.RejectedFailedBefore, "it cannot apply its relay log: "+s.Replica.Error)
 	}
 }
 
-// rejectManualSites rejects the nodes at sites in automation.manual_sites that only an operator may
+// rejectNodesInManualSites rejects the nodes at sites in automation.manual_sites that only an operator may
 // promote, except the node that the operator requested. It runs after disqualify, so a node that it
 // rejects would otherwise be eligible.
-func (f *candidatePool) rejectManualSites() {
+func (f *candidatePool) rejectNodesInManualSites() {
 	for _, r := range f.eligibleNodes() {
 		if r.NeedsOperator && r.Node.Name != f.election.RequestedNode {
 			r.reject(cluster.RejectedManualSite,
@@ -121,10 +121,10 @@ func (f *candidatePool) rejectManualSites() {
 	}
 }
 
-// rejectDiverged rejects the nodes with errant transactions if a node without errant transactions
+// rejectNodesWithErrantGTIDs rejects the nodes with errant transactions if a node without errant transactions
 // is eligible. Only a forced election may choose a node with errant transactions, because the other
 // nodes would permanently lack those transactions.
-func (f *candidatePool) rejectDiverged() {
+func (f *candidatePool) rejectNodesWithErrantGTIDs() {
 	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *evaluatedReplica) bool { return r.Errant.IsZero() })
 	for _, r := range f.eligibleNodes() {
 		if hasUndiverged && !r.Errant.IsZero() {
@@ -135,10 +135,10 @@ func (f *candidatePool) rejectDiverged() {
 
 // rejectAllButRequestedNode rejects every node except the one that the operator requested. That node stays
 // eligible even if it failed before, because the operator chose it deliberately.
-func (f *candidatePool) rejectAllButRequestedNode(wanted cluster.NodeName) {
+func (f *candidatePool) rejectAllButRequestedNode(requested cluster.NodeName) {
 	for _, r := range f.eligibleNodes() {
-		if r.Node.Name != wanted {
-			r.reject(cluster.RejectedNotRequested, fmt.Sprintf("%s was requested", wanted))
+		if r.Node.Name != requested {
+			r.reject(cluster.RejectedNotRequested, fmt.Sprintf("%s was requested", requested))
 		} else if why := f.describeTooNewVersion(r); why != "" && !f.election.Force {
 			r.reject(cluster.RejectedNewerServer, why)
 		}
@@ -154,7 +154,7 @@ func (f *candidatePool) rejectNodesMissingTransactions() {
 		r.source = f.findCatchUpSource(r)
 	}
 	if f.election.Force && !slices.ContainsFunc(f.eligibleNodes(), able) {
-		f.rejectLessAdvanced()
+		f.rejectNodesWithLessData()
 		return
 	}
 	for _, r := range f.eligibleNodes() {
@@ -164,9 +164,9 @@ func (f *candidatePool) rejectNodesMissingTransactions() {
 	}
 }
 
-// rejectLessAdvanced rejects a node if another eligible node has all of that node's transactions
+// rejectNodesWithLessData rejects a node if another eligible node has all of that node's transactions
 // and more. Errant transactions do not count.
-func (f *candidatePool) rejectLessAdvanced() {
+func (f *candidatePool) rejectNodesWithLessData() {
 	all := f.eligibleNodes()
 	for _, r := range all {
 		better := slices.IndexFunc(all, func(o *evaluatedReplica) bool {
@@ -204,7 +204,7 @@ func (f *candidatePool) rejectLastResortNodes() {
 		},
 		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
 		func(r *evaluatedReplica) (cluster.Reason, string) {
-			return cluster.RejectedFailedBefore, r.describeFailure()
+			return cluster.RejectedFailedBefore, r.describeEarlierFailure()
 		},
 		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
 		// A candidate may have failed while it fetched transactions from another replica. So among
@@ -226,7 +226,7 @@ func (f *candidatePool) rejectLastResortNodes() {
 	}
 }
 
-func (r *evaluatedReplica) describeFailure() string {
+func (r *evaluatedReplica) describeEarlierFailure() string {
 	if !r.Failed {
 		return ""
 	}
@@ -255,7 +255,7 @@ func (f *candidatePool) choiceWithoutWinner(why cluster.Reason) (Choice, bool) {
 // pickWinner ranks the eligible nodes and returns the Choice for the best one.
 func (f *candidatePool) pickWinner() Choice {
 	running := f.eligibleNodes()
-	slices.SortFunc(running, func(a, b *evaluatedReplica) int { order, _, _ := f.rank(a, b); return order })
+	slices.SortFunc(running, func(a, b *evaluatedReplica) int { order, _, _ := f.compareCandidates(a, b); return order })
 	first := running[0]
 	c := Choice{Winner: first.Node.Name, Required: f.requiredGTIDs, DecidedBy: cluster.OnlyCandidate}
 	if !first.missingGTIDs.IsZero() {
@@ -268,7 +268,7 @@ func (f *candidatePool) pickWinner() Choice {
 	case f.election.RequestedNode != "":
 		c.DecidedBy = cluster.RequestedByOperator
 	case len(running) > 1:
-		_, c.DecidedBy, _ = f.rank(first, running[1])
+		_, c.DecidedBy, _ = f.compareCandidates(first, running[1])
 	}
 
 	for _, r := range f.contenders {
@@ -276,15 +276,15 @@ func (f *candidatePool) pickWinner() Choice {
 			continue
 		}
 		if r.rejectReason == "" {
-			_, r.rejectReason, r.rejectDetail = f.rank(first, r)
+			_, r.rejectReason, r.rejectDetail = f.compareCandidates(first, r)
 		}
 		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.rejectDetail})
 	}
 	return c
 }
 
-// Summary lists the rejected nodes and their reasons in one line, for example "db2: never; db3: …".
-func (c Choice) Summary() string {
+// DescribeRejections lists the rejected nodes and their reasons in one line, for example "db2: never; db3: …".
+func (c Choice) DescribeRejections() string {
 	parts := make([]string, len(c.Rejected))
 	for i, p := range c.Rejected {
 		parts[i] = fmt.Sprintf("%s: %s (%s)", p.Node, p.Reason, p.Detail)

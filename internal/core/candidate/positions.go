@@ -10,9 +10,9 @@ import (
 
 func (r Replica) isUp() bool { return r.Server.State == cluster.ServerUp && !r.AgentUnresponsive }
 
-// restartedSincePromise reports whether the server has restarted since the node voted in the
+// hasRestartedSinceVote reports whether the server has restarted since the node voted in the
 // election.
-func (r Replica) restartedSincePromise() bool {
+func (r Replica) hasRestartedSinceVote() bool {
 	return r.Promise != nil && r.Promise.Incarnation != r.Server.Incarnation
 }
 
@@ -30,9 +30,9 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 		// transactions applied after the node voted, because the vote may still be valid only
 		// thanks to them.
 		return r.appliedTransactions()
-	case r.restartedSincePromise():
+	case r.hasRestartedSinceVote():
 		return r.Server.Executed
-	case forced && r.isPermanentlyBroken():
+	case forced && r.isFailedWithBrokenApplier():
 		return r.appliedTransactions()
 	}
 
@@ -42,10 +42,10 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
-// isPermanentlyBroken reports whether the node was already chosen in this failover and could not
+// isFailedWithBrokenApplier reports whether the node was already chosen in this failover and could not
 // apply its relay log. Transactions that only this node received are lost unless the operator
 // repairs its replication.
-func (r Replica) isPermanentlyBroken() bool { return r.Failed && r.Server.Replica.Broken }
+func (r Replica) isFailedWithBrokenApplier() bool { return r.Failed && r.Server.Replica.Broken }
 
 // lastAppliedEpoch returns the newest epoch whose epoch marker (the first transaction of a new primary)
 // the node has applied.
@@ -53,7 +53,7 @@ func (r Replica) lastAppliedEpoch() cluster.Epoch {
 	if r.Promise == nil {
 		return 0
 	}
-	if r.isUp() && r.restartedSincePromise() {
+	if r.isUp() && r.hasRestartedSinceVote() {
 		return r.Server.Marker
 	}
 	return max(r.Promise.Marker, r.Server.Marker)
@@ -63,10 +63,10 @@ func (r Replica) lastAppliedEpoch() cluster.Epoch {
 // node's transactions. That is the case if the node has voted, its server is up and has not
 // restarted since the vote, it has no errant transactions, and it is not on hold.
 func (r *evaluatedReplica) hasTrustedGTIDSet() bool {
-	return r.Promise != nil && r.isUp() && !r.restartedSincePromise() && r.Errant.IsZero() && r.HoldReason == ""
+	return r.Promise != nil && r.isUp() && !r.hasRestartedSinceVote() && r.Errant.IsZero() && r.HoldReason == ""
 }
 
-// findLocalWrites finds transactions that were written directly on a replica so recently that its
+// markLocalWritesAsErrant finds transactions that were written directly on a replica so recently that its
 // agent has not reported them as errant. It marks them as errant, except on allowedNode. If the
 // election required these transactions, the other nodes could not get them, and there would be no
 // winner.
@@ -76,7 +76,7 @@ func (r *evaluatedReplica) hasTrustedGTIDSet() bool {
 // before that marker. After the marker, only the primaries named in Election.Quorums have written.
 // So if a replica was not one of those primaries, any transaction that originated on it and that
 // the reference node lacks is not part of the common history.
-func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
+func (f *candidatePool) markLocalWritesAsErrant(allowedNode cluster.NodeName) {
 	quorums := f.election.Quorums
 	if len(quorums) == 0 || quorums[0].Epoch == 0 {
 		return
@@ -97,13 +97,13 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	}
 
 	for _, r := range f.contenders {
-		if r.Node.Name != counted {
+		if r.Node.Name != allowedNode {
 			r.Errant = r.Errant.Union(r.localWrites)
 		}
 	}
 }
 
-// rejectOldEpochs rejects each node whose data belongs to an earlier epoch than another node's
+// rejectNodesFromOldEpochs rejects each node whose data belongs to an earlier epoch than another node's
 // data. Transactions that only the rejected nodes have are the last writes of a replaced primary.
 // They were never acknowledged in the newest epoch.
 //
@@ -111,7 +111,7 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 // it has applied. But a node may have received a newer marker without applying it. A node has
 // received the newest marker if it has all transactions that another node with that marker has
 // applied. A node that diverged before the marker cannot have all of those transactions.
-func (f *candidatePool) rejectOldEpochs() {
+func (f *candidatePool) rejectNodesFromOldEpochs() {
 	var newest cluster.Epoch
 	for _, r := range f.contenders {
 		if r.hasTrustedGTIDSet() {
@@ -120,7 +120,7 @@ func (f *candidatePool) rejectOldEpochs() {
 	}
 
 	marked := slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return !r.hasTrustedGTIDSet() || r.lastAppliedEpoch() < newest })
-	reaches := (*evaluatedReplica).hasReceivedAllOf
+	reaches := (*evaluatedReplica).hasReceivedAllAppliedBy
 	if members, epoch := f.latestAckSetNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
 		reaches = func(r, m *evaluatedReplica) bool {
@@ -181,7 +181,7 @@ func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch 
 	return members, f.election.Quorums[0].Epoch
 }
 
-// hasReceivedAllOf reports whether r has received every transaction that m has applied. If so, it
+// hasReceivedAllAppliedBy reports whether r has received every transaction that m has applied. If so, it
 // adds those transactions to r.availableGTIDs.
 //
 // A direct comparison is not enough, because MariaDB GTID positions are ambiguous. Suppose that
@@ -192,7 +192,7 @@ func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch 
 // But if r has received more than it has applied, its source has accepted the applied position of
 // r. That position is therefore part of the common history. If m also has everything in that
 // position, r lacks nothing below the position.
-func (r *evaluatedReplica) hasReceivedAllOf(m *evaluatedReplica) bool {
+func (r *evaluatedReplica) hasReceivedAllAppliedBy(m *evaluatedReplica) bool {
 	if r.availableGTIDs.Contains(m.appliedTransactions()) {
 		return true
 	}
@@ -272,7 +272,7 @@ func (f *candidatePool) findCatchUpSource(r *evaluatedReplica) cluster.NodeName 
 	var best *evaluatedReplica
 	for _, s := range f.contenders {
 		if s == r || late(s) || !s.hasTrustedGTIDSet() || !s.missingGTIDs.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
-			s.series.newerThan(r.series) {
+			s.series.isNewerThan(r.series) {
 			continue
 		}
 		if best == nil || f.compareCatchUpSources(s, best) < 0 {

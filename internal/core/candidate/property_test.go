@@ -79,17 +79,17 @@ func drawElection(t *rapid.T) Election {
 	return e
 }
 
-func TestChoose_IsIndependentOfInputOrder(t *testing.T) {
+func TestChoosePrimary_IsIndependentOfInputOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := drawElection(t)
-		first, _ := Choose(e)
+		first, _ := ChoosePrimary(e)
 		again := e
 		again.Replicas = slices.Clone(e.Replicas)
 		if len(again.Replicas) > 0 {
 			again.Replicas = rapid.Permutation(again.Replicas).Draw(t, "order")
 		}
 		before := slices.Clone(again.Replicas)
-		other, _ := Choose(again)
+		other, _ := ChoosePrimary(again)
 		if diff := cmp.Diff(first, other); diff != "" {
 			t.Fatalf("the choice depends on the input order:\n%s", diff)
 		}
@@ -99,10 +99,10 @@ func TestChoose_IsIndependentOfInputOrder(t *testing.T) {
 	})
 }
 
-func TestChoose_WinnerIsEligible(t *testing.T) {
+func TestChoosePrimary_WinnerIsEligible(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := drawElection(t)
-		c, ok := Choose(e)
+		c, ok := ChoosePrimary(e)
 		all := map[cluster.NodeName]Replica{}
 		for _, r := range e.Replicas {
 			all[r.Node.Name] = r
@@ -114,13 +114,13 @@ func TestChoose_WinnerIsEligible(t *testing.T) {
 			return
 		}
 		w := all[c.Winner]
-		if w.Node.NeverPromote || w.Promise == nil || !w.isUp() || w.restartedSincePromise() || w.HoldReason != "" || !w.Server.BinLog {
+		if w.Node.NeverPromote || w.Promise == nil || !w.isUp() || w.hasRestartedSinceVote() || w.HoldReason != "" || !w.Server.BinLog {
 			t.Fatalf("%s must not serve: %+v", c.Winner, w)
 		}
 		has := w.Promise.Transactions()
 		if c.Source != "" {
 			s := all[c.Source]
-			if !s.isUp() || s.Promise == nil || !s.Server.BinLog || s.restartedSincePromise() {
+			if !s.isUp() || s.Promise == nil || !s.Server.BinLog || s.hasRestartedSinceVote() {
 				t.Fatalf("%s cannot be a source: %+v", c.Source, s)
 			}
 			has = has.Union(s.Promise.Transactions())
@@ -136,7 +136,7 @@ func TestChoose_WinnerIsEligible(t *testing.T) {
 // have received it. Then the primary dies, and some replicas die after their promise. If the
 // surviving replicas satisfy the quorum, the choice must require every acknowledged transaction.
 // Otherwise it must require everything that the dead replicas had applied.
-func TestChoose_AcknowledgedWritesSurvive(t *testing.T) {
+func TestChoosePrimary_NeverLosesAcknowledgedWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 5).Draw(t, "members")
 		k := rapid.IntRange(1, n).Draw(t, "k")
@@ -168,7 +168,7 @@ func TestChoose_AcknowledgedWritesSurvive(t *testing.T) {
 		}
 
 		e = e.withAckQuorum(k, members...)
-		c, ok := Choose(e)
+		c, ok := ChoosePrimary(e)
 		if !ok {
 			return
 		}

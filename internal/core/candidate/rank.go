@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rank compares two nodes that can both obtain all required transactions. order is negative if a is
+// compareCandidates compares two nodes that can both obtain all required transactions. order is negative if a is
 // better. The other results are the criterion that decided, and a description of why the losing
 // node is worse.
 //
@@ -17,7 +17,7 @@ import (
 // merely because it received a little more. If site and preference are equal, a node that must
 // fetch transactions ranks lower, because it depends on another server staying up. That rule does
 // not apply if the node with all transactions needs longer to apply its backlog.
-func (f *candidatePool) rank(a, b *evaluatedReplica) (order int, by cluster.Reason, detail string) {
+func (f *candidatePool) compareCandidates(a, b *evaluatedReplica) (order int, decidedBy cluster.Reason, detail string) {
 	for _, c := range []struct {
 		by      cluster.Reason
 		compare func(*candidatePool, *evaluatedReplica, *evaluatedReplica) (int, string)

@@ -35,9 +35,9 @@ func parseReleaseSeries(version string) releaseSeries {
 	return releaseSeries{a, b}
 }
 
-// newerThan reports whether r is a newer release series than o. It returns false if either series
+// isNewerThan reports whether r is a newer release series than o. It returns false if either series
 // is unknown. An incompatibility then shows up later, during replication.
-func (r releaseSeries) newerThan(o releaseSeries) bool {
+func (r releaseSeries) isNewerThan(o releaseSeries) bool {
 	if r == (releaseSeries{}) || o == (releaseSeries{}) {
 		return false
 	}
@@ -51,12 +51,12 @@ func (r releaseSeries) String() string { return fmt.Sprintf("%d.%d", r.major, r.
 // such node. It is also "" if r is no newer than the old primary, because the replicas already
 // replicated from that version.
 func (f *candidatePool) describeTooNewVersion(r *evaluatedReplica) string {
-	if f.oldSeries != (releaseSeries{}) && !r.series.newerThan(f.oldSeries) {
+	if f.oldSeries != (releaseSeries{}) && !r.series.isNewerThan(f.oldSeries) {
 		return ""
 	}
 	for _, o := range f.contenders {
 		follows := o.isUp() && (f.election.Planned || o.Promise != nil)
-		if o != r && follows && r.series.newerThan(o.series) {
+		if o != r && follows && r.series.isNewerThan(o.series) {
 			return fmt.Sprintf("%s (version %s) could not replicate from version %s", o.Node.Name, o.series, r.series)
 		}
 	}
@@ -66,15 +66,15 @@ func (f *candidatePool) describeTooNewVersion(r *evaluatedReplica) string {
 // describeTooOldVersion returns a message with both versions if the server of r is of an older
 // release series than the old primary. Otherwise it returns "".
 func (f *candidatePool) describeTooOldVersion(r *evaluatedReplica) string {
-	return DescribeOlderVersion(r.Server.Version, f.election.OldVersion)
+	return DescribeIfOlderThanSource(r.Server.Version, f.election.OldVersion)
 }
 
-// DescribeOlderVersion returns a message with both versions if a replica is of an older release
+// DescribeIfOlderThanSource returns a message with both versions if a replica is of an older release
 // series than its replication source. Such a replica cannot replicate reliably. Otherwise it
 // returns "".
-func DescribeOlderVersion(version, source string) string {
-	own, other := parseReleaseSeries(version), parseReleaseSeries(source)
-	if !other.newerThan(own) {
+func DescribeIfOlderThanSource(replicaVersion, sourceVersion string) string {
+	own, other := parseReleaseSeries(replicaVersion), parseReleaseSeries(sourceVersion)
+	if !other.isNewerThan(own) {
 		return ""
 	}
 	return fmt.Sprintf("its server version %s is older than the primary's version %s", own, other)

@@ -13,7 +13,7 @@ import (
 // chooseCandidate runs the election of the current epoch. requested is the node that the operator
 // asked for, or empty.
 func chooseCandidate(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	return candidate.Choose(w.buildElection(w.Record.Previous, wanted, false, now))
+	return candidate.ChoosePrimary(w.buildElection(w.Record.Previous, wanted, false, now))
 }
 
 // PreviewSwitchover returns the node that a switchover would promote now, and why the other nodes
@@ -25,7 +25,7 @@ func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (c
 			r.HoldReason = "it does not replicate from " + string(w.Record.Primary)
 		}
 	}
-	return candidate.Choose(e)
+	return candidate.ChoosePrimary(e)
 }
 
 func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {

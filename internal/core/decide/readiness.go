@@ -239,7 +239,7 @@ func (w World) catchUpSourceRisk(member, winner cluster.NodeName) (cluster.Reaso
 	switch support := source.Connection.Support; {
 	case !source.BinLog || !source.LogUpdates:
 		return cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log"
-	case !electable && candidate.DescribeOlderVersion(replica.Version, source.Version) != "":
+	case !electable && candidate.DescribeIfOlderThanSource(replica.Version, source.Version) != "":
 		return cluster.RejectedNewerServer, "its server is of a newer release series, and it cannot be promoted itself"
 	case replica.Connection.NeedsTLS && support == cluster.TLSNone,
 		replica.Connection.BaselineTLS.Verify && support == cluster.TLSUnverified:

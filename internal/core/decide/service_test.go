@@ -192,7 +192,7 @@ func TestServiceCluster_DecidesWhenToFailOver(t *testing.T) {
 			}
 			requireServiceWords(t, out.Detail)
 			if out.Choice != nil {
-				requireServiceWords(t, out.Choice.Summary())
+				requireServiceWords(t, out.Choice.DescribeRejections())
 			}
 		})
 	}

@@ -52,7 +52,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	setIf(cluster.MisconfiguredNode, up && wrong != "", "%s", wrong)
 	unfit := srv.WhyUnfitAsPrimary()
 	setIf(cluster.UnfitAsPrimary, up && unfit != "" && !self.NeverPromote && !srv.Replica.Broken, "%s", unfit)
-	older := candidate.DescribeOlderVersion(srv.Version, n.Cache.Facts[r.Primary].Value.Server.Version)
+	older := candidate.DescribeIfOlderThanSource(srv.Version, n.Cache.Facts[r.Primary].Value.Server.Version)
 	setIf(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
 	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.RejoinReclone && n.RejoinProgress != ""
 	setIf(cluster.ServerDown, srv.State != cluster.ServerUnknown && !up && !recloned, "the server is %s", srv.State)
