@@ -30,7 +30,7 @@ type switchoverTimeBudget struct {
 
 func newSwitchoverTimeBudget(s cluster.Settings) switchoverTimeBudget {
 	limit := s.MaxClientBlockTime()
-	return switchoverTimeBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
+	return switchoverTimeBudget{maxCatchUpRound: catchup.MaxFinalCatchUpTime(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 
 // stopWritesDeadline is the deadline of one attempt to stop the primary's writes in a switchover.

@@ -193,7 +193,7 @@ func (f *catchUpMonitor) readCandidatePosition(ctx context.Context, timeout time
 // reports the progress.
 func (f *catchUpMonitor) samplePositions(ctx context.Context, primary gtid.Set) {
 	_, facts := f.host.ClusterState()
-	f.tracker.Add(catchup.Sample{At: f.host.Time.Now(), Primary: primary, Candidate: f.executed,
+	f.tracker.AddSample(catchup.Sample{At: f.host.Time.Now(), Primary: primary, Candidate: f.executed,
 		InLongTransaction: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
 	f.setCommitDelay(ctx, f.tracker.CommitDelay)
 	f.host.ReportProgress(f.tracker.DescribeProgress() + f.describeLastErrors())

@@ -72,13 +72,13 @@ func (t *Tracker) IsSampleDue(now cluster.Instant) bool {
 // catch-up deadline stay unchanged.
 func (t *Tracker) DiscardSamples() { t.points = nil }
 
-// MaxFinalRoundDuration returns how long the candidate may take to reach the GTID position that was
+// MaxFinalCatchUpTime returns how long the candidate may take to reach the GTID position that was
 // last sampled on the primary. A switchover blocks clients only after the candidate has reached one
 // sampled position within this time.
-func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.MaxClientBlockTime() / 5 }
+func MaxFinalCatchUpTime(s cluster.Settings) time.Duration { return s.MaxClientBlockTime() / 5 }
 
-// Add records a sample of the GTID positions, and increases the commit delay if necessary.
-func (t *Tracker) Add(s Sample) {
+// AddSample records a sample of the GTID positions, and increases the commit delay if necessary.
+func (t *Tracker) AddSample(s Sample) {
 	p := samplePoint{at: s.At, backlog: s.Primary.CountMissingFrom(s.Candidate)}
 	if len(t.points) == 0 {
 		t.lastSample, t.points = s, []samplePoint{p}
@@ -108,9 +108,9 @@ func (t *Tracker) Add(s Sample) {
 	}
 }
 
-// rates returns how many transactions per second the candidate applied and the primary wrote during
+// transactionRates returns how many transactions per second the candidate applied and the primary wrote during
 // the last rateWindow.
-func (t *Tracker) rates() (applied, written float64) {
+func (t *Tracker) transactionRates() (applied, written float64) {
 	from, to := t.points[0], t.points[len(t.points)-1]
 	seconds := to.at.Sub(from.at).Seconds()
 	if seconds <= 0 {
@@ -121,10 +121,10 @@ func (t *Tracker) rates() (applied, written float64) {
 
 func (t *Tracker) backlog() uint64 { return t.points[len(t.points)-1].backlog }
 
-// timeLeft estimates the time until the candidate has applied its backlog. isShrinking is false if
+// estimateCatchUpTime estimates the time until the candidate has applied its backlog. isShrinking is false if
 // the backlog is not shrinking.
-func (t *Tracker) timeLeft() (left time.Duration, gaining bool) {
-	applied, written := t.rates()
+func (t *Tracker) estimateCatchUpTime() (left time.Duration, isShrinking bool) {
+	applied, written := t.transactionRates()
 	if applied <= written {
 		return 0, false
 	}
@@ -138,14 +138,14 @@ func secondsToDuration(s float64) time.Duration {
 // DescribeProgress describes the state of the catch-up for the operator.
 func (t *Tracker) DescribeProgress() string {
 	text := fmt.Sprintf("%s has %d transactions still to apply", t.Candidate, t.backlog())
-	applied, written := t.rates()
+	applied, written := t.transactionRates()
 	switch {
 	case len(t.points) == 1:
 	case t.lastSample.InLongTransaction:
 		text += "; it is applying a long transaction"
 	default:
 		text += fmt.Sprintf("; it applies %.0f/s, clients write %.0f/s", applied, written)
-		if left, gaining := t.timeLeft(); gaining {
+		if left, gaining := t.estimateCatchUpTime(); gaining {
 			text += fmt.Sprintf("; about %s left", max(left.Round(time.Second), time.Second))
 		}
 	}
@@ -171,24 +171,24 @@ func (t *Tracker) RefusalReason() string {
 		remedy = "Reduce the write load, raise timing.max_block, " + wait
 	}
 	remaining := limit - now.Sub(t.StartedAt)
-	left, gaining := t.timeLeft()
+	left, gaining := t.estimateCatchUpTime()
 	measured := now.Sub(t.ratesValidFrom) >= t.rateWindow()
 	switch {
 	case remaining <= 0, measured && gaining && left > remaining:
 		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.DescribeProgress(), remedy)
 	case measured && !gaining:
-		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.describeExceededLimit(), t.DescribeProgress(), remedy)
+		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.describeExceededLagLimit(), t.DescribeProgress(), remedy)
 	}
 	return ""
 }
 
-// describeExceededLimit names the limit that the candidate's lag exceeds.
-func (t *Tracker) describeExceededLimit() string {
+// describeExceededLagLimit names the limit that the candidate's lag exceeds.
+func (t *Tracker) describeExceededLagLimit() string {
 	limit := t.Settings.MaxClientBlockTime()
-	if applied, _ := t.rates(); applied > 0 {
+	if applied, _ := t.transactionRates(); applied > 0 {
 		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
 			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)
 		}
 	}
-	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", MaxFinalRoundDuration(t.Settings))
+	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", MaxFinalCatchUpTime(t.Settings))
 }

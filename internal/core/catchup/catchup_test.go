@@ -25,7 +25,7 @@ func (w workload) run(slowWriters bool) (took time.Duration, refusal string, del
 		Settings: cluster.Settings{HandoffTimeout: 20 * time.Second, HangTimeout: 3 * time.Second}}
 	position := func(n float64) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%.0f", n)) }
 	for written, applied := 1+w.backlog, 1.0; applied < written; took += SampleInterval {
-		t.Add(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),
+		t.AddSample(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),
 			InLongTransaction: w.working && took <= w.pause})
 		if refusal = t.RefusalReason(); refusal != "" {
 			break
