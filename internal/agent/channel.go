@@ -246,7 +246,7 @@ func (m *replicationChannelManager) observe(s cluster.ServerFact) cluster.Connec
 	m.recordCertHostnames(facts)
 	r := s.Replica
 	if r.User != backfill.User {
-		m.state.TLSState = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.tlsPolicy())
+		m.state.TLSState = m.state.WithObservation(r, facts[r.Source].Server.Connection.Support, m.tlsPolicy())
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
 		m.tlsFailures[r.TLS] = tlsFailure{clock.Now(), r.Error}

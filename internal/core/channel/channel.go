@@ -32,17 +32,17 @@ type TLSState struct {
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
 }
 
-// Observe returns the TLS state updated from the replica's current status. source is the level of
+// WithObservation returns the TLS state updated from the replica's current status. source is the level of
 // TLS support of the server that the replica replicates from.
-func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TLSPolicy) TLSState {
+func (m TLSState) WithObservation(replica cluster.ReplicaFact, source cluster.TLSSupport, policy TLSPolicy) TLSState {
 	switch {
-	case !r.TLS.Enabled && r.Receiver && r.Source != "" && !p.TLS:
+	case !replica.TLS.Enabled && replica.Receiver && replica.Source != "" && !policy.TLS:
 		return TLSState{} // the operator has turned TLS off, and the configuration allows it
-	case !r.TLS.Enabled:
-	case r.Receiver:
-		return TLSState{Baseline: r.TLS, Encrypted: m.Encrypted || source.AcceptsTLS()}
-	case r.TLS != m.Trial:
-		m.Baseline = r.TLS
+	case !replica.TLS.Enabled:
+	case replica.Receiver:
+		return TLSState{Baseline: replica.TLS, Encrypted: m.Encrypted || source.AcceptsTLS()}
+	case replica.TLS != m.Trial:
+		m.Baseline = replica.TLS
 	}
 	return m
 }
@@ -50,7 +50,7 @@ func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TL
 // StrictestPeerTLS returns the connection settings of the peer with the strictest TLS options. A
 // node inherits these settings if it never had a replication channel, such as the primary of a
 // cluster that existed before Baton was installed.
-func StrictestPeerTLS(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
+func StrictestPeerTLS(peers []cluster.ConnectionFact) (strictest cluster.ConnectionFact) {
 	rank := func(f cluster.ConnectionFact) (n int) {
 		for _, has := range []bool{f.BaselineTLS.Enabled, f.Encrypted, f.BaselineTLS.Verify, f.BaselineTLS.CA != "", f.BaselineTLS.Cert != ""} {
 			if n <<= 1; has {
@@ -60,11 +60,11 @@ func StrictestPeerTLS(peers []cluster.ConnectionFact) (model cluster.ConnectionF
 		return n
 	}
 	for _, f := range peers {
-		if rank(f) > rank(model) {
-			model = f
+		if rank(f) > rank(strictest) {
+			strictest = f
 		}
 	}
-	return model
+	return strictest
 }
 
 // WeakestTLSSupport returns the lowest known level of TLS support in all. Baton never reverts a TLS

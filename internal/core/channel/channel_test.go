@@ -45,7 +45,7 @@ func TestChooseTLS_PicksStrictestUsableOptions(t *testing.T) {
 	}
 }
 
-func TestTLSState_TracksChannelOptions(t *testing.T) {
+func TestTLSState_RecordsObservedTLSOptionsOfChannel(t *testing.T) {
 	known := TLSState{Baseline: adoptedChannel, Encrypted: true}
 	connected := func(o cluster.ChannelTLS) cluster.ReplicaFact {
 		return cluster.ReplicaFact{Source: "db1", Receiver: true, TLS: o}
@@ -67,7 +67,7 @@ func TestTLSState_TracksChannelOptions(t *testing.T) {
 		"trial options are not the baseline":      {TLSState{Trial: verifiedChannel}, cluster.ReplicaFact{TLS: verifiedChannel}, "", strictPolicy, TLSState{Trial: verifiedChannel}},
 		"trial that connected":                    {TLSState{Trial: adoptedChannel}, connected(adoptedChannel), cluster.TLSUsable, strictPolicy, known},
 	} {
-		if got := tt.before.Observe(tt.replica, tt.source, tt.policy); got != tt.want {
+		if got := tt.before.WithObservation(tt.replica, tt.source, tt.policy); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
 		}
 	}
