@@ -11,7 +11,7 @@ func TestHealthCheck_ExceededLimitSetsDegradedCondition(t *testing.T) {
 	l := newPrimaryLoop()
 	l.CheckBreaches = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
 	f := l.LocalFact()
-	if f.ThresholdBreachOf("cpu") == nil || f.ThresholdBreachOf("disk") == nil || f.ThresholdBreachOf("locks") != nil {
+	if f.FindCheckBreach("cpu") == nil || f.FindCheckBreach("disk") == nil || f.FindCheckBreach("locks") != nil {
 		t.Errorf("the fact has %v", f.CheckBreaches)
 	}
 	l.UpdateConditions(f)

@@ -44,7 +44,7 @@ func (a *Agent) peerLinkForLease(ctx context.Context) *peer.Link {
 func (a *Agent) listenForPeersWithoutCA(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if slices.Contains(fencedTrafficScope(c).Ports, uint16(c.PeerLink.Port)) {
-		return nil, errors.New(a.settings.Terminology().Text("peer.port is also a port of the database server"))
+		return nil, errors.New(a.settings.Terminology().Reword("peer.port is also a port of the database server"))
 	}
 	key, err := loadOrCreatePeerTLSKey(c.StateDir(), c.Node, a.Wall())
 	if err != nil {

@@ -21,11 +21,11 @@ func withClusterTerminology(log *slog.Logger, s cluster.Settings) *slog.Logger {
 // of a service cluster. The messages are constants, so user-supplied text is never changed.
 type terminologyHandler struct {
 	slog.Handler
-	terms cluster.Terminology
+	terms cluster.MessageTerminology
 }
 
 func (h terminologyHandler) Handle(ctx context.Context, r slog.Record) error {
-	r.Message = h.terms.Text(r.Message)
+	r.Message = h.terms.Reword(r.Message)
 	return h.Handler.Handle(ctx, r)
 }
 

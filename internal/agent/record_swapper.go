@@ -79,7 +79,7 @@ func (p *clusterRecordWriter) startCompareAndSwap(ctx context.Context, out decid
 		}
 		s := recordSwapRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
 			requestRev: switchoverRequestRevision(out, w)}
-		s.nextRecord = s.nextRecord.Stamped(p.self, p.wall().UTC().Format(time.RFC3339Nano), w.Record)
+		s.nextRecord = s.nextRecord.WithAuthorAndTime(p.self, p.wall().UTC().Format(time.RFC3339Nano), w.Record)
 		if out.ChangesVoters {
 			key, may := p.prepareVoterChange(s.nextRecord.Voters, s.prevRev)
 			if !may {

@@ -89,7 +89,7 @@ func callInMainLoop[T any](ctx context.Context, a *Agent, query func(*mainLoop) 
 func (l *mainLoop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(message, hint string) error {
-		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terminology().Text(message), Hint: l.Settings.Terminology().Text(hint)}
+		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terminology().Reword(message), Hint: l.Settings.Terminology().Reword(hint)}
 	}
 	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
 	case unreachable:
@@ -135,7 +135,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	if !k.isRenewing(now) {
 		return nil // this node has just given up the primary role, so its lease may expire
 	}
-	until := now.Add(max(a.settings.AdjustedForLeaseInStore().Lease, restartLeaseDuration))
+	until := now.Add(max(a.settings.AdjustedForStoreBasedLease().Lease, restartLeaseDuration))
 	if k.requestLeaseUntil(until) {
 		return k.awaitLeaseUntil(ctx, held.Epoch, until) // the voting nodes grant the longer duration in a normal renewal
 	}

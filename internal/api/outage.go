@@ -82,7 +82,7 @@ func (b OutageEstimate) DescribeScenario(name string) string {
 	case ScenarioServerCrash:
 		name = "the server crashes, but its agent keeps running"
 	}
-	return cluster.TerminologyFor(b.Service).Text(name)
+	return cluster.TerminologyFor(b.Service).Reword(name)
 }
 
 // OutagePhase is one phase of an outage.
@@ -173,7 +173,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 
 	for _, h := range b.Hosts {
 		for _, n := range convergence.ExplainHostSettings(h) {
-			n.Effect = s.Settings.Terminology().Text(n.Effect)
+			n.Effect = s.Settings.Terminology().Reword(n.Effect)
 			b.Notes = append(b.Notes, n)
 		}
 	}
@@ -318,7 +318,7 @@ func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timelin
 	}
 	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicableOutagePhases(set, []OutagePhase{
 		reaching(set.Terminology().SelectMessage("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
-		reaching(set.Terminology().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
+		reaching(set.Terminology().Reword("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		relayLogApplyPhase(t, ""),
 		reaching(promotionPhaseName, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),

@@ -48,7 +48,7 @@ func (a Advice) ShortensScenario(name string) bool {
 
 // outageAdvisor collects suggestions to shorten an outage.
 type outageAdvisor struct {
-	terms       cluster.Terminology
+	terms       cluster.MessageTerminology
 	suggestions []Advice
 }
 
@@ -95,7 +95,7 @@ func (a *outageAdvisor) recommendFastProfile(set cluster.Settings, clientPath Cl
 	}
 	l := clientPath.Limits
 	if takes := maxProbeTime(l, clientPath.ConnectTimeout); l.Normal > 0 && takes > fastProfileProbeTime {
-		a.addAdvice(takes-fastProfileProbeTime, a.terms.Text("the server is unreachable"),
+		a.addAdvice(takes-fastProfileProbeTime, a.terms.Reword("the server is unreachable"),
 			"probes need up to %s to confirm a failure (detection.normal %s, suspect %s, critical %s, %d failures, timeout.port %s); with profile fast they need %s", takes, l.Normal, l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout, fastProfileProbeTime)
 	}
 }

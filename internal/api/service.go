@@ -44,7 +44,7 @@ func DatabaseOnlyError(operation, clusterName string) *Error {
 
 // Terminology returns the terminology for messages about this cluster, such as "primary" for a
 // database and "active node" for a service.
-func (st Status) Terminology() cluster.Terminology { return cluster.TerminologyFor(st.Service) }
+func (st Status) Terminology() cluster.MessageTerminology { return cluster.TerminologyFor(st.Service) }
 
 // RoleName returns the display name of a role, which differs between a database cluster and a
 // service cluster.

@@ -215,7 +215,7 @@ func NewStatus(s Snapshot) Status {
 		Node: s.Node, Agent: s.Agent, Build: s.Build, Mode: s.Mode,
 		At: s.Wall.UTC().Format(time.RFC3339), HasRecord: s.Rev != 0,
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
-		Since: r.Since, EpochSince: r.EpochSince(), Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
+		Since: r.Since, EpochSince: r.EpochStartTime(), Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
 		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, HeldNodes: r.HeldNodes,
 		Lease: leaseStatus(s), Store: s.Store,
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining, Remote: remoteAckCost(s)},
@@ -225,7 +225,7 @@ func NewStatus(s Snapshot) Status {
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
-		st.Detail = st.Terminology().Text("this cluster's first primary") // Replace the record's detail, which describes the state before bootstrap.
+		st.Detail = st.Terminology().Reword("this cluster's first primary") // Replace the record's detail, which describes the state before bootstrap.
 	}
 	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict
@@ -274,7 +274,7 @@ func endpointStatuses(s Snapshot) []cluster.EndpointStatus {
 func leaseStatus(s Snapshot) LeaseStatus {
 	length := s.Settings.Lease
 	if len(s.Record.Voters) == 0 {
-		length = s.Settings.AdjustedForLeaseInStore().Lease
+		length = s.Settings.AdjustedForStoreBasedLease().Lease
 	}
 	return LeaseStatus{
 		Holder: s.Lease.Value.Holder, AgeMS: s.Lease.Age.Milliseconds(), LengthMS: length.Milliseconds(),

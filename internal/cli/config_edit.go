@@ -112,7 +112,7 @@ func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, verb string) {
 	if len(restart) == 0 {
 		fmt.Fprintln(b, "applied on all nodes at once; no restart is needed")
 	} else {
-		fmt.Fprintf(b, cluster.TerminologyFor(plan.Service).Text("the agents of %s restart in place one at a time, the primary's last;\n%s\n"),
+		fmt.Fprintf(b, cluster.TerminologyFor(plan.Service).Reword("the agents of %s restart in place one at a time, the primary's last;\n%s\n"),
 			strings.Join(restart, ", "), cmp.Or(moves, "there is no switchover, and client connections stay open"))
 	}
 	if len(skipped) > 0 {

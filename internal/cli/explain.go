@@ -64,7 +64,7 @@ func printLabeledItem(b *strings.Builder, name string, lines ...string) {
 func (e *Env) printWhyNoFailover(b *strings.Builder, x api.Explanation) {
 	title := "Why there is no failover now"
 	if x.Primary == "" {
-		title = cluster.TerminologyFor(x.Service).Text("Why there is no primary now")
+		title = cluster.TerminologyFor(x.Service).Reword("Why there is no primary now")
 	}
 	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {

@@ -192,7 +192,7 @@ func (e *Env) healthText(h api.Health) string {
 	return e.colorize(color, fmt.Sprintf("%s, %s", h.State, formatCountWithNoun(h.NumProblems(), "problem")))
 }
 
-func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.Terminology) string {
+func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology) string {
 	outage := timeline.FormatDuration(l.Took.Duration()) + terms.SelectMessage(" without writes", " without service")
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s so far (%s); baton history %d", l.Kind, l.From,
@@ -432,7 +432,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 		if r.ConfigDiffers {
 			add("its settings differ from those of ", string(st.Node))
 		}
-		add(st.Terminology().Text("its server is unreachable from "), api.JoinNames(r.Unreachable))
+		add(st.Terminology().Reword("its server is unreachable from "), api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
 			add("", timeline.FormatReason(c.Reason, c.Detail))
 		}

@@ -64,7 +64,7 @@ func (e *Env) watchAsEventLines(ctx context.Context, c *api.Client) error {
 	return err
 }
 
-func eventText(ev api.Event, terms cluster.Terminology) string {
+func eventText(ev api.Event, terms cluster.MessageTerminology) string {
 	switch {
 	case ev.Record != nil:
 		r := ev.Record

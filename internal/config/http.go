@@ -158,7 +158,7 @@ func (l *loader) validatePortConflict(path, address string) {
 	taken(c.PeerLink.Port, "peer.port", "the peer link")
 	if n, ok := c.NodeByName(c.Node); ok && n.Role == cluster.DataRole {
 		for _, port := range c.ClientPorts(c.Node) {
-			taken(port, c.clientPortsKey(), c.terminology().Text("the database server"))
+			taken(port, c.clientPortsKey(), c.terminology().Reword("the database server"))
 		}
 	}
 }

@@ -103,7 +103,9 @@ func (c *Config) clientPortsKey() string {
 }
 
 // terminology returns the wording, database or service, for messages about this cluster.
-func (c *Config) terminology() cluster.Terminology { return cluster.TerminologyFor(c.IsService()) }
+func (c *Config) terminology() cluster.MessageTerminology {
+	return cluster.TerminologyFor(c.IsService())
+}
 
 const serviceCheckList = "service.checks"
 

@@ -130,7 +130,7 @@ func (l *loader) validateRoles() {
 			set bool
 		}{{"server", n.Server != nil}, {"prefer", n.Prefer != 0}, {"never", n.Never}} {
 			if k.set {
-				l.reportError(listEntryPath("nodes", i, k.key), l.cfg.terminology().Text("a witness has no database server"), "remove this key, or set role: data")
+				l.reportError(listEntryPath("nodes", i, k.key), l.cfg.terminology().Reword("a witness has no database server"), "remove this key, or set role: data")
 			}
 		}
 	}

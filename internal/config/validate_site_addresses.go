@@ -72,7 +72,7 @@ func (l *loader) warnSitesWithoutVIPOrEndpoint(sites []string) {
 		}
 		i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Site == site && n.Role == cluster.DataRole })
 		l.reportWarning(listEntryPath("nodes", i, "site"), fmt.Sprintf("%s has no VIP and no endpoint, so clients would not find the %s there",
-			describeSite(site), c.terminology().Text("primary")), "add a VIP for that site or a DNS endpoint, or set never: true on its nodes")
+			describeSite(site), c.terminology().Reword("primary")), "add a VIP for that site or a DNS endpoint, or set never: true on its nodes")
 	}
 }
 
@@ -83,7 +83,7 @@ func (l *loader) warnNameServersInOneSite() {
 	warn := func(path string, sites []string) {
 		if sites = slices.Compact(sites); len(sites) == 1 && sites[0] != "" {
 			l.reportWarning(path, fmt.Sprintf("all name servers are in site %s, so clients cannot find the new %s if that site is lost",
-				sites[0], c.terminology().Text("primary")), "add a name server in another site")
+				sites[0], c.terminology().Reword("primary")), "add a name server in another site")
 		}
 	}
 	for i, e := range c.Endpoints {

@@ -39,7 +39,7 @@ func (l *loader) validateSiteLossTolerance() {
 			if !slices.Contains(promotable, s) {
 				continue
 			}
-			effect = l.cfg.terminology().Text("a primary in that site is not replaced")
+			effect = l.cfg.terminology().Reword("a primary in that site is not replaced")
 		}
 		if s != "" && slices.ContainsFunc(promotable, func(other string) bool { return other != s }) {
 			effect += " until an operator runs `baton recover --lost-site " + s + "`"

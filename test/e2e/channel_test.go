@@ -97,7 +97,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	if got := listReplicationChannels(t, l, second)[""]; got != source.host+" Yes" {
 		t.Errorf("the default channel of the old primary is %q, want it unchanged", got)
 	}
-	noError(t, l.Servers.Exec(ctx, second, strings.Split(unnamed.ReplicaRoleFixStatements(l.Flavor), "; ")...))
+	noError(t, l.Servers.Exec(ctx, second, strings.Split(unnamed.StatementsToAllowReplicaRole(l.Flavor), "; ")...))
 	noError(t, l.WaitSteady(ctx))
 	requireNoCondition(t, l, third, cluster.ChannelNotOnPrimary)
 }

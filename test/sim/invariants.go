@@ -63,7 +63,7 @@ func (w *world) dataNodeNames(which func(*host) bool) (names []string) {
 func (w *world) checkGrant(h *host, until cluster.Instant) {
 	granted := cluster.Instant(0)
 	if sent, ever := w.store.lastRenewalSent[h.name]; ever {
-		granted = sent.Add(h.agent.n.Settings.AdjustedForLeaseInStore().Lease)
+		granted = sent.Add(h.agent.n.Settings.AdjustedForStoreBasedLease().Lease)
 	}
 	known, stored := h.agent.n.Cache.Record, w.store.record.value
 	for _, r := range []cluster.Record{known, stored} {

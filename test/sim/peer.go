@@ -177,7 +177,7 @@ func (w *world) checkServesWithoutStore() {
 		if h.isData && (h.agent == nil || h.frozenUntil > w.now || !h.srv.isResponsive() || !w.isHostStable(h)) {
 			return
 		}
-		if h.isData && h != p && !h.srv.replica.started && w.store.record.value.ElectionNeedsDataOf(h.name) {
+		if h.isData && h != p && !h.srv.replica.started && w.store.record.value.MayElectionNeedDataOf(h.name) {
 			return // the replica stopped because of a data problem just before the store failed
 		}
 	}

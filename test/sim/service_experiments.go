@@ -226,7 +226,7 @@ func (w *world) testHostLoss(active *host) {
 	w.result.Readiness.Ready++
 	lease := w.settings.Lease
 	if len(w.store.record.value.Voters) == 0 {
-		lease = w.settings.AdjustedForLeaseInStore().Lease
+		lease = w.settings.AdjustedForStoreBasedLease().Lease
 	}
 	if w.store.leader == active.i {
 		lease = 2*lease + w.settings.GracePeriod() // the store elects a leader first, and the lease then counts anew

@@ -103,7 +103,7 @@ func TestInvariantChecks_DetectViolations(t *testing.T) {
 			w.checkLossReported(p.srv)
 		},
 		"a gate stays open for longer than the lease": func(w *world, p, _ *host) {
-			p.extendLease(p.clock().Add(2 * w.settings.AdjustedForLeaseInStore().Lease)) // too long for both store and voter leases
+			p.extendLease(p.clock().Add(2 * w.settings.AdjustedForStoreBasedLease().Lease)) // too long for both store and voter leases
 		},
 		"a healthy primary is replaced": func(w *world, p, _ *host) {
 			next := w.store.record.value

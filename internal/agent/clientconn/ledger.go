@@ -61,7 +61,7 @@ type Options struct {
 	// link between the agents.
 	Stream       func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
 	SetCondition func(cluster.Reason, string)
-	Terms        cluster.Terminology
+	Terms        cluster.MessageTerminology
 	Log          *slog.Logger
 }
 

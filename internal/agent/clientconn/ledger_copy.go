@@ -150,7 +150,7 @@ func (k *ConnectionTracker) Snapshot() Snapshot {
 	switch {
 	case known.Why != "":
 	case primary == "":
-		known.Why = k.Terms.Text("no primary is serving clients")
+		known.Why = k.Terms.Reword("no primary is serving clients")
 	case !k.tracksConnections(primary):
 		known.Why = "the site of " + string(primary) + " has no VIP, so its connections are not tracked"
 	case primary != k.Self && k.Stream == nil:

@@ -28,7 +28,7 @@ type removalInfo struct {
 func (d removalInfo) toError(c *config.Config) error {
 	server := "Its server is read-only and no longer replicates"
 	if c.Mode == cluster.ModeObserve || c.IsService() {
-		server = cluster.TerminologyFor(c.IsService()).Text("Its server was not changed")
+		server = cluster.TerminologyFor(c.IsService()).Reword("Its server was not changed")
 	}
 	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up a host that has no other cluster: apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.LocalNode().Address)
 }
@@ -69,7 +69,7 @@ func (m *Manager) registerRemovalHandlers(link PeerLink) {
 			return false, err
 		}
 		if primary == m.opts.Config.Node {
-			return false, errors.New(cluster.TerminologyFor(m.opts.Config.IsService()).Text("the node is the primary: run a switchover first"))
+			return false, errors.New(cluster.TerminologyFor(m.opts.Config.IsService()).Reword("the node is the primary: run a switchover first"))
 		}
 		d := removalInfo{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
 		if err := atomicfile.WriteJSON(m.opts.Config.RemovalMarkerFile(), d); err != nil {

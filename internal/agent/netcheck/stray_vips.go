@@ -35,7 +35,7 @@ type StrayVIPRemover struct {
 	HasFence      bool
 	NotifyPrimary func(context.Context, cluster.NodeName) // called after a stray VIP was removed
 	SetCondition  func(string)
-	Terms         cluster.Terminology
+	Terms         cluster.MessageTerminology
 	Log           *slog.Logger
 
 	removedAt   map[string]cluster.Instant // when each stray VIP was last removed

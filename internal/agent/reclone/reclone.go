@@ -198,7 +198,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
-	if r := c.ClusterRecord(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.ElectionNeedsDataOf(c.Self) {
+	if r := c.ClusterRecord(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.MayElectionNeedDataOf(c.Self) {
 		return at, errors.New("the cluster record changed during the copy: this server's data must not be replaced")
 	}
 	return at, nil

@@ -212,7 +212,7 @@ func (s planInput) whyWritesMayBeMissing(r cluster.Record) string {
 		promised := s.survivingDataNodes()
 		for _, n := range s.survivingDataNodes() {
 			incarnation := s.inspections[n].Fact.Server.Incarnation
-			if n == q.Primary && q.PrimaryRestarted(incarnation) {
+			if n == q.Primary && q.HasPrimaryRestarted(incarnation) {
 				promised = slices.DeleteFunc(promised, func(o cluster.NodeName) bool { return o == n })
 			}
 			if boot := q.BootIDs[n]; boot != "" && boot != cluster.BootIDOf(incarnation) {
@@ -226,7 +226,7 @@ func (s planInput) whyWritesMayBeMissing(r cluster.Record) string {
 		case len(q.RebootedMembers) > 0:
 			return fmt.Sprintf("%s rebooted after acknowledging, and may have lost the end of the relay log", api.JoinNames(q.RebootedMembers))
 		default:
-			return fmt.Sprintf("the latest commits of %s may have been acknowledged only by %s", q.Primary, api.JoinNames(q.MissingPromises(promised)))
+			return fmt.Sprintf("the latest commits of %s may have been acknowledged only by %s", q.Primary, api.JoinNames(q.MembersNotYetVoted(promised)))
 		}
 	}
 	return ""

@@ -79,7 +79,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 			v.Refused = append(v.Refused, err.Error())
 		}
 		if endsSessions {
-			v.SwitchoverReason = m.startupSettings.Terminology().Text("it is the primary, and its BGP sessions end when its agent is replaced")
+			v.SwitchoverReason = m.startupSettings.Terminology().Reword("it is the primary, and its BGP sessions end when its agent is replaced")
 		}
 	}
 	return v

@@ -280,7 +280,7 @@ func collectSites(emit emitFunc, st api.Status) {
 		for _, n := range site.Nodes {
 			emit("baton_site_node", 1, site.Name, string(n))
 		}
-		for _, outcome := range cluster.LossOutcomes() {
+		for _, outcome := range cluster.AllLossOutcomes() {
 			emit("baton_site_loss_outcome", boolToFloat(outcome == site.IfLost.Outcome), site.Name, string(outcome))
 		}
 		emit("baton_site_loss_may_lose_writes", boolToFloat(site.IfLost.MayLoseWrites), site.Name)

@@ -115,7 +115,7 @@ func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 
 // finalState returns whether a requested failover or switchover succeeded or failed, based on the
 // first cluster record that is back in the steady phase.
-func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record, terms cluster.Terminology) api.RequestState {
+func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record, terms cluster.MessageTerminology) api.RequestState {
 	st.Status = api.Done
 	switch {
 	case r.Reason == cluster.HandoffTimedOut || r.Reason == cluster.HandoffAborted:

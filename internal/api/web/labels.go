@@ -96,7 +96,7 @@ func (w pageLocale) label(kind string, code any) string {
 	case !ok:
 		return fmt.Sprint(code)
 	case w.Language != "zh":
-		return cluster.TerminologyFor(w.Service).Text(text.en)
+		return cluster.TerminologyFor(w.Service).Reword(text.en)
 	case w.Service:
 		return reasons.ServiceWordsZH.Replace(text.zh)
 	}

@@ -41,7 +41,7 @@ func newMessagePatterns(service bool) (all []messagePattern) {
 		if service {
 			m.zh = reasons.ServiceWordsZH.Replace(m.zh)
 		}
-		if reworded := cluster.TerminologyFor(service).Text(m.en); reworded != m.en {
+		if reworded := cluster.TerminologyFor(service).Reword(m.en); reworded != m.en {
 			all = append(all, newMessagePattern(reworded, m.zh))
 		}
 		all = append(all, newMessagePattern(m.en, m.zh))

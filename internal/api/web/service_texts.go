@@ -30,5 +30,5 @@ func translateForService(language, text string) string {
 	case language == "zh":
 		return reasons.ServiceWordsZH.Replace(translate(language, text))
 	}
-	return cluster.TerminologyFor(true).Text(text)
+	return cluster.TerminologyFor(true).Reword(text)
 }

@@ -176,7 +176,7 @@ func QuoteYAML(s string) string {
 // the name of each YAML block before the block's first key.
 type configWriter struct {
 	b            strings.Builder
-	terms        cluster.Terminology // selects database or service wording for the YAML comments
+	terms        cluster.MessageTerminology // selects database or service wording for the YAML comments
 	keys         map[string]config.Key
 	explicit     map[string]string
 	openBlocks   []string // the path of the current block
@@ -199,7 +199,7 @@ func (w *configWriter) writeList(name, text string) {
 	}
 	w.writtenLists = append(w.writtenLists, name)
 	w.openBlocks = nil
-	w.b.WriteString("\n" + wrapComment("", w.terms.Text(w.keys[name].Doc)) + text)
+	w.b.WriteString("\n" + wrapComment("", w.terms.Reword(w.keys[name].Doc)) + text)
 }
 
 func (w *configWriter) writeRow(r config.KeyValueRow) {
@@ -208,7 +208,7 @@ func (w *configWriter) writeRow(r config.KeyValueRow) {
 	w.writeParentBlockHeaders(parts[:len(parts)-1])
 	indent := strings.Repeat("  ", len(parts)-1)
 	name := parts[len(parts)-1]
-	w.b.WriteString(wrapComment(indent, w.terms.Text(k.Doc)))
+	w.b.WriteString(wrapComment(indent, w.terms.Reword(k.Doc)))
 	text, isExplicit := w.explicit[r.Key]
 	switch {
 	case isExplicit:

@@ -254,7 +254,7 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 func (f *candidatePool) primaryMayHaveLostBinlogTail() bool {
 	return slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *evaluatedReplica) bool {
-			return r.Node.Name == q.Primary && r.Promise != nil && q.PrimaryRestarted(r.Promise.Incarnation)
+			return r.Node.Name == q.Primary && r.Promise != nil && q.HasPrimaryRestarted(r.Promise.Incarnation)
 		})
 	})
 }

@@ -103,15 +103,15 @@ func (s ServerFact) EstimateApplyTime(target gtid.Set) (estimate time.Duration, 
 		b.Bytes -= min(b.Bytes, b.Current.Bytes)
 	}
 	if relayed > 0 {
-		seconds += b.estimateSeconds(relayed) * min(left/relayed, 1)
+		seconds += b.estimateApplySeconds(relayed) * min(left/relayed, 1)
 	}
 	seconds += max(left-relayed, 0) / cmp.Or(b.TransactionRate, AssumedTransactionRate)
 	return time.Duration(min(seconds, maxApplySeconds) * float64(time.Second)), true
 }
 
-// estimateSeconds estimates the time to apply b.Bytes, which contain the given number of
+// estimateApplySeconds estimates the time to apply b.Bytes, which contain the given number of
 // transactions.
-func (b Backlog) estimateSeconds(transactions float64) float64 {
+func (b Backlog) estimateApplySeconds(transactions float64) float64 {
 	if b.Bytes > 0 && b.ByteRate > 0 {
 		return float64(b.Bytes) / b.ByteRate
 	}

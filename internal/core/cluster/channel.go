@@ -20,11 +20,11 @@ func (c Channel) String() string {
 	return fmt.Sprintf("replication channel %q from %s", c.Name, c.Source)
 }
 
-// PreventsReplicaRole reports whether this external replication channel prevents the server from
+// PreventsBecomingReplica reports whether this external replication channel prevents the server from
 // becoming a replica in the cluster. A running channel prevents it, because the channel writes
 // despite read_only. So does the default channel even when stopped, because a replica needs that
 // channel to replicate from the primary.
-func (c Channel) PreventsReplicaRole() bool { return c.Running || c.Name == "" }
+func (c Channel) PreventsBecomingReplica() bool { return c.Running || c.Name == "" }
 
 // StopStatement returns the SQL statement that stops the channel. flavor selects the syntax: MySQL
 // for "mysql", and otherwise MariaDB.
@@ -43,9 +43,9 @@ func (c Channel) ResetStatement(flavor string) string {
 	return "RESET SLAVE " + c.quotedName() + " ALL"
 }
 
-// ReplicaRoleFixStatements returns the SQL statements that stop or remove the channel, so that the
+// StatementsToAllowReplicaRole returns the SQL statements that stop or remove the channel, so that the
 // server can become a replica.
-func (c Channel) ReplicaRoleFixStatements(flavor string) string {
+func (c Channel) StatementsToAllowReplicaRole(flavor string) string {
 	if c.Name == "" {
 		return c.StopStatement(flavor) + "; " + c.ResetStatement(flavor)
 	}

@@ -150,10 +150,10 @@ func (s Settings) GracePeriod() time.Duration { return cmp.Or(s.Grace, s.Lease) 
 // changes of its own server's state.
 func (s Settings) PollInterval() time.Duration { return s.GracePeriod() / 4 }
 
-// AdjustedForLeaseInStore returns the settings to use when the primary renews its lease in the
+// AdjustedForStoreBasedLease returns the settings to use when the primary renews its lease in the
 // store. Each renewal then writes to several disks, so a lease that is shorter than GracePeriod is
 // extended to that length.
-func (s Settings) AdjustedForLeaseInStore() Settings {
+func (s Settings) AdjustedForStoreBasedLease() Settings {
 	if s.GracePeriod() > s.Lease {
 		s.Lease, s.RenewInterval = s.GracePeriod(), s.PollInterval()
 	}

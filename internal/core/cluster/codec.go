@@ -136,8 +136,8 @@ func (v *View) UnmarshalJSON(b []byte) error {
 // MarshalWithUnknownFields encodes value together with the unknown fields that
 // UnmarshalWithUnknownFields returned. Other packages use this function for their own stored
 // values.
-func MarshalWithUnknownFields(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
-	known, err := json.Marshal(plain)
+func MarshalWithUnknownFields(value any, unknown map[string]json.RawMessage) ([]byte, error) {
+	known, err := json.Marshal(value)
 	if err != nil || len(unknown) == 0 {
 		return known, err
 	}

@@ -273,9 +273,9 @@ type CheckBreach struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// ThresholdBreachOf returns the entry in CheckBreaches for the named resource check, or nil if that
+// FindCheckBreach returns the entry in CheckBreaches for the named resource check, or nil if that
 // check is within its limit.
-func (f Fact) ThresholdBreachOf(check string) *CheckBreach {
+func (f Fact) FindCheckBreach(check string) *CheckBreach {
 	i := slices.IndexFunc(f.CheckBreaches, func(s CheckBreach) bool { return s.Check == check })
 	if i < 0 {
 		return nil

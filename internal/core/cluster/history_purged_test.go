@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestPurgedGTIDsNeededFrom_CountsRelayLogOfDelayedReplica(t *testing.T) {
+func TestPurgedGTIDsNeededFrom_OmitsGTIDsInRelayLogOfDelayedReplica(t *testing.T) {
 	parse := func(text string) gtid.Set {
 		s, err := gtid.Parse(text)
 		if err != nil {

@@ -3,21 +3,21 @@ package cluster
 // Kernel describes the Linux kernel of a host, and the fallbacks that Baton uses for features that
 // the kernel lacks.
 type Kernel struct {
-	Release string     `json:"release,omitempty"` // the output of uname -r
-	Mode    KernelMode `json:"mode"`
+	Release string            `json:"release,omitempty"` // the output of uname -r
+	Mode    KernelFeatureMode `json:"mode"`
 	// Fallbacks lists the alternatives that Baton uses for the features that the kernel lacks.
 	Fallbacks []KernelFallback `json:"fallbacks,omitempty"`
 }
 
-// KernelMode states whether a host's kernel has all features that Baton prefers, or whether Baton
+// KernelFeatureMode states whether a host's kernel has all features that Baton prefers, or whether Baton
 // must use fallbacks.
-type KernelMode string
+type KernelFeatureMode string
 
 // The levels of kernel support: the kernel has all preferred features, or Baton uses at least one
 // fallback.
 const (
-	KernelModeNormal   KernelMode = "normal"
-	KernelModeFallback KernelMode = "fallback"
+	KernelModeNormal   KernelFeatureMode = "normal"
+	KernelModeFallback KernelFeatureMode = "fallback"
 )
 
 // KernelFallback is Baton's alternative for a missing kernel feature (docs/kernels.md).

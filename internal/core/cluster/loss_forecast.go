@@ -14,8 +14,8 @@ const (
 	LossUnknown       LossOutcome = "unknown"        // the cluster has no primary, or this node cannot read the cluster's state
 )
 
-// LossOutcomes returns all possible values of LossOutcome.
-func LossOutcomes() []LossOutcome {
+// AllLossOutcomes returns all possible values of LossOutcome.
+func AllLossOutcomes() []LossOutcome {
 	return []LossOutcome{LossNoChange, LossCommitsStall, LossFailover, LossNeedsOperator, LossUnknown}
 }
 

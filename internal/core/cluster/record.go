@@ -222,16 +222,16 @@ type AckQuorum struct {
 	RestartedPrimary NodeName   `json:"-"`
 }
 
-// PrimaryRestarted reports whether incarnation, which identifies a server process, differs from the
+// HasPrimaryRestarted reports whether incarnation, which identifies a server process, differs from the
 // primary's process in this quorum's epoch. If so, the server has restarted and may have lost
 // transactions that it confirmed to clients.
-func (q AckQuorum) PrimaryRestarted(start string) bool {
-	return q.PrimaryIncarnation != "" && start != q.PrimaryIncarnation
+func (q AckQuorum) HasPrimaryRestarted(incarnation string) bool {
+	return q.PrimaryIncarnation != "" && incarnation != q.PrimaryIncarnation
 }
 
 // BootIDOf extracts the host's boot ID from the identifier of a server process (its incarnation).
-func BootIDOf(start string) string {
-	boot, _, _ := strings.Cut(start, "-")
+func BootIDOf(incarnation string) string {
+	boot, _, _ := strings.Cut(incarnation, "-")
 	return boot
 }
 
@@ -242,19 +242,19 @@ func BootIDOf(start string) string {
 // A member whose host has rebooted may have lost transactions. If n-k+1 is reached only by counting
 // rebooted members, the primary must vote as well, even if its server has restarted (see
 // RestartedPrimary).
-func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
-	if slices.Contains(promised, q.Primary) {
+func (q AckQuorum) IsSatisfiedBy(votedNodes []NodeName) bool {
+	if slices.Contains(votedNodes, q.Primary) {
 		return true
 	}
 	if q.K == 0 {
-		return len(promised) > 0
+		return len(votedNodes) > 0
 	}
 	if len(q.Members) == 0 {
 		return false
 	}
 	have, certain := 0, 0
 	for _, m := range q.Members {
-		if !slices.Contains(promised, m) {
+		if !slices.Contains(votedNodes, m) {
 			continue
 		}
 		have++
@@ -263,38 +263,38 @@ func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 		}
 	}
 
-	enough := q.PromisesNeeded()
-	return certain >= enough || have >= enough && slices.Contains(promised, q.RestartedPrimary)
+	enough := q.RequiredVoteCount()
+	return certain >= enough || have >= enough && slices.Contains(votedNodes, q.RestartedPrimary)
 }
 
-// PromisesNeeded returns how many members of the ack set must vote in an election.
-func (q AckQuorum) PromisesNeeded() int { return max(1, len(q.Members)-q.K+1) }
+// RequiredVoteCount returns how many members of the ack set must vote in an election.
+func (q AckQuorum) RequiredVoteCount() int { return max(1, len(q.Members)-q.K+1) }
 
-// MissingPromises returns the members of the ack set that have not voted in the election.
-func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
+// MembersNotYetVoted returns the members of the ack set that have not voted in the election.
+func (q AckQuorum) MembersNotYetVoted(votedNodes []NodeName) []NodeName {
 	var missing []NodeName
 	for _, m := range q.Members {
-		if !slices.Contains(promised, m) {
+		if !slices.Contains(votedNodes, m) {
 			missing = append(missing, m)
 		}
 	}
 	return missing
 }
 
-// WithoutMembers returns the ack set without the nodes in removed, and whether it is safe to remove
+// MembersAfterRemoval returns the ack set without the nodes in removed, and whether it is safe to remove
 // those nodes. blockPosition is the GTID position that the primary read after it blocked
 // replication to them. The removal is safe if K of the remaining members, or all if fewer remain,
 // have every transaction in blockPosition. The caller decides whether an empty ack set is
 // acceptable.
-func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
-	rest = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(gone, m) })
+func (q AckQuorum) MembersAfterRemoval(removed []NodeName, blockPosition gtid.Set, transactionsOf func(NodeName) gtid.Set) (remaining []NodeName, isSafe bool) {
+	remaining = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(removed, m) })
 	hold := 0
-	for _, m := range rest {
-		if held(m).Contains(at) {
+	for _, m := range remaining {
+		if transactionsOf(m).Contains(blockPosition) {
 			hold++
 		}
 	}
-	return rest, hold >= min(q.K, len(rest))
+	return remaining, hold >= min(q.K, len(remaining))
 }
 
 // CurrentAckQuorum returns the ack quorum of the current epoch, or the zero value if the cluster

@@ -58,17 +58,19 @@ func (r Record) RejoinOf(n NodeName) *Rejoin {
 	return r.Rejoin
 }
 
-// ElectionNeedsDataOf reports whether an election could need the data of node n. That is the case
+// MayElectionNeedDataOf reports whether an election could need the data of node n. That is the case
 // if n is the primary or the candidate, or acknowledges commits. It is also the case if n was the
 // primary or in the ack set in an earlier epoch that is still listed in Quorums.
-func (r Record) ElectionNeedsDataOf(n NodeName) bool {
+func (r Record) MayElectionNeedDataOf(n NodeName) bool {
 	return r.Primary == n || r.Candidate == n || r.Joining == n ||
 		slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.Primary == n || slices.Contains(q.Members, n) })
 }
 
-// IsDoneOnHost reports whether the node's published state f has a result for this rejoin. The
+// IsLocalWorkFinished reports whether the node's published state f has a result for this rejoin. The
 // rejoin work on that host has then succeeded or failed.
-func (j Rejoin) IsDoneOnHost(f Fact) bool { return f.RejoinResult != nil && f.RejoinResult.ID == j.ID }
+func (j Rejoin) IsLocalWorkFinished(f Fact) bool {
+	return f.RejoinResult != nil && f.RejoinResult.ID == j.ID
+}
 
 func (j Rejoin) String() string {
 	text := fmt.Sprintf("%s of %s", j.Method, j.Node)

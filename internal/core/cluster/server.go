@@ -189,17 +189,17 @@ func (s ServerFact) WhyUnfitAsPrimary() string {
 	return ""
 }
 
-// MissingOwnTransactions returns the transactions in primaryGTIDs that originated on this server
+// LostOwnTransactions returns the transactions in primaryGTIDs that originated on this server
 // but that this server has lost. This happens because a crashed MariaDB primary truncates the end
 // of its binary log, assuming that no replica received that part.
 //
 // An ordinary replica silently skips transactions with its own server_id, so the server would lack
 // them permanently. The server accepts them only as a semi-sync replica (MariaDB, MDEV-21117).
-func (s ServerFact) MissingOwnTransactions(primary gtid.Set) gtid.Set {
+func (s ServerFact) LostOwnTransactions(primaryGTIDs gtid.Set) gtid.Set {
 	if s.ID == 0 {
 		return gtid.Set{}
 	}
-	return primary.Subtract(s.Transactions()).FilterByServerID(s.ID)
+	return primaryGTIDs.Subtract(s.Transactions()).FilterByServerID(s.ID)
 }
 
 // OtherServerUUIDs returns the server_uuid values of the other nodes. It omits a node that has the

@@ -73,8 +73,8 @@ func (s ServiceFact) HasFailingCheck() bool { return len(s.ChecksInStates(CheckF
 // IsFlapping reports whether the node's checks have recently failed and recovered several times.
 func (s ServiceFact) IsFlapping() bool { return s.FlapHold > 0 }
 
-// CountPassing returns the number of checks that pass.
-func (s ServiceFact) CountPassing() int { return len(s.ChecksInStates(CheckPassing)) }
+// CountPassingChecks returns the number of checks that pass.
+func (s ServiceFact) CountPassingChecks() int { return len(s.ChecksInStates(CheckPassing)) }
 
 // ChecksInStates returns the checks that are in one of the given states.
 func (s ServiceFact) ChecksInStates(states ...CheckState) []CheckResult {

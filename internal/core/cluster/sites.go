@@ -24,9 +24,9 @@ func (s Settings) RequiresRemoteAck() bool {
 // another site (durability.across_sites: strict).
 func (s Settings) IsStrictAcrossSites() bool { return s.StrictAcrossSites && s.RequiresRemoteAck() }
 
-// IsAckRestrictedBySite reports whether n is at the primary's site while durability.across_sites is
+// IsLocalReplicaInStrictMode reports whether n is at the primary's site while durability.across_sites is
 // strict. In that mode, n may never acknowledge commits in place of a replica at another site.
-func (s Settings) IsAckRestrictedBySite(primary, n NodeName) bool {
+func (s Settings) IsLocalReplicaInStrictMode(primary, n NodeName) bool {
 	return s.IsStrictAcrossSites() && s.AreAtSameSite(primary, n)
 }
 
@@ -36,10 +36,10 @@ func (s Settings) WaitsOnEmptyAckSet() bool {
 	return s.OnEmptyAckSet == EmptyAckSetWait || s.IsStrictAcrossSites()
 }
 
-// DescribeWaitSetting returns two phrases for messages. current names the setting that makes
+// DescribeSettingThatBlocksCommits returns two phrases for messages. current names the setting that makes
 // commits wait while no replica acknowledges them (see WaitsOnEmptyAckSet). relaxed names the
 // change that would let commits continue.
-func (s Settings) DescribeWaitSetting() (current, relaxed string) {
+func (s Settings) DescribeSettingThatBlocksCommits() (current, relaxed string) {
 	if s.IsStrictAcrossSites() {
 		return "durability.across_sites: strict", "durability.across_sites to true"
 	}
@@ -82,13 +82,13 @@ func (s Settings) siteOf(n NodeName) string {
 // If no eligible replica is at another site, all eligible replicas are returned, because a commit
 // on two servers of one site is safer than on one server. That exception does not apply if
 // IsStrictAcrossSites is true.
-func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
+func (s Settings) SelectAckSet(primary NodeName, eligible []NodeName) []NodeName {
 	near := func(n NodeName) bool { return s.IsAtPrimarySite(primary, n) }
-	if !s.IsStrictAcrossSites() && !slices.ContainsFunc(able, func(n NodeName) bool { return !near(n) }) {
-		return able
+	if !s.IsStrictAcrossSites() && !slices.ContainsFunc(eligible, func(n NodeName) bool { return !near(n) }) {
+		return eligible
 	}
 	room := s.Acks - 1
-	return slices.DeleteFunc(slices.Clone(able), func(n NodeName) bool {
+	return slices.DeleteFunc(slices.Clone(eligible), func(n NodeName) bool {
 		if !near(n) {
 			return false
 		}
@@ -97,10 +97,10 @@ func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
 	})
 }
 
-// ForbiddenAckMembers returns the ack set members at the primary's site that must leave the ack
+// LocalAckMembersForbiddenByStrictMode returns the ack set members at the primary's site that must leave the ack
 // set, because durability.across_sites: strict does not allow them. Such members exist only after
 // that setting has changed.
-func (s Settings) ForbiddenAckMembers(q AckQuorum) []NodeName {
+func (s Settings) LocalAckMembersForbiddenByStrictMode(q AckQuorum) []NodeName {
 	if !s.IsStrictAcrossSites() {
 		return nil
 	}
@@ -111,6 +111,6 @@ func (s Settings) ForbiddenAckMembers(q AckQuorum) []NodeName {
 // MustKeepLastAckMembers reports whether the last members must stay in the ack set even if they
 // stop acknowledging commits. Commits then wait until any one of these members returns.
 func (s Settings) MustKeepLastAckMembers(q AckQuorum) bool {
-	forbidden := len(s.ForbiddenAckMembers(q))
+	forbidden := len(s.LocalAckMembersForbiddenByStrictMode(q))
 	return s.WaitsOnEmptyAckSet() && (forbidden == 0 || forbidden < len(q.Members))
 }

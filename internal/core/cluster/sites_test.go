@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSelectAckSet_RequiresRemoteAck(t *testing.T) {
+func TestSelectAckSet_MakesCommitsReachAnotherSite(t *testing.T) {
 	// Nodes are named after their sites: a1 and a2 are at site a. Nodes whose name starts with n
 	// have no site.
 	all := func(names string) (nodes []NodeName) {

@@ -14,10 +14,10 @@ func (s Settings) MaxClientBlockTime() time.Duration { return cmp.Or(s.MaxBlock,
 // CatchUpTimeout returns how long a switchover waits for its candidate to catch up.
 func (s Settings) CatchUpTimeout() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
 
-// CatchUp is the state of a requested switchover that waits for its candidate to catch up with the
+// CatchUpState is the state of a requested switchover that waits for its candidate to catch up with the
 // primary. Until the candidate has caught up, the cluster stays in the steady phase and clients
 // keep writing. Only the primary's agent keeps this state.
-type CatchUp struct {
+type CatchUpState struct {
 	Request     string
 	Candidate   NodeName
 	SlowWriters bool

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Terminology adapts the words in Baton's messages to the kind of cluster: a database, or a service
+// MessageTerminology adapts the words in Baton's messages to the kind of cluster: a database, or a service
 // such as a proxy. Messages are written for a database, and the zero value leaves them unchanged.
-type Terminology struct{ service bool }
+type MessageTerminology struct{ service bool }
 
 // serviceTerminology maps database terms, such as "replica", to the terms for a service, such as
 // "standby node". The first match wins, so a longer phrase must come before a shorter phrase with
@@ -30,22 +30,22 @@ func serviceTerminology() [][2]string {
 }
 
 // TerminologyFor returns the message wording for a service cluster or for a database cluster.
-func TerminologyFor(service bool) Terminology { return Terminology{service} }
+func TerminologyFor(service bool) MessageTerminology { return MessageTerminology{service} }
 
 // Terminology returns the wording, database or service, for messages about this cluster.
-func (s Settings) Terminology() Terminology { return TerminologyFor(s.Service) }
+func (s Settings) Terminology() MessageTerminology { return TerminologyFor(s.Service) }
 
 // PrimaryRoleName returns the role name of the node that serves clients: "primary" for a database
 // and "active" for a service.
-func (t Terminology) PrimaryRoleName() string { return t.SelectMessage("primary", "active") }
+func (t MessageTerminology) PrimaryRoleName() string { return t.SelectMessage("primary", "active") }
 
 // ReplicaRoleName returns the role name of a node that can take over: "replica" for a database and
 // "standby" for a service.
-func (t Terminology) ReplicaRoleName() string { return t.SelectMessage("replica", "standby") }
+func (t MessageTerminology) ReplicaRoleName() string { return t.SelectMessage("replica", "standby") }
 
 // SelectMessage returns the database or the service variant of a message. It is for the few
 // messages that cannot be converted by replacing words.
-func (t Terminology) SelectMessage(forDatabase, forService string) string {
+func (t MessageTerminology) SelectMessage(forDatabase, forService string) string {
 	if t.service {
 		return forService
 	}
@@ -54,14 +54,14 @@ func (t Terminology) SelectMessage(forDatabase, forService string) string {
 
 // Sprintf formats a message with the wording for this kind of cluster. Only the format string is
 // reworded, so the user's text and node names in args stay unchanged.
-func (t Terminology) Sprintf(format string, args ...any) string {
-	return fmt.Sprintf(t.Text(format), args...)
+func (t MessageTerminology) Sprintf(format string, args ...any) string {
+	return fmt.Sprintf(t.Reword(format), args...)
 }
 
-// Text returns the message with its database terms replaced by service terms if the cluster is a
+// Reword returns the message with its database terms replaced by service terms if the cluster is a
 // service. The message must not contain user input. Only whole words are replaced, so reason codes,
 // configuration keys, flags and paths stay unchanged.
-func (t Terminology) Text(message string) string {
+func (t MessageTerminology) Reword(message string) string {
 	if !t.service {
 		return message
 	}
@@ -79,7 +79,7 @@ func (t Terminology) Text(message string) string {
 func translateNextWord(text string) (from, to string) {
 	for _, term := range serviceTerminology() {
 		n := len(term[0])
-		if len(text) < n || text[0]|0x20 != term[0][0] || text[1:n] != term[0][1:] || wordLength(text[n:]) > 0 {
+		if len(text) < n || text[0]|0x20 != term[0][0] || text[1:n] != term[0][1:] || firstWordLength(text[n:]) > 0 {
 			continue
 		}
 		if text[0] != term[0][0] { // the phrase is capitalized, so capitalize its replacement
@@ -87,13 +87,13 @@ func translateNextWord(text string) (from, to string) {
 		}
 		return term[0], term[1]
 	}
-	word := text[:max(wordLength(text), 1)]
+	word := text[:max(firstWordLength(text), 1)]
 	return word, word
 }
 
-// wordLength returns the length of the word with which text begins. Punctuation that is followed
+// firstWordLength returns the length of the word with which text begins. Punctuation that is followed
 // by a letter is part of a word, as in server.port and primary-hung.
-func wordLength(text string) int {
+func firstWordLength(text string) int {
 	isLetter := func(i int) bool { return i < len(text) && 'a' <= text[i]|0x20 && text[i]|0x20 <= 'z' }
 	n := 0
 	for isLetter(n) || isLetter(n+1) && strings.ContainsRune("-_./", rune(text[n])) {

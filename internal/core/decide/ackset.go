@@ -77,7 +77,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	if len(cut) == 0 || own.CutPosition.IsZero() {
 		return Outcome{} // nothing to remove yet; if CutPosition is unknown, package reconcile repeats the block
 	}
-	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
+	rest, may := q.MembersAfterRemoval(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
 	if len(rest) == 0 && w.Settings.MustKeepLastAckMembers(q) {
 		return Outcome{}
 	}
@@ -220,7 +220,7 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 // replica (see cluster.ServerFact.MissingOwnTransactions).
 func (w World) mustRecoverOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
-	lost := f.Server.MissingOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
+	lost := f.Server.LostOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
 	rep := f.Server.Replica
 	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch && f.Server.ReadOnly && f.HoldReason == "" &&
 		f.Errant.IsZero() && !lost.IsZero() &&

@@ -53,7 +53,7 @@ func (w World) mustLeaveAckSetToCascade(m cluster.NodeName) bool {
 }
 
 func (w World) lacksOwnTransactions(n cluster.NodeName) bool {
-	return !w.fact(n).Server.MissingOwnTransactions(w.Record.Required.Union(w.fact(w.Record.Primary).Server.Transactions())).IsZero()
+	return !w.fact(n).Server.LostOwnTransactions(w.Record.Required.Union(w.fact(w.Record.Primary).Server.Transactions())).IsZero()
 }
 
 // followersOf returns the cascading replicas whose configured source is n.

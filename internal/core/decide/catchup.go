@@ -7,9 +7,9 @@ import (
 
 // SwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch up with the
 // primary. It returns false unless this node is the primary.
-func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, bool) {
+func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUpState, bool) {
 	if w.Self != w.Record.Primary || w.Record.Phase != cluster.PhaseSteady || w.StoreUnavailable {
-		return cluster.CatchUp{}, false
+		return cluster.CatchUpState{}, false
 	}
 	for _, seen := range w.Requests {
 		if q := seen.Value; q.Refused == "" && q.Kind == cluster.RequestSwitchover {
@@ -18,7 +18,7 @@ func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, b
 			}
 		}
 	}
-	return cluster.CatchUp{}, false
+	return cluster.CatchUpState{}, false
 }
 
 // chooseSwitchoverTarget chooses the candidate of a switchover. If a candidate is already catching
@@ -51,7 +51,7 @@ func evaluateCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outco
 	case !primary.RunsCatchUp:
 		return out, true
 	case c.Request != q.ID || c.Candidate != to || !c.Done:
-		return Outcome{awaitedCatchUp: &cluster.CatchUp{Request: q.ID, Candidate: to, SlowWriters: q.SlowWriters}}, false
+		return Outcome{awaitedCatchUp: &cluster.CatchUpState{Request: q.ID, Candidate: to, SlowWriters: q.SlowWriters}}, false
 	case c.Refusal != "":
 		return refuseRequest(q, c.Refusal), false
 	}

@@ -7,14 +7,14 @@ import (
 )
 
 func TestSwitchover_WaitsForCatchUp(t *testing.T) {
-	world := func(self cluster.NodeName, c cluster.CatchUp, changes ...worldOption) World {
+	world := func(self cluster.NodeName, c cluster.CatchUpState, changes ...worldOption) World {
 		w := newWorld(append([]worldOption{withRequest(cluster.Request{Kind: cluster.RequestSwitchover, SlowWriters: true}),
 			editFact("db1", func(f *cluster.Fact) { f.RunsCatchUp = true })}, changes...)...)
 		w.Requests[0].Value.ID = "r"
 		w.Self, w.CatchUp = self, c
 		return w
 	}
-	running := cluster.CatchUp{Request: "r", Candidate: "db3", SlowWriters: true}
+	running := cluster.CatchUpState{Request: "r", Candidate: "db3", SlowWriters: true}
 	done, failed := running, running
 	done.Done, failed.Done, failed.Refusal = true, true, "too slow"
 	farBehind := editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = mustParseGTID("0-1-900000") })
@@ -25,15 +25,15 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		awaited, begun cluster.NodeName
 		refused        bool
 	}{
-		"the primary starts a catch-up":         {world: world("db1", cluster.CatchUp{}), awaited: "db2"},
-		"another node leaves it to the primary": {world: world("db2", cluster.CatchUp{})},
+		"the primary starts a catch-up":         {world: world("db1", cluster.CatchUpState{}), awaited: "db2"},
+		"another node leaves it to the primary": {world: world("db2", cluster.CatchUpState{})},
 		"the candidate is kept":                 {world: world("db1", running), awaited: "db3"},
 		"an estimate does not end a catch-up":   {world: world("db1", running, farBehind), awaited: "db3"},
-		"an estimate does not prevent one":      {world: world("db1", cluster.CatchUp{}, farBehind, editFact("db2", serverDown)), awaited: "db3"},
+		"an estimate does not prevent one":      {world: world("db1", cluster.CatchUpState{}, farBehind, editFact("db2", serverDown)), awaited: "db3"},
 		"a lost candidate is replaced":          {world: world("db1", done, editFact("db3", serverDown)), awaited: "db2"},
 		"caught up":                             {world: world("db1", done), begun: "db3"},
 		"not caught up":                         {world: world("db1", failed), refused: true},
-		"primary of an earlier version":         {world: world("db2", cluster.CatchUp{}, oldPrimary), begun: "db2"},
+		"primary of an earlier version":         {world: world("db2", cluster.CatchUpState{}, oldPrimary), begun: "db2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, awaited := SwitchoverAwaitingCatchUp(tt.world, testNow)

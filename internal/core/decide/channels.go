@@ -15,9 +15,9 @@ func (w World) describeBlockingChannels(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	var channels, statements []string
 	for _, c := range srv.Channels {
-		if c.PreventsReplicaRole() {
+		if c.PreventsBecomingReplica() {
 			channels = append(channels, c.String())
-			statements = append(statements, flavor.NamesOfVersion(srv.Version).Translate(c.ReplicaRoleFixStatements(srv.Flavor)))
+			statements = append(statements, flavor.NamesOfVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor)))
 		}
 	}
 	if len(channels) == 0 {

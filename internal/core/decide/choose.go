@@ -46,7 +46,7 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("put in maintenance by %s: %s", m.By, m.Why), ": ")
 		}
 		for _, check := range w.Settings.FailOverOn {
-			if s := w.fact(n.Name).ThresholdBreachOf(check); s != nil && r.CheckBreach == "" {
+			if s := w.fact(n.Name).FindCheckBreach(check); s != nil && r.CheckBreach == "" {
 				r.CheckBreach = s.Detail
 			}
 		}

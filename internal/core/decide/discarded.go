@@ -14,7 +14,7 @@ import (
 func (w World) mayHaveLostDiscardedRelayLog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {
-		return later.Epoch > q.Epoch && later.Primary == m && later.PrimaryRestarted(own.Incarnation)
+		return later.Epoch > q.Epoch && later.Primary == m && later.HasPrimaryRestarted(own.Incarnation)
 	})
 	repointed := slices.ContainsFunc(q.Members, func(n cluster.NodeName) bool { return w.fact(n).Server.Replica.Source == m })
 	if !restarted || !repointed {

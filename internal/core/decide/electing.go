@@ -139,7 +139,7 @@ func (w World) hasReportedBeingFenced(n cluster.NodeName) bool {
 //   - the service on n fails a health check.
 func (w World) isLastResort(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
-		func(check string) bool { return w.fact(n).ThresholdBreachOf(check) != nil })
+		func(check string) bool { return w.fact(n).FindCheckBreach(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || isCheckFailing(w.fact(n).Network) || degraded ||
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
@@ -179,7 +179,7 @@ func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now clust
 func (w World) reliesOnRestartedPrimary(promised []cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	p := w.fact(q.Primary).Promise
-	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.PrimaryRestarted(p.Incarnation)
+	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.HasPrimaryRestarted(p.Incarnation)
 }
 
 // findTruncatedTransactions looks for transactions that the old primary lost in a restart while no
@@ -233,7 +233,7 @@ func (w World) effectiveQuorums() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {
 		p := w.fact(q.Primary).Promise
-		if len(q.Members) > 0 && p != nil && q.PrimaryRestarted(p.Incarnation) {
+		if len(q.Members) > 0 && p != nil && q.HasPrimaryRestarted(p.Incarnation) {
 			all[i].Primary, all[i].RestartedPrimary = "", q.Primary
 		}
 		all[i].RebootedMembers = w.rebootedAckMembers(q)
@@ -275,10 +275,10 @@ func describeMissingPromises(w World, q cluster.AckQuorum, promised []cluster.No
 		fmt.Fprintf(&b, "there has been no primary yet, so all of %s must report their positions; missing: ", formatNames(q.Members))
 	} else {
 		fmt.Fprintf(&b, "commits of %s in epoch %d were acknowledged by %s; the election needs promises from %d of them, or from %s itself; missing: ",
-			q.Primary, q.Epoch, formatNames(q.Members), q.PromisesNeeded(), q.Primary)
+			q.Primary, q.Epoch, formatNames(q.Members), q.RequiredVoteCount(), q.Primary)
 	}
 
-	for i, m := range q.MissingPromises(promised) {
+	for i, m := range q.MembersNotYetVoted(promised) {
 		if i > 0 {
 			b.WriteString(", ")
 		}

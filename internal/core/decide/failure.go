@@ -109,7 +109,7 @@ func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 		return primaryFailure{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
 	for _, check := range w.Settings.FailOverOn {
-		if s := f.ThresholdBreachOf(check); s != nil && w.hasCandidatePassingCheck(p, check, now) {
+		if s := f.FindCheckBreach(check); s != nil && w.hasCandidatePassingCheck(p, check, now) {
 			return primaryFailure{why: cluster.PrimaryDegraded, detail: fmt.Sprintf("%s: %s", p, s.Detail)}
 		}
 	}
@@ -145,7 +145,7 @@ func (w World) hasReportedSinceLeaseRenewal(n cluster.NodeName) bool {
 func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		f := w.fact(n.Name)
-		return f.ThresholdBreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now)
+		return f.FindCheckBreach(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 

@@ -68,7 +68,7 @@ func clearRepairedNodes(w World) Outcome {
 	reset := *r.Reset
 	reset.Outdated = slices.DeleteFunc(slices.Clone(reset.Outdated), func(n cluster.NodeName) bool {
 		j, f := r.RejoinOf(n), w.fact(n)
-		repaired := j != nil && j.Method != cluster.RejoinRewind && j.IsDoneOnHost(f) && f.RejoinResult.Failed == ""
+		repaired := j != nil && j.Method != cluster.RejoinRewind && j.IsLocalWorkFinished(f) && f.RejoinResult.Failed == ""
 		return repaired || !slices.Contains(w.Settings.DataNodes(), n)
 	})
 

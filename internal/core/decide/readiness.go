@@ -62,7 +62,7 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 	case w.RecordRev != 0:
 		r.Detail = fmt.Sprintf("epoch %d is in phase %s", w.Record.Epoch, w.Record.Phase)
 	case slices.ContainsFunc(w.Settings.DataNodes(), w.isObserveOnly):
-		r.Reason, r.Detail = cluster.ObserveOnly, w.terminology().Text("the cluster is not managed while a data node runs with mode: observe")
+		r.Reason, r.Detail = cluster.ObserveOnly, w.terminology().Reword("the cluster is not managed while a data node runs with mode: observe")
 	}
 	return r
 }
@@ -185,7 +185,7 @@ func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
 	for _, check := range w.Settings.FailOverOn {
-		if s := w.fact(winner).ThresholdBreachOf(check); s != nil {
+		if s := w.fact(winner).FindCheckBreach(check); s != nil {
 			all = append(all, cluster.ReadinessReason{Reason: cluster.Degraded, Node: winner, Detail: s.Detail})
 		}
 	}

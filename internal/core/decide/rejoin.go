@@ -80,7 +80,7 @@ func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) string {
 		return fmt.Sprintf("a primary is being elected (epoch %d): wait for it to end. If no node can take over, baton rejoin NODE --rewind makes a held server eligible, and baton failover --force decides the election", r.Epoch)
 	case r.Phase != cluster.PhaseSteady && !toElect:
 		return fmt.Sprintf("a failover or switchover is in progress (%s at epoch %d): wait for it to end", r.Phase, r.Epoch)
-	case r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)):
+	case r.Rejoin != nil && !r.Rejoin.IsLocalWorkFinished(w.fact(r.Rejoin.Node)):
 		return fmt.Sprintf("only one rejoin at a time is allowed, and the %s is in progress. Wait for it to end (baton status), or cancel it (baton rejoin %s --hold)", r.Rejoin, r.Rejoin.Node)
 	case r.Paused != nil:
 		return "the cluster is paused, so the node would not resume replication: run baton resume first"
@@ -216,7 +216,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 	}
 
 	acks := w.Record.CurrentAckQuorum().Members
-	waitSetting, relaxedSetting := w.Settings.DescribeWaitSetting()
+	waitSetting, relaxedSetting := w.Settings.DescribeSettingThatBlocksCommits()
 	if w.Record.HasOutdatedGTIDHistory(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
 		w.Settings.Durability == cluster.Lossless && w.Settings.WaitsOnEmptyAckSet() {
 		p.Refused = fmt.Sprintf("commits on %s wait for a replica (%s), and such a server cannot be copied: "+
@@ -373,7 +373,7 @@ func putNodeOnHold(next cluster.Record, q cluster.Request) Outcome {
 // transactions.
 func (w World) isRejoining(n cluster.NodeName) bool {
 	j := w.Record.RejoinOf(n)
-	return j != nil && !j.IsDoneOnHost(w.fact(n))
+	return j != nil && !j.IsLocalWorkFinished(w.fact(n))
 }
 
 // endRejoinOfNewPrimary ends the rejoin of the node that becomes primary. A restarted agent does
@@ -386,7 +386,7 @@ func (w World) endRejoinOfNewPrimary(next cluster.Record) cluster.Record {
 		return next
 	}
 	res := cluster.RejoinResult{Detail: "it became the primary, so its data is now the cluster's data"}
-	if f := w.fact(j.Node); j.IsDoneOnHost(f) {
+	if f := w.fact(j.Node); j.IsLocalWorkFinished(f) {
 		res = *f.RejoinResult
 	}
 	next.Rejoin = nil
@@ -397,7 +397,7 @@ func (w World) endRejoinOfNewPrimary(next cluster.Record) cluster.Record {
 // finishRejoin ends a rejoin once its node replicates from the primary or reports a failure.
 func finishRejoin(w World, now cluster.Instant) Outcome {
 	j := w.Record.Rejoin
-	if j == nil || !j.IsDoneOnHost(w.fact(j.Node)) {
+	if j == nil || !j.IsLocalWorkFinished(w.fact(j.Node)) {
 		return Outcome{}
 	}
 	res := *w.fact(j.Node).RejoinResult

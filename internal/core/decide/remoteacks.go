@@ -71,7 +71,7 @@ func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckSt
 // members that this setting forbids are returned at once.
 func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.IsStrictAcrossSites() {
-		return w.Settings.ForbiddenAckMembers(w.Record.CurrentAckQuorum())
+		return w.Settings.LocalAckMembersForbiddenByStrictMode(w.Record.CurrentAckQuorum())
 	}
 	if a.epoch == 0 || a.epoch != w.Record.Epoch || a.Unavailable || a.missingSince != 0 || w.StoreUnavailable ||
 		now < a.lastUnavailableAt.Add(a.requiredHealthyDuration(w.Settings)) {
@@ -88,7 +88,7 @@ func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instan
 
 	stay := w.Settings.SelectAckSet(w.Self, acknowledge)
 	return slices.DeleteFunc(acknowledge, func(m cluster.NodeName) bool {
-		return slices.Contains(stay, m) || !w.fact(m).Server.MissingOwnTransactions(own).IsZero()
+		return slices.Contains(stay, m) || !w.fact(m).Server.LostOwnTransactions(own).IsZero()
 	})
 }
 
@@ -178,5 +178,5 @@ func (w World) isAllowedInAckSetBySite(n cluster.NodeName) bool {
 func (w World) isForbiddenInAckSet(n cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	q.Members = append(slices.Clone(q.Members), n)
-	return slices.Contains(w.Settings.ForbiddenAckMembers(q), n)
+	return slices.Contains(w.Settings.LocalAckMembersForbiddenByStrictMode(q), n)
 }

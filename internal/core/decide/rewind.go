@@ -17,7 +17,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 	if !r.Force || slices.ContainsFunc(promised, func(n cluster.NodeName) bool { return w.fact(n).Errant.IsZero() }) {
 		return Outcome{}
 	}
-	if j := r.Rejoin; j != nil && !j.IsDoneOnHost(w.fact(j.Node)) {
+	if j := r.Rejoin; j != nil && !j.IsLocalWorkFinished(w.fact(j.Node)) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the %s", j))
 	}
 	best := cluster.NodeName("")
@@ -52,7 +52,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 // data and the election needs the node's vote. This rewind needs no approval from the operator.
 func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
-	if r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)) {
+	if r.Rejoin != nil && !r.Rejoin.IsLocalWorkFinished(w.fact(r.Rejoin.Node)) {
 		return Outcome{}
 	}
 	for _, n := range w.Settings.DataNodes() {

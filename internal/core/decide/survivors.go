@@ -65,7 +65,7 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 		lacks(cluster.NoStoreQuorum, "no node that reaches the store would remain")
 	case len(voters) > 0 && mostVotes < lease.Majority(voters):
 		lacks(cluster.NoLeaseQuorum, "%s would reach %d of the %d lease voters, and %d are needed",
-			w.terminology().Text("a new primary"), mostVotes, len(voters), lease.Majority(voters))
+			w.terminology().Reword("a new primary"), mostVotes, len(voters), lease.Majority(voters))
 	}
 	if i := slices.IndexFunc(s.online, func(n cluster.NodeName) bool { return w.fact(n).Store.Alarm != "" }); i >= 0 {
 		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)

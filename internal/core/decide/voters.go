@@ -33,7 +33,7 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 		case w.Settings.IsTwoNodeService():
 			return change(nil, cluster.LeaseMovedToStore, "one of two nodes would be no majority")
 		case w.VotersMissingSince != 0 && now >= w.LeaseFallbackToStoreAt():
-			return change(nil, cluster.LeaseMovedToStore, w.terminology().Text("the primary cannot reach a majority of the nodes directly, but can reach the store"))
+			return change(nil, cluster.LeaseMovedToStore, w.terminology().Reword("the primary cannot reach a majority of the nodes directly, but can reach the store"))
 		case w.ExternalStore && len(lost) > 0:
 			return change(nil, cluster.LeaseMovedToStore, w.terminology().Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
 		case w.isNetworkStableLongEnough(w.IsolatedSince, now):

@@ -67,7 +67,7 @@ type World struct {
 	Hooks HookState
 	// CatchUp is the state of the latest switchover that waited for its candidate to catch up. It
 	// is set only on the primary.
-	CatchUp cluster.CatchUp
+	CatchUp cluster.CatchUpState
 
 	// LeaseHeldUntil is the expiry of this node's lease for the current epoch, or 0 if it holds no
 	// lease.
@@ -153,7 +153,7 @@ type Outcome struct {
 	// They are only reported; no decision uses them.
 	LossRisks []cluster.ReadinessReason
 
-	awaitedCatchUp *cluster.CatchUp // set if a switchover request waits for its candidate to catch up
+	awaitedCatchUp *cluster.CatchUpState // set if a switchover request waits for its candidate to catch up
 
 	isCandidateReconnecting bool // set if a switchover is refused while a candidate's receiver may be restarting
 }
@@ -203,7 +203,7 @@ func (w World) isAgentConfirmedAlive(n cluster.NodeName, now cluster.Instant) bo
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
 
-func (w World) terminology() cluster.Terminology { return w.Settings.Terminology() }
+func (w World) terminology() cluster.MessageTerminology { return w.Settings.Terminology() }
 
 // isAlive reports whether n's agent has reported recently, and its server is up and accepts the
 // agent's login.

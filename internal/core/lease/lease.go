@@ -123,7 +123,7 @@ func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
 		return w.Votes.NextCheck
 	}
-	s = s.AdjustedForLeaseInStore()
+	s = s.AdjustedForStoreBasedLease()
 	expires := w.SeenAt.Add(SafeExpiryWait(max(s.Lease, w.Length), s))
 	if w.StoreRecoveredAt != 0 {
 		expires = max(expires, w.StoreRecoveredAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))

@@ -42,14 +42,14 @@ func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 	var misplaced, leftBehind []string
 	primary := n.Cache.Record.Primary
 	for _, c := range srv.Channels {
-		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.PreventsReplicaRole() {
+		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.PreventsBecomingReplica() {
 			continue
 		}
 		effect := fmt.Sprintf("runs although %s is the primary, and what it applies becomes errant transactions", primary)
 		if c.Name == "" {
 			effect = fmt.Sprintf("keeps this server from replicating from %s; note its settings first", primary)
 		}
-		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, flavor.NamesOfVersion(srv.Version).Translate(c.ReplicaRoleFixStatements(srv.Flavor))))
+		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, flavor.NamesOfVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor))))
 	}
 
 	// The primary reports the external replication channels that remain on other nodes, because

@@ -157,7 +157,7 @@ func (k *LeaseHolder) leaseValue(voters []cluster.NodeName, now cluster.Instant)
 // normalLeaseDuration returns the normal duration of a lease that the given voters grant.
 func (k *LeaseHolder) normalLeaseDuration(voters []cluster.NodeName) time.Duration {
 	if len(voters) == 0 {
-		return k.Settings.AdjustedForLeaseInStore().Lease
+		return k.Settings.AdjustedForStoreBasedLease().Lease
 	}
 	return k.Settings.Lease
 }
@@ -179,7 +179,7 @@ func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 		confirm, _ := k.confirmationDeadlines()
 		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
 	}
-	s := k.Settings.AdjustedForLeaseInStore()
+	s := k.Settings.AdjustedForStoreBasedLease()
 	due := k.lastWriteAt.Add(s.RenewInterval / 2)
 	if k.epoch == 0 || now.Sub(max(k.lastWriteAt, k.firstWriteAt)) > 2*s.Lease {
 		due = k.lastAttemptAt.Add(s.RenewInterval)
@@ -217,7 +217,7 @@ func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Insta
 		return RenewResult{Changed: true}
 	}
 	k.token = max(k.token, rev)
-	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForLeaseInStore().Lease))
+	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForStoreBasedLease().Lease))
 	if len(k.voters) > 0 {
 		return RenewResult{Changed: true} // the holder can now request the lease from the voters
 	}

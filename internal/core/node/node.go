@@ -145,8 +145,8 @@ type Node struct {
 	handoffStart      switchoverStartPosition
 	commitsStuckSince cluster.Instant // when the primary began to report stuck commits; 0 if it reports none
 
-	CatchUp    cluster.CatchUp // the latest switchover that waited for its candidate to catch up
-	catchingUp bool            // a switchover currently waits for its candidate to catch up
+	CatchUp    cluster.CatchUpState // the latest switchover that waited for its candidate to catch up
+	catchingUp bool                 // a switchover currently waits for its candidate to catch up
 
 	Hooks   decide.HookState
 	Outcome decide.Outcome

@@ -29,7 +29,7 @@ func WhyNotWritable(in Input) string {
 	r, terms := in.Record, in.Settings.Terminology()
 	switch {
 	case r.Primary == "":
-		return terms.Text("the cluster has no primary now")
+		return terms.Reword("the cluster has no primary now")
 	case r.Primary != in.Self:
 		return terms.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
 	case in.Host.Gate != GateOpenLeased:
@@ -60,7 +60,7 @@ func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in 
 	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
 	case self.Role != cluster.DataRole:
-		return in.Settings.Terminology().Text("a witness has no server")
+		return in.Settings.Terminology().Reword("a witness has no server")
 	case in.Rev == 0:
 		return "there is no record of the cluster yet"
 	case r.Primary == node:

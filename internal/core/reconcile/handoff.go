@@ -83,7 +83,7 @@ func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 		slices.Contains(q.Members, n) && !(acker != "" && acker != n && s.SemiSync && s.Receiver) {
 		return false
 	}
-	if !f.Server.MissingOwnTransactions(r.Required.Union(in.factOf(r.Primary).Server.Transactions())).IsZero() {
+	if !f.Server.LostOwnTransactions(r.Required.Union(in.factOf(r.Primary).Server.Transactions())).IsZero() {
 		// The node is fetching transactions that it wrote itself and then lost. It accepts those
 		// transactions only over a semi-sync connection. If its source changed now, it might skip
 		// them permanently.

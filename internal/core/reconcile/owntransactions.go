@@ -17,7 +17,7 @@ import (
 // acknowledge. Another replica is a safe source, because its commits wait for no acknowledgement.
 func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
 	r, srv := in.Record, in.LocalFact.Server
-	if lost.IsZero() || !in.Settings.IsAckRestrictedBySite(r.Primary, in.Self) || ShouldAcknowledge(r, in.Settings, in.Self) {
+	if lost.IsZero() || !in.Settings.IsLocalReplicaInStrictMode(r.Primary, in.Self) || ShouldAcknowledge(r, in.Settings, in.Self) {
 		return false
 	}
 	source, rep := chooseRecoverySource(in, lost), srv.Replica

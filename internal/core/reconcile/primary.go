@@ -23,7 +23,7 @@ func planPrimary(in Input, plan *Plan) {
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case srv.State == cluster.ServerStopped && !keepsVIPsWhileServiceStopped(in), srv.State == cluster.ServerExiting:
-		plan.WaitReason = in.Settings.Terminology().Text("the server is gone")
+		plan.WaitReason = in.Settings.Terminology().Reword("the server is gone")
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case serverRestarted(in):
@@ -31,7 +31,7 @@ func planPrimary(in Input, plan *Plan) {
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case srv.State == cluster.ServerUnknown, srv.State == cluster.ServerStarting:
-		plan.WaitReason = in.Settings.Terminology().Text("the server does not respond yet")
+		plan.WaitReason = in.Settings.Terminology().Reword("the server does not respond yet")
 		if r.Phase != cluster.PhasePromoting {
 			plan.Lease = r.Epoch
 		}
@@ -79,7 +79,7 @@ func planPrimary(in Input, plan *Plan) {
 // include those writes.
 func serverRestarted(in Input) bool {
 	q, srv := in.Record.CurrentAckQuorum(), in.LocalFact.Server
-	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Incarnation != "" && q.PrimaryRestarted(srv.Incarnation)
+	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Incarnation != "" && q.HasPrimaryRestarted(srv.Incarnation)
 }
 
 // planPromotion plans the steps that give a candidate the required transactions and disconnect it
@@ -116,7 +116,7 @@ func planPromotion(in Input, plan *Plan) bool {
 			// and then lost. Without semi-sync, a replica skips such transactions. A range with an
 			// unknown server ID in Record.Required may also contain them. Enabling semi-sync is
 			// harmless, because the source's commits do not wait for acknowledgements now.
-			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
+			own := !srv.LostOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
 		}
@@ -291,7 +291,7 @@ func mustSkipGTIDSequenceNumbers(in Input) bool {
 		return true
 	}
 	return slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
-		return q.Primary == in.Self && q.Epoch < r.Epoch && q.PrimaryRestarted(in.LocalFact.Server.Incarnation)
+		return q.Primary == in.Self && q.Epoch < r.Epoch && q.HasPrimaryRestarted(in.LocalFact.Server.Incarnation)
 	})
 }
 
@@ -340,7 +340,7 @@ func planBlockingReplication(in Input, plan *Plan) {
 	}
 
 	members := r.CurrentAckQuorum().Members
-	forbidden := in.Settings.ForbiddenAckMembers(r.CurrentAckQuorum())
+	forbidden := in.Settings.LocalAckMembersForbiddenByStrictMode(r.CurrentAckQuorum())
 	cutsLastMembers := in.Settings.MustKeepLastAckMembers(r.CurrentAckQuorum()) && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
 		return !slices.Contains(cut, m) && !slices.Contains(in.Host.BlockedReplicas, m)
 	})
@@ -399,7 +399,7 @@ func areBlockedReplicasLeavingAckSet(in Input) bool {
 	if len(cut) == 0 || in.LocalFact.CutPosition.IsZero() {
 		return false
 	}
-	rest, may := in.Record.CurrentAckQuorum().WithoutMembers(cut, in.LocalFact.CutPosition,
+	rest, may := in.Record.CurrentAckQuorum().MembersAfterRemoval(cut, in.LocalFact.CutPosition,
 		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return may && len(rest) > 0
 }

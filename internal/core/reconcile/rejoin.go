@@ -18,12 +18,12 @@ import (
 // wait, the node may be the only one that can acknowledge, so it is never removed.
 func planRejoin(in Input, plan *Plan) bool {
 	j := in.Record.RejoinOf(in.Self)
-	if j == nil || j.IsDoneOnHost(in.LocalFact) {
+	if j == nil || j.IsLocalWorkFinished(in.LocalFact) {
 		return false
 	}
 	srv := in.LocalFact.Server
 	up := srv.State == cluster.ServerUp
-	reliedOn := in.Record.ElectionNeedsDataOf(in.Self)
+	reliedOn := in.Record.MayElectionNeedDataOf(in.Self)
 	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
 	commitsWaitForIt := reliedOn && in.Settings.WaitsOnEmptyAckSet()
 	// If commits wait for this node, run the rewind even if nothing is left to undo. An earlier
@@ -72,5 +72,5 @@ func planRejoin(in Input, plan *Plan) bool {
 // on this server. Commits may wait for the server, and it cannot be removed from the ack set
 // without the store.
 func mustKeepReceiverRunning(in Input) bool {
-	return in.StoreUnavailable && in.Record.ElectionNeedsDataOf(in.Self)
+	return in.StoreUnavailable && in.Record.MayElectionNeedDataOf(in.Self)
 }

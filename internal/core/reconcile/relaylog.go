@@ -31,7 +31,7 @@ func relayLogAction(in Input) RelayLogAction {
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server
 	primaryHasBacklog := primary.State == cluster.ServerUp && primary.Executed.Contains(rep.Received.Subtract(srv.Executed))
 	switch {
-	case rep.Broken, !srv.MissingOwnTransactions(r.Required.Union(primary.Transactions())).IsZero():
+	case rep.Broken, !srv.LostOwnTransactions(r.Required.Union(primary.Transactions())).IsZero():
 		return ""
 	case r.Source == in.Self && !primaryHasBacklog:
 		return "" // the primary still fetches transactions from this replica
@@ -114,7 +114,7 @@ func relayLogFetchStep(in Input) (Step, bool) {
 		return step, true
 	}
 	if r.Source == "" || in.Host.CompletedSteps[StepFetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
-		!srv.Executed.Contains(srv.Replica.Received) || !srv.MissingOwnTransactions(r.Required).IsZero() {
+		!srv.Executed.Contains(srv.Replica.Received) || !srv.LostOwnTransactions(r.Required).IsZero() {
 		return Step{}, false
 	}
 	source := in.Peers[r.Source].Server

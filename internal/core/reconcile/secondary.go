@@ -185,7 +185,7 @@ func planElectionPromise(in Input, plan *Plan) {
 		plan.WaitReason = in.Settings.Terminology().Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
 		planServerStart(in, plan)
 	case in.Now < in.VoteGrantedUntil:
-		plan.WaitReason = in.Settings.Terminology().Text("the previous primary may still hold the lease by this node's own vote")
+		plan.WaitReason = in.Settings.Terminology().Reword("the previous primary may still hold the lease by this node's own vote")
 		plan.wakeNoLaterThan(in.VoteGrantedUntil)
 	case in.LocalFact.HoldReason != "" && !mayElectDivergedServer(in):
 		plan.WaitReason = in.LocalFact.HoldReason
@@ -203,7 +203,7 @@ func mayElectDivergedServer(in Input) bool {
 	if hold := in.Record.GTIDHistoryMismatchReason(in.Self, own.Server); hold != "" {
 		return in.Record.Force && own.HoldReason == hold // package decide chooses which GTID history takes part in the election
 	}
-	failed := j != nil && j.Method == cluster.RejoinRewind && j.IsDoneOnHost(own) && own.RejoinResult.Failed != ""
+	failed := j != nil && j.Method == cluster.RejoinRewind && j.IsLocalWorkFinished(own) && own.RejoinResult.Failed != ""
 	return in.Record.Force && !own.Errant.IsZero() && in.Host.UnfinishedReclone == "" && in.Host.UnfinishedRewind == "" &&
 		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
@@ -258,7 +258,7 @@ func planReplication(in Input, plan *Plan) {
 	}
 	acknowledge := ShouldAcknowledge(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
-	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
+	lost := srv.LostOwnTransactions(r.Required.Union(p.Transactions()))
 	if planRecoveryFromReplica(in, lost, plan) {
 		return
 	}

@@ -211,7 +211,7 @@ type Input struct {
 	HandoffPositionPending bool
 	// CatchUp is the latest switchover that waited for its candidate to catch up. CatchingUp is
 	// true while it still waits.
-	CatchUp    cluster.CatchUp
+	CatchUp    cluster.CatchUpState
 	CatchingUp bool
 	// CommitsStuckSince is when the primary began to report stuck commits although this replica has
 	// already received their transactions. That suggests a lost semi-sync acknowledgement. It is 0

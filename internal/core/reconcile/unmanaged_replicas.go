@@ -174,7 +174,7 @@ func countUnmanagedReplicas(in Input) (count int, names string) {
 // ackSetHasPosition reports whether enough members of the ack set have received the given GTID
 // position that any election is certain to find its transactions.
 func ackSetHasPosition(in Input, position gtid.Set) bool {
-	_, holds := in.Record.CurrentAckQuorum().WithoutMembers(nil, position,
+	_, holds := in.Record.CurrentAckQuorum().MembersAfterRemoval(nil, position,
 		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return holds
 }

@@ -106,7 +106,7 @@ func describeItem(st api.Status, item api.Item) Row {
 	}
 	switch row.Detail = whyUnhealthy(st, n); {
 	case item.Role == api.RoleWriters && n.Name != st.Primary:
-		row.Health, row.Detail = Unhealthy, st.Terminology().Text("it does not lead to the primary")
+		row.Health, row.Detail = Unhealthy, st.Terminology().Reword("it does not lead to the primary")
 	case n.Name != st.Primary && slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return m.Node == n.Name }):
 		row.Health = InMaintenance
 	case row.Detail != "":

@@ -13,7 +13,7 @@ func Describe(r cluster.Reason, service bool, language string) Entry {
 	if entry = entry.Localize(language); !service {
 		return entry
 	}
-	own, reword := serviceTexts[r], cluster.TerminologyFor(true).Text
+	own, reword := serviceTexts[r], cluster.TerminologyFor(true).Reword
 	if language == "zh" {
 		own, reword = serviceTextsZH[r], ServiceWordsZH.Replace
 	}
