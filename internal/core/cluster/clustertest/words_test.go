@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFindDatabaseTerminology_IgnoresIdentifiers(t *testing.T) {
+func TestDatabaseWords_FindsDatabaseTermsInProseButNotInIdentifiers(t *testing.T) {
 	for text, want := range map[string][]string{
 		"The Primary's server is read-only; no data loss.":                 {"data loss", "primary", "read-only", "server"},
 		"replication: 3 GTIDs, semi-sync":                                  {"gtids", "replication", "semi-sync"},
