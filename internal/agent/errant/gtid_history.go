@@ -47,7 +47,7 @@ type GTIDHistoryWatcher struct {
 	isReadingFiles atomic.Bool // a read of the binary log files is in progress
 
 	mu         sync.Mutex
-	state      continuity.State
+	state      continuity.GTIDHistoryState
 	paused     bool   // Baton itself is changing the server's GTID history
 	generation uint64 // incremented by Resume, so that observations that began earlier are ignored
 }
@@ -58,7 +58,7 @@ func OpenGTIDHistoryWatcher(stateDir string, rewinding bool, log *slog.Logger) *
 	w := &GTIDHistoryWatcher{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
 	if err := atomicfile.ReadJSON(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("failed to read the stored GTID history; a reset while the agent was stopped will not be detected", "err", err)
-		w.state = continuity.State{}
+		w.state = continuity.GTIDHistoryState{}
 	}
 	return w
 }
@@ -101,7 +101,7 @@ func (w *GTIDHistoryWatcher) Observe(ctx context.Context, read func(context.Cont
 
 // withoutGTIDPositions clears the fields that change with every transaction, so that a transaction
 // does not cause the state to be saved to disk.
-func withoutGTIDPositions(s continuity.State) continuity.State {
+func withoutGTIDPositions(s continuity.GTIDHistoryState) continuity.GTIDHistoryState {
 	s.Last.Logged = gtid.Set{}
 	if s.Last.HasChannel {
 		s.Last.Base = gtid.Set{}
@@ -125,7 +125,7 @@ func (w *GTIDHistoryWatcher) Resume(repaired bool) {
 	w.paused = false
 	w.generation++
 	if repaired {
-		w.state = continuity.State{Last: continuity.Sample{Incarnation: w.state.Last.Incarnation}}
+		w.state = continuity.GTIDHistoryState{Last: continuity.GTIDStateSample{Incarnation: w.state.Last.Incarnation}}
 		notifyNonBlocking(w.changed)
 	}
 }
@@ -154,14 +154,14 @@ func (w *GTIDHistoryWatcher) saveState() bool {
 // buildSample builds a continuity.Sample from an observation of the server and from the server's files
 // on disk. It returns false if the disk did not respond in time. If a file cannot be read, the
 // corresponding field stays empty.
-func (w *GTIDHistoryWatcher) buildSample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
+func (w *GTIDHistoryWatcher) buildSample(o db.Observation, last continuity.GTIDStateSample) (continuity.GTIDStateSample, bool) {
 	if !w.isReadingFiles.CompareAndSwap(false, true) {
-		return continuity.Sample{}, false
+		return continuity.GTIDStateSample{}, false
 	}
-	done := make(chan continuity.Sample, 1)
+	done := make(chan continuity.GTIDStateSample, 1)
 	go func() { // read in a goroutine, because a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
-		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
+		s := continuity.GTIDStateSample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
 		s.DataDirID, _ = fileIdentity(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = readOldestBinlog(h, last.Oldest)
@@ -172,13 +172,13 @@ func (w *GTIDHistoryWatcher) buildSample(o db.Observation, last continuity.Sampl
 	case s := <-done:
 		return s, true
 	case <-time.After(fileReadTimeout):
-		return continuity.Sample{}, false
+		return continuity.GTIDStateSample{}, false
 	}
 }
 
 // readOldestBinlog describes the first file in the binary log index. It reads the index instead of
 // running SHOW BINARY LOGS, which waits for the lock that every commit needs.
-func readOldestBinlog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, error) {
+func readOldestBinlog(h db.GTIDHistory, known continuity.BinlogFile) (continuity.BinlogFile, error) {
 	resolve := func(path string) string {
 		if filepath.IsAbs(path) {
 			return path
@@ -187,29 +187,29 @@ func readOldestBinlog(h db.GTIDHistory, known continuity.LogFile) (continuity.Lo
 	}
 	index, err := os.Open(resolve(h.BinlogIndexPath))
 	if err != nil {
-		return continuity.LogFile{}, err
+		return continuity.BinlogFile{}, err
 	}
 	defer index.Close()
 	line, err := bufio.NewReader(index).ReadString('\n')
 	if err != nil {
-		return continuity.LogFile{}, err
+		return continuity.BinlogFile{}, err
 	}
 	path := resolve(strings.TrimSuffix(line, "\n"))
 	number, err := strconv.ParseUint(strings.TrimPrefix(filepath.Ext(path), "."), 10, 64)
 	if err != nil {
-		return continuity.LogFile{}, err
+		return continuity.BinlogFile{}, err
 	}
 
 	file, err := os.Open(path)
 	if err != nil {
-		return continuity.LogFile{}, err
+		return continuity.BinlogFile{}, err
 	}
 	defer file.Close()
 	var head [len(binlog.Magic) + 4]byte // an event begins with its timestamp
 	if _, err := io.ReadFull(file, head[:]); err != nil {
-		return continuity.LogFile{}, err
+		return continuity.BinlogFile{}, err
 	}
-	oldest := continuity.LogFile{Number: number}
+	oldest := continuity.BinlogFile{Number: number}
 	if string(head[:len(binlog.Magic)]) != binlog.Magic {
 		return oldest, nil // MySQL's encryption header has no timestamp, and a key rotation rewrites it
 	}
@@ -218,7 +218,7 @@ func readOldestBinlog(h db.GTIDHistory, known continuity.LogFile) (continuity.Lo
 		return known, nil
 	}
 	if oldest.Before, err = backfill.ReadPreviousGTIDs(path); errors.Is(err, io.ErrUnexpectedEOF) {
-		return continuity.LogFile{}, err // the server is still creating the file
+		return continuity.BinlogFile{}, err // the server is still creating the file
 	}
 	return oldest, nil // if the binary log is encrypted, the GTIDs that precede this file stay unknown
 }

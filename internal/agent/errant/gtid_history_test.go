@@ -40,7 +40,7 @@ func TestOldestBinlog_HasNoTimestampIfEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := readOldestBinlog(db.GTIDHistory{DataDir: dir, BinlogIndexPath: "binlog.index"}, continuity.LogFile{})
+	got, err := readOldestBinlog(db.GTIDHistory{DataDir: dir, BinlogIndexPath: "binlog.index"}, continuity.BinlogFile{})
 	if err != nil || got.Number != 3 || got.Created != 0 {
 		t.Errorf("got %+v, %v; want file 3 without a timestamp", got, err)
 	}

@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// LogFile describes a binary log file. The zero value means that the file could not be read.
-type LogFile struct {
+// BinlogFile describes a binary log file. The zero value means that the file could not be read.
+type BinlogFile struct {
 	Number  uint64   `json:"number"`
 	Created uint32   `json:"created"`         // timestamp of the file's first event
 	Before  gtid.Set `json:"before,omitzero"` // transactions logged before this file; zero if unknown
 }
 
-// Sample is one observation of a server's GTID state.
-type Sample struct {
+// GTIDStateSample is one observation of a server's GTID state.
+type GTIDStateSample struct {
 	Incarnation string `json:"start"`          // identifies the server process; changes with every restart
 	DataDirID   string `json:"data,omitempty"` // identifies the data directory; empty if unknown
 	UUID        string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
@@ -31,17 +31,17 @@ type Sample struct {
 	HasChannel  bool   `json:"has_channel,omitempty"` // any replication channel is configured
 	Applying    bool   `json:"applying,omitempty"`    // the replication applier is running
 
-	Logged gtid.Set `json:"logged,omitzero"` // Logged is gtid_executed on MySQL and gtid_binlog_state on MariaDB
-	Base   gtid.Set `json:"base,omitzero"`   // Base is gtid_purged (MySQL) or gtid_slave_pos (MariaDB); restoring a dump sets it
-	Oldest LogFile  `json:"oldest,omitzero"`
+	Logged gtid.Set   `json:"logged,omitzero"` // Logged is gtid_executed on MySQL and gtid_binlog_state on MariaDB
+	Base   gtid.Set   `json:"base,omitzero"`   // Base is gtid_purged (MySQL) or gtid_slave_pos (MariaDB); restoring a dump sets it
+	Oldest BinlogFile `json:"oldest,omitzero"`
 }
 
-func (s Sample) isMySQL() bool { return s.UUID != "" }
+func (s GTIDStateSample) isMySQL() bool { return s.UUID != "" }
 
-// State tracks the GTID history of one server. The agent saves the state so that it survives agent
+// GTIDHistoryState tracks the GTID history of one server. The agent saves the state so that it survives agent
 // restarts.
-type State struct {
-	Last Sample `json:"last,omitzero"`
+type GTIDHistoryState struct {
+	Last GTIDStateSample `json:"last,omitzero"`
 	// Change is the detected change of the GTID history. It stays set until the cluster record
 	// contains it, the data is replaced, or the operator sets a GTID position.
 	Change cluster.HistoryChange `json:"change,omitzero"`
@@ -56,45 +56,45 @@ type State struct {
 
 // PurgedGTIDs returns the transactions that are known to be missing from a MariaDB server's binary
 // log.
-func (s State) PurgedGTIDs() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
+func (s GTIDHistoryState) PurgedGTIDs() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
 
 // WithSample returns the state updated with a new sample. If the sample shows a change of the GTID
 // history, that change gets the ID changeID.
-func (s State) WithSample(now Sample, id string) State {
+func (s GTIDHistoryState) WithSample(sample GTIDStateSample, changeID string) GTIDHistoryState {
 	last := s.Last
-	if last.DataDirID != "" && now.DataDirID != "" && last.DataDirID != now.DataDirID {
-		s, last = State{}, Sample{} // the data was restored or recloned, so the previous state does not apply
+	if last.DataDirID != "" && sample.DataDirID != "" && last.DataDirID != sample.DataDirID {
+		s, last = GTIDHistoryState{}, GTIDStateSample{} // the data was restored or recloned, so the previous state does not apply
 	}
 
-	writable := last.Writable || now.Writable
-	what := describeGTIDHistoryChange(last, now)
+	writable := last.Writable || sample.Writable
+	what := describeGTIDHistoryChange(last, sample)
 	switch {
-	case !writable && wasPositionSetByOperator(last, now, what != ""):
+	case !writable && wasPositionSetByOperator(last, sample, what != ""):
 		s.Change = cluster.HistoryChange{}
 	case what != "":
-		s.Change = cluster.HistoryChange{ID: id, What: what, Writable: writable}
-	case !now.isMySQL() && last.Incarnation == now.Incarnation && wasOldestBinlogReplaced(last, now):
+		s.Change = cluster.HistoryChange{ID: changeID, What: what, Writable: writable}
+	case !sample.isMySQL() && last.Incarnation == sample.Incarnation && wasOldestBinlogReplaced(last, sample):
 		s.Discarded = last.Logged
 	}
 
-	positionSet := last.Writable && last.Incarnation == now.Incarnation && !last.HasChannel && !now.Base.Equal(last.Base)
+	positionSet := last.Writable && last.Incarnation == sample.Incarnation && !last.HasChannel && !sample.Base.Equal(last.Base)
 	switch {
-	case now.isMySQL() || now.HasChannel:
+	case sample.isMySQL() || sample.HasChannel:
 		s.StrayPosition = gtid.Set{}
 	case positionSet || writable && what != "" || !s.StrayPosition.IsZero():
-		s.StrayPosition = now.Base.Subtract(now.Logged)
+		s.StrayPosition = sample.Base.Subtract(sample.Logged)
 	}
 
-	if now.Oldest.Number == 0 && what == "" {
-		now.Oldest = last.Oldest
+	if sample.Oldest.Number == 0 && what == "" {
+		sample.Oldest = last.Oldest
 	}
-	s.Last = now
+	s.Last = sample
 	return s
 }
 
 // describeGTIDHistoryChange describes how the GTID history changed between two samples. It returns "" if the
 // history is continuous.
-func describeGTIDHistoryChange(last, now Sample) string {
+func describeGTIDHistoryChange(last, now GTIDStateSample) string {
 	if last.Incarnation == "" {
 		return ""
 	}
@@ -117,7 +117,7 @@ func describeGTIDHistoryChange(last, now Sample) string {
 }
 
 // wasBinlogReset reports whether the binary log was reset and the server lost its GTID position.
-func wasBinlogReset(last, now Sample) bool {
+func wasBinlogReset(last, now GTIDStateSample) bool {
 	known := last.Oldest.Number != 0 && now.Oldest.Number != 0
 	replaced := wasOldestBinlogReplaced(last, now)
 	if replaced && now.Oldest.Before.Contains(last.Logged) {
@@ -145,14 +145,14 @@ func wasBinlogReset(last, now Sample) bool {
 
 // wasOldestBinlogReplaced reports whether the oldest binary log file was replaced by a file whose number is
 // not higher.
-func wasOldestBinlogReplaced(last, now Sample) bool {
+func wasOldestBinlogReplaced(last, now GTIDStateSample) bool {
 	was, is := last.Oldest, now.Oldest
 	return is.Number != 0 && (is.Number < was.Number || is.Number == was.Number && is.Created != was.Created)
 }
 
 // wasPositionSetByOperator reports whether the operator has set the position of a replica, for example by
 // restoring a dump. The GTID state then describes the data again.
-func wasPositionSetByOperator(last, now Sample, reset bool) bool {
+func wasPositionSetByOperator(last, now GTIDStateSample, reset bool) bool {
 	if last.Incarnation != now.Incarnation || now.Base.IsZero() || now.Base.Equal(last.Base) {
 		return false
 	}

@@ -20,27 +20,27 @@ func mustParse(text string) gtid.Set {
 	return s
 }
 
-type sampleEdit func(*Sample)
+type sampleEdit func(*GTIDStateSample)
 
 func withPosition(logged, base string) sampleEdit {
-	return func(s *Sample) { s.Logged, s.Base = mustParse(logged), mustParse(base) }
+	return func(s *GTIDStateSample) { s.Logged, s.Base = mustParse(logged), mustParse(base) }
 }
 
 func withOldestLog(number uint64, created uint32, before string) sampleEdit {
-	return func(s *Sample) { s.Oldest = LogFile{number, created, mustParse(before)} }
+	return func(s *GTIDStateSample) { s.Oldest = BinlogFile{number, created, mustParse(before)} }
 }
 
-func restartServer(s *Sample) { s.Incarnation, s.Writable = "second", false }
-func restoreDataDir(s *Sample) {
+func restartServer(s *GTIDStateSample) { s.Incarnation, s.Writable = "second", false }
+func restoreDataDir(s *GTIDStateSample) {
 	s.Incarnation, s.DataDirID, s.Writable = "second", "other data", false
 }
-func makeFilesUnreadable(s *Sample) { s.Oldest, s.DataDirID = LogFile{}, "" }
-func stopApplier(s *Sample)         { s.Applying = false }
-func addChannel(s *Sample)          { s.HasChannel = true }
+func makeFilesUnreadable(s *GTIDStateSample) { s.Oldest, s.DataDirID = BinlogFile{}, "" }
+func stopApplier(s *GTIDStateSample)         { s.Applying = false }
+func addChannel(s *GTIDStateSample)          { s.HasChannel = true }
 
-func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
-	primary := Sample{Incarnation: "first", DataDirID: "data", Writable: true, Logged: mustParse("0-1-100"),
-		Oldest: LogFile{Number: 1, Created: 10}}
+func TestGTIDHistoryState_DetectsGTIDHistoryChanges(t *testing.T) {
+	primary := GTIDStateSample{Incarnation: "first", DataDirID: "data", Writable: true, Logged: mustParse("0-1-100"),
+		Oldest: BinlogFile{Number: 1, Created: 10}}
 	replica := primary
 	replica.Writable, replica.HasChannel, replica.Applying, replica.Base = false, true, true, mustParse("0-1-100")
 	mysql, mysqlReplica := primary, replica
@@ -49,7 +49,7 @@ func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
 	newLog := withOldestLog(1, 20, "")
 
 	for name, tt := range map[string]struct {
-		first  Sample
+		first  GTIDStateSample
 		steps  [][]sampleEdit // each step modifies the previous sample
 		change string
 		stray  string
@@ -63,7 +63,7 @@ func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
 		"reset, then a crash":        {primary, [][]sampleEdit{{restartServer, withPosition("0-1-500", ""), newLog}}, "reset", ""},
 		"reset survives a restart":   {primary, [][]sampleEdit{{withPosition("", ""), newLog}, {restartServer}}, "reset", ""},
 		"reset, state set again":     {primary, [][]sampleEdit{{withOldestLog(1, 20, "0-1-100")}}, "", ""},
-		"reset of a former replica": {replica, [][]sampleEdit{{func(s *Sample) { s.Writable, s.HasChannel = true, false }},
+		"reset of a former replica": {replica, [][]sampleEdit{{func(s *GTIDStateSample) { s.Writable, s.HasChannel = true, false }},
 			{withPosition("0-2-1", "0-1-100"), newLog}}, "reset", "0-1-100"},
 		"crash recovery shortens the log": {primary, [][]sampleEdit{{restartServer, withPosition("0-1-90", "")}}, "", ""},
 		"data directory restored":         {primary, [][]sampleEdit{{withPosition("", ""), newLog}, {restoreDataDir, withPosition("", "0-1-50")}}, "", ""},
@@ -85,7 +85,7 @@ func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			sample := tt.first
-			state := State{}.WithSample(sample, "id")
+			state := GTIDHistoryState{}.WithSample(sample, "id")
 			for _, edits := range tt.steps {
 				for _, e := range edits {
 					e(&sample)
