@@ -134,7 +134,7 @@ type Distribution struct {
 // entry stays valid for 0.5 to 1.5 times base_reachable_time. The host then waits for
 // delay_first_probe_time, and sends as many unicast probes as ucast_solicit specifies, one every
 // retrans_time. Only then does it broadcast. See RFC 4861, sections 6.3.2 and 7.3.3.
-func StaleARPEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
+func StaleARPEntryDuration(s Sysctls) (shortest, longest time.Duration, known bool) {
 	base, ok1 := s["base_reachable_time_ms"]
 	first, ok2 := s["delay_first_probe_time"]
 	asks, ok3 := s["ucast_solicit"]
@@ -148,7 +148,7 @@ func StaleARPEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
 
 // AcceptsGratuitousARP reports whether a host immediately updates an existing entry from a
 // gratuitous ARP or an unsolicited neighbour advertisement.
-func AcceptsGratuitousARP(s Sysctls, v6 bool) (heeds, known bool) {
+func AcceptsGratuitousARP(s Sysctls, v6 bool) (accepts, known bool) {
 	name := "drop_gratuitous_arp"
 	if v6 {
 		name = "drop_unsolicited_na"

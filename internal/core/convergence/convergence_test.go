@@ -63,7 +63,7 @@ func TestTCPTimeouts_AreComputedFromSysctls(t *testing.T) {
 }
 
 // A good setting has an explanation but no recommendation.
-func TestExplainSettings_RecommendsBetterValues(t *testing.T) {
+func TestExplainHostSettings_RecommendsBetterValues(t *testing.T) {
 	v := func(n int64) *int64 { return &n }
 	well := func() convergence.Host {
 		s := linuxDefaults()
@@ -139,7 +139,7 @@ func TestThirdPartyTimeouts_HaveAllFields(t *testing.T) {
 	}
 }
 
-func TestKeepaliveDetector_DetectsClientProbes(t *testing.T) {
+func TestKeepaliveDetector_DetectsKeepaliveProbesFromClients(t *testing.T) {
 	type counts map[string][3]int // per client: segments received, data segments, age of the last ack in seconds
 	at := func(seconds int) cluster.Instant { return cluster.Instant(0).Add(time.Duration(seconds) * time.Second) }
 	for name, tt := range map[string]struct {

@@ -107,9 +107,9 @@ type ConnTimer struct {
 }
 
 // SummarizeTCPTimers counts the client connections by the kind of timer that runs for them.
-func SummarizeTCPTimers(all []ConnTimer) ClientConnections {
-	c := ClientConnections{Connections: len(all)}
-	for _, w := range all {
+func SummarizeTCPTimers(timers []ConnTimer) ClientConnections {
+	c := ClientConnections{Connections: len(timers)}
+	for _, w := range timers {
 		switch {
 		case w.KeepaliveRunning:
 			c.WithKeepalive++
