@@ -57,7 +57,7 @@ func planFingerprint(p *api.SwitchPlan) string {
 	return fmt.Sprint(p.Candidate, p.DecidedBy, p.Refused != "")
 }
 
-func observeModePlanOf(e decide.Explanation) *api.ObserveModePlan {
+func observeModePlanOf(e decide.ObserveModeExplanation) *api.ObserveModePlan {
 	r := e.World.Record
 	w := &api.ObserveModePlan{
 		Inferred: e.RecordInferred, Primary: r.Primary, Replicas: r.CurrentAckQuorum().Members,
@@ -100,7 +100,7 @@ func electionPlanOf(o *decide.Outcome) *api.SwitchPlan {
 // dryRunSteps lists the steps that this host would execute in active mode. If a failover would
 // start now, these are the steps of that failover. Otherwise they are the steps with which Baton
 // starts to manage the host.
-func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
+func dryRunSteps(e decide.ObserveModeExplanation, in reconcile.Input, now cluster.Instant) []string {
 	w := e.World
 	in.LocalFact.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
 	in.Rev = max(w.RecordRev, 1)

@@ -56,7 +56,7 @@ func ForecastLoss(s Snapshot, nodes []cluster.NodeName) cluster.LossForecast {
 	if s.World == nil {
 		return cluster.LossForecast{Nodes: nodes, Outcome: cluster.LossUnknown}
 	}
-	return decide.ForecastLoss(*s.World, nodes, s.WorldAt)
+	return decide.ForecastLossOfHosts(*s.World, nodes, s.WorldAt)
 }
 
 // StatusWithLossForecast returns the cluster's status, in which IfLost predicts the result of losing the

@@ -122,7 +122,7 @@ func (s *Set) StartPreSwitchoverHooks(w decide.World, now cluster.Instant) {
 	maps.DeleteFunc(s.startedRequests, func(id string, _ bool) bool {
 		return !slices.ContainsFunc(w.Requests, func(q decide.ObservedValue[cluster.Request]) bool { return q.Value.ID == id })
 	})
-	if q, next, ok := decide.SwitchoverAwaitingHooks(w, now); ok && !s.startedRequests[q.ID] {
+	if q, next, ok := decide.FindSwitchoverAwaitingHooks(w, now); ok && !s.startedRequests[q.ID] {
 		s.startedRequests[q.ID] = true
 		s.startBlockingHooks(q.ID, next)
 	}

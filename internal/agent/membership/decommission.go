@@ -42,7 +42,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 	if !ok || snap.World == nil {
 		return state, api.NewStoreUnavailableError(errors.New("the agent has only just started and has not read the store yet"))
 	}
-	plan := decide.PlanRemoval(*snap.World, n, m.countStoreVoters(ctx, s, n), snap.WorldAt)
+	plan := decide.PlanNodeRemoval(*snap.World, n, m.countStoreVoters(ctx, s, n), snap.WorldAt)
 	state.Consequences, state.Objections = plan.Effects, plan.Objections
 	switch {
 	case plan.Refused != "":
@@ -105,8 +105,8 @@ func (m *Manager) removeUnlistedNode(ctx context.Context, s Store, state api.Rem
 
 // countStoreVoters counts the voting members of the embedded store, and reports the state of node n's
 // member.
-func (m *Manager) countStoreVoters(ctx context.Context, s Store, n cluster.NodeName) decide.StoreMembers {
-	var v decide.StoreMembers
+func (m *Manager) countStoreVoters(ctx context.Context, s Store, n cluster.NodeName) decide.StoreMemberCounts {
+	var v decide.StoreMemberCounts
 	if s.EmbeddedMember() == nil {
 		return v
 	}

@@ -49,8 +49,8 @@ func explainReason(r cluster.Reason, service bool) ReasonInfo {
 // or switchover, or nil if the failover history has not recorded it yet.
 func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
 	outage *time.Duration) {
-	v := ClusterView{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
-		Record: w.Record, IsAlive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
+	v := ClusterView{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotificationSender(w, now), StoreUnreachable: w.StoreUnavailable,
+		Record: w.Record, IsAlive: func(n cluster.NodeName) bool { return decide.HasReportedRecently(w, n, now) },
 		Conditions: map[cluster.NodeName][]cluster.Condition{w.Self: actionableConditions(own)}}
 	for node, f := range w.Facts {
 		if node != w.Self {

@@ -28,7 +28,7 @@ func updateAckSet(w World, now cluster.Instant) Outcome {
 	if out := shrinkAckSet(w, q); out.Next != nil {
 		return out
 	}
-	if out := recordMemberReboot(w, q, now); out.Next != nil {
+	if out := recordAckMemberReboot(w, q, now); out.Next != nil {
 		return out
 	}
 	return growAckSet(w, q, now)
@@ -49,9 +49,9 @@ func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ..
 	return known
 }
 
-// recordMemberReboot records the new boot ID of an ack set member's host, once the member again has
+// recordAckMemberReboot records the new boot ID of an ack set member's host, once the member again has
 // every transaction that was acknowledged before the reboot.
-func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
+func recordAckMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	for _, m := range q.Members {
 		s := w.fact(m).Server
 		if q.BootIDs[m] == "" || s.Incarnation == "" || cluster.BootIDOf(s.Incarnation) == q.BootIDs[m] ||
@@ -134,7 +134,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			next.Joining = ""
 			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft,
 				fmt.Sprintf("replication to %s was blocked before it joined the ack set", j))
-		case !w.isHealthyReplica(j, now), w.isForbiddenInAckSet(j):
+		case !w.isHealthyReplica(j, now), w.isExcludedFromAckSetByStrictMode(j):
 		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasReachedCheckpoint(j):
 			return addAckMember(w, q, j)
 		}
@@ -148,16 +148,16 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if !w.isAgentConfirmedAlive(n, now) {
 			continue
 		}
-		if w.isForbiddenInAckSet(n) {
+		if w.isExcludedFromAckSetByStrictMode(n) {
 			continue
 		}
-		if len(q.Members) > 0 && w.mustRecoverOwnTransactions(n, now) {
+		if len(q.Members) > 0 && w.mustRefetchOwnLostTransactions(n, now) {
 			return addAckMember(w, q, n)
 		}
-		if len(q.Members) == 0 && w.Settings.WaitsOnEmptyAckSet() && w.mustRecoverOwnTransactions(n, now) {
+		if len(q.Members) == 0 && w.Settings.WaitsOnEmptyAckSet() && w.mustRefetchOwnLostTransactions(n, now) {
 			return startAddingToAckSet(w, n) // commits are blocked, and only semi-sync lets this replica get its lost transactions
 		}
-		if !w.isHealthyReplica(n, now) || w.Settings.IsCascading(n) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
+		if !w.isHealthyReplica(n, now) || w.Settings.IsCascading(n) || len(q.Members) > 0 && !w.doesSiteAllowJoiningAckSet(n) {
 			continue
 		}
 		if w.countUnreceivedTransactions(n) > maxJoinLag {
@@ -215,10 +215,10 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 		f.HoldReason == "" && f.Errant.IsZero()
 }
 
-// mustRecoverOwnTransactions reports whether n is ready to replicate but has lost transactions that
+// mustRefetchOwnLostTransactions reports whether n is ready to replicate but has lost transactions that
 // originated on its own server. The server can receive those transactions again only as a semi-sync
 // replica (see cluster.ServerFact.MissingOwnTransactions).
-func (w World) mustRecoverOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
+func (w World) mustRefetchOwnLostTransactions(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
 	lost := f.Server.LostOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
 	rep := f.Server.Replica
@@ -243,7 +243,7 @@ const joinStallTimeout = 500 * time.Millisecond
 // primary's server refuses the login, no member is blocked, because the primary's GTID position
 // could not be read afterwards. If a member's server refuses the login, that member times out only
 // while other members acknowledge.
-func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
+func TrackMissingAcks(previous map[cluster.NodeName]cluster.Instant, w World,
 	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
 	missing := make(map[cluster.NodeName]cluster.Instant)
 	timedOutAt := now.Add(-w.Settings.AckLeaveTimeout)
@@ -257,16 +257,16 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 		watched = append(watched, w.Record.Joining)
 	}
 	for _, m := range watched {
-		if !(m == w.Record.Joining && (w.isJoiningReplicaBlockingCommits() || w.isForbiddenInAckSet(m))) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
+		if !(m == w.Record.Joining && (w.isJoiningReplicaBlockingCommits() || w.isExcludedFromAckSetByStrictMode(m))) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
 			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) &&
-			!w.mustLeaveAckSetToCascade(m) {
+			!w.mustLeaveAckSetAsCascadingReplica(m) {
 			continue
 		}
 		if m != w.Record.Joining && w.isPreparingToChangeSource(m, now) {
 			continue
 		}
 		missing[m] = now
-		if since, ok := before[m]; ok {
+		if since, ok := previous[m]; ok {
 			missing[m] = since
 		}
 		if m == w.Record.Joining && w.isJoiningReplicaBlockingCommits() && now.Sub(missing[m]) >= joinStallTimeout {
@@ -322,11 +322,11 @@ func (w World) isPreparingToChangeSource(m cluster.NodeName, now cluster.Instant
 
 // TimedOutAckMembers returns the ack set members that have not acknowledged for at least
 // Settings.AckLeaveTimeout, sorted.
-func TimedOutAckMembers(silent map[cluster.NodeName]cluster.Instant, s cluster.Settings,
+func TimedOutAckMembers(missingSince map[cluster.NodeName]cluster.Instant, s cluster.Settings,
 	now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
-	for _, n := range slices.Sorted(maps.Keys(silent)) {
-		if now.Sub(silent[n]) >= s.AckLeaveTimeout {
+	for _, n := range slices.Sorted(maps.Keys(missingSince)) {
+		if now.Sub(missingSince[n]) >= s.AckLeaveTimeout {
 			names = append(names, n)
 		}
 	}

@@ -22,7 +22,7 @@ func fetchesFromDb3(w *World) {
 	withPromise("db2", "0-1-100")(w)
 }
 
-func TestPromotion_ReportsWhatItWaitsFor(t *testing.T) {
+func TestPromotion_ReportsBacklogThatItWaitsFor(t *testing.T) {
 	in := func(n cluster.NodeName, current cluster.LongTransaction) worldOption {
 		current.Tables = []string{"app.orders"}
 		return editFact(n, func(f *cluster.Fact) { f.Server.Replica.Backlog.Current = current })
@@ -45,7 +45,7 @@ func TestPromotion_ReportsWhatItWaitsFor(t *testing.T) {
 }
 
 // The candidate has waited for its source for longer than timing.promote_stall, and has just received the transaction.
-func TestPromoting_WaitingForSourceIsNotAStall(t *testing.T) {
+func TestPromotion_DoesNotTimeOutWhileSourceReplicaMakesProgress(t *testing.T) {
 	w := newWorld(db2IsApplying, fetchesFromDb3, withPromise("db2", "0-1-101"), inPhase(cluster.PhasePromoting, time.Minute))
 	source := w.Facts["db3"]
 	source.ProgressAt = testNow.Add(-time.Second)
@@ -66,7 +66,7 @@ func TestPromotion_HungCandidateTimesOutDespiteSourceProgress(t *testing.T) {
 	}
 }
 
-func TestAckSet_KeepsMemberThatChangesSourceInTime(t *testing.T) {
+func TestAckSet_KeepsReplicaThatWillSoonConnectToNewPrimary(t *testing.T) {
 	applies := func(seconds float64) worldOption {
 		return editFact("db2", func(f *cluster.Fact) {
 			f.Server.Replica.Started = false
@@ -89,7 +89,7 @@ func TestAckSet_KeepsMemberThatChangesSourceInTime(t *testing.T) {
 	}
 }
 
-func TestPromoting_OneIncidentCountsAsOneFailover(t *testing.T) {
+func TestPromotion_ReplacingStuckCandidateDoesNotCountAsSecondFailover(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change worldOption
 		want   int

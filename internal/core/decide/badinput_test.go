@@ -145,7 +145,7 @@ func TestRequests_SecondConcurrentSwitchoverIsRefused(t *testing.T) {
 }
 
 // The message must name the newest schema that this build reads, not the older one that it writes.
-func TestNewerRecordSchema_ErrorNamesSupportedVersion(t *testing.T) {
+func TestNext_NamesSupportedSchemaVersionIfRecordIsNewer(t *testing.T) {
 	w := newWorld(func(w *World) { w.Record.SchemaVersion = cluster.MaxSchemaVersion + 1 })
 	want := fmt.Sprintf("the record has schema %d, but this build supports schema %d",
 		cluster.MaxSchemaVersion+1, cluster.MaxSchemaVersion)

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestBootstrap_AdoptsUnpromotableNodeAsPrimaryOnlyIfWritable(t *testing.T) {
+func TestBootstrapClusterRecord_AdoptsNeverPromoteNodeOnlyIfAlreadyWritable(t *testing.T) {
 	neverDb1 := func(w *World) {
 		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
 		w.Settings.Nodes[0].NeverPromote = true

@@ -11,13 +11,13 @@ import (
 // until the source has applied those transactions.
 const maxCascadeLead = 1000
 
-// CascadeSource returns the replica from which this node should replicate, or "" if this node
+// ChooseCascadingSource returns the replica from which this node should replicate, or "" if this node
 // should replicate from the primary. A cascading replica falls back to the primary whenever its
 // configured source cannot pass on the primary's transactions.
-func CascadeSource(w World, now cluster.Instant) cluster.NodeName {
+func ChooseCascadingSource(w World, now cluster.Instant) cluster.NodeName {
 	self, _ := w.Settings.Node(w.Self)
 	source, own := self.Follows, w.fact(w.Self).Server
-	if source == "" || source == w.Record.Primary || w.needsDirectReplication(w.Self) {
+	if source == "" || source == w.Record.Primary || w.mustReplicateFromPrimary(w.Self) {
 		return ""
 	}
 	connected := own.Replica.Source == source
@@ -37,27 +37,27 @@ func CascadeSource(w World, now cluster.Instant) cluster.NodeName {
 	return source
 }
 
-// needsDirectReplication reports whether the cascading replica n must temporarily replicate from
+// mustReplicateFromPrimary reports whether the cascading replica n must temporarily replicate from
 // the primary. That is the case if n is still in the ack set or joining it, needs a first copy of
 // the data, or must get back lost transactions that originated on it.
-func (w World) needsDirectReplication(n cluster.NodeName) bool {
+func (w World) mustReplicateFromPrimary(n cluster.NodeName) bool {
 	return w.Record.Joining == n || slices.Contains(w.Record.CurrentAckQuorum().Members, n) ||
-		w.fact(n).Server.Empty || w.lacksOwnTransactions(n)
+		w.fact(n).Server.Empty || w.hasLostOwnTransactions(n)
 }
 
-// mustLeaveAckSetToCascade reports whether ack set member m must leave the set because it is
+// mustLeaveAckSetAsCascadingReplica reports whether ack set member m must leave the set because it is
 // configured as a cascading replica. The result is false while m still needs semi-sync to get back
 // its own lost transactions (see mustRecoverOwnTransactions).
-func (w World) mustLeaveAckSetToCascade(m cluster.NodeName) bool {
-	return w.Settings.IsCascading(m) && !w.lacksOwnTransactions(m)
+func (w World) mustLeaveAckSetAsCascadingReplica(m cluster.NodeName) bool {
+	return w.Settings.IsCascading(m) && !w.hasLostOwnTransactions(m)
 }
 
-func (w World) lacksOwnTransactions(n cluster.NodeName) bool {
+func (w World) hasLostOwnTransactions(n cluster.NodeName) bool {
 	return !w.fact(n).Server.LostOwnTransactions(w.Record.Required.Union(w.fact(w.Record.Primary).Server.Transactions())).IsZero()
 }
 
-// followersOf returns the cascading replicas whose configured source is n.
-func (w World) followersOf(n cluster.NodeName) (names []cluster.NodeName) {
+// cascadingReplicasOf returns the cascading replicas whose configured source is n.
+func (w World) cascadingReplicasOf(n cluster.NodeName) (names []cluster.NodeName) {
 	for _, o := range w.Settings.Nodes {
 		if o.Follows == n {
 			names = append(names, o.Name)

@@ -14,7 +14,7 @@ func withCascadingReplica(w *World) {
 	editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Source, f.Server.Replica.SemiSync = "db2", false })(w)
 }
 
-func TestCascadeSource_FallsBackToPrimary(t *testing.T) {
+func TestChooseCascadingSource_FallsBackToPrimary(t *testing.T) {
 	directAt := func(position string) worldOption {
 		return editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Source, f.Server.Executed = "db1", mustParseGTID(position) })
 	}
@@ -35,7 +35,7 @@ func TestCascadeSource_FallsBackToPrimary(t *testing.T) {
 		"source has returned and is close": {directAt("0-1-200"), "db2"},
 		"store is unavailable":             {func(w *World) { w.StoreUnavailable = true; withStaleFact("db2")(w) }, "db2"},
 	} {
-		if got := CascadeSource(newWorld(withCascadingReplica, tt.change), testNow); got != tt.want {
+		if got := ChooseCascadingSource(newWorld(withCascadingReplica, tt.change), testNow); got != tt.want {
 			t.Errorf("%s: the source is %q, want %q", name, got, tt.want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestElection_IgnoresDataOfCascadingReplica(t *testing.T) {
 	}
 }
 
-func TestManualSite_IsPromotedOnlyByOperator(t *testing.T) {
+func TestElection_PromotesNodeAtManualSiteOnlyOnOperatorRequest(t *testing.T) {
 	election := func(sites []string, more ...worldOption) Outcome {
 		w := newWorld(append(more, electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-120"))...)
 		w.Settings.ManualSites = []string{"cloud"}

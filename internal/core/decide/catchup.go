@@ -5,9 +5,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch up with the
+// FindSwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch up with the
 // primary. It returns false unless this node is the primary.
-func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUpState, bool) {
+func FindSwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUpState, bool) {
 	if w.Self != w.Record.Primary || w.Record.Phase != cluster.PhaseSteady || w.StoreUnavailable {
 		return cluster.CatchUpState{}, false
 	}

@@ -36,7 +36,7 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		"primary of an earlier version":         {world: world("db2", cluster.CatchUpState{}, oldPrimary), begun: "db2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, awaited := SwitchoverAwaitingCatchUp(tt.world, testNow)
+			c, awaited := FindSwitchoverAwaitingCatchUp(tt.world, testNow)
 			if c.Candidate != tt.awaited || c.SlowWriters != awaited {
 				t.Errorf("awaits %+v, want a catch-up of %q", c, tt.awaited)
 			}
@@ -49,7 +49,7 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 				t.Errorf("begins a handoff to %q and refuses %v, want %q and %t", begun, out.Refused, tt.begun, tt.refused)
 			}
 			if tt.world.Hooks.Configured = true; awaited {
-				if _, _, runs := SwitchoverAwaitingHooks(tt.world, testNow); runs {
+				if _, _, runs := FindSwitchoverAwaitingHooks(tt.world, testNow); runs {
 					t.Error("hooks run before the candidate has caught up")
 				}
 			}

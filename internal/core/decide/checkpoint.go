@@ -21,16 +21,16 @@ type GTIDCheckpoint struct {
 // hasReachedCheckpoint reports whether node n has applied or received all transactions up to the primary's
 // checkpoint position.
 func (w World) hasReachedCheckpoint(n cluster.NodeName) bool {
-	return !w.Checkpoint.AwaitsRead && w.fact(n).Server.Transactions().Contains(w.positionOrLocalGTIDExecuted(w.Checkpoint.Position))
+	return !w.Checkpoint.AwaitsRead && w.fact(n).Server.Transactions().Contains(w.positionOrOwnExecutedGTIDs(w.Checkpoint.Position))
 }
 
 // countUnreceivedTransactions returns how many of the primary's transactions n had not received
 // when n was last observed.
 func (w World) countUnreceivedTransactions(n cluster.NodeName) uint64 {
-	return w.positionOrLocalGTIDExecuted(w.Lags[n].PrimaryPosition).CountMissingFrom(w.fact(n).Server.Transactions())
+	return w.positionOrOwnExecutedGTIDs(w.Lags[n].PrimaryPosition).CountMissingFrom(w.fact(n).Server.Transactions())
 }
 
-func (w World) positionOrLocalGTIDExecuted(position gtid.Set) gtid.Set {
+func (w World) positionOrOwnExecutedGTIDs(position gtid.Set) gtid.Set {
 	if position.IsZero() {
 		return w.fact(w.Self).Server.Executed
 	}

@@ -12,14 +12,14 @@ import (
 
 // chooseCandidate runs the election of the current epoch. requested is the node that the operator
 // asked for, or empty.
-func chooseCandidate(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	return candidate.ChoosePrimary(w.buildElection(w.Record.Previous, wanted, false, now))
+func chooseCandidate(w World, requested cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
+	return candidate.ChoosePrimary(w.buildElection(w.Record.Previous, requested, false, now))
 }
 
 // PreviewSwitchover returns the node that a switchover would promote now, and why the other nodes
 // would be rejected. requested is the node that the operator asked for, or empty.
-func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	e := w.buildElection(w.Record.Primary, wanted, true, now)
+func PreviewSwitchover(w World, requested cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
+	e := w.buildElection(w.Record.Primary, requested, true, now)
 	for i := range e.Replicas {
 		if r := &e.Replicas[i]; w.isAlive(r.Node.Name, now) && !w.isHealthyReplica(r.Node.Name, now) && r.HoldReason == "" {
 			r.HoldReason = "it does not replicate from " + string(w.Record.Primary)
@@ -28,20 +28,20 @@ func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (c
 	return candidate.ChoosePrimary(e)
 }
 
-func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
-	e := candidate.Election{Sites: w.Sites, OldPrimary: old, RequestedNode: wanted, Planned: planned,
-		Force: w.Record.Force, Quorums: w.effectiveQuorums(),
-		Service: w.Settings.Service, OldPrimaryFailsCheck: w.fact(old).Service.HasFailingCheck()}
-	e.OldVersion = w.fact(old).Server.Version
-	if n, ok := w.Settings.Node(old); ok {
+func (w World) buildElection(oldPrimary, requested cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
+	e := candidate.Election{Sites: w.Sites, OldPrimary: oldPrimary, RequestedNode: requested, Planned: planned,
+		Force: w.Record.Force, Quorums: w.quorumsAdjustedForRestarts(),
+		Service: w.Settings.Service, OldPrimaryFailsCheck: w.fact(oldPrimary).Service.HasFailingCheck()}
+	e.OldVersion = w.fact(oldPrimary).Server.Version
+	if n, ok := w.Settings.Node(oldPrimary); ok {
 		e.OldSite = n.Site
 	}
 	for _, n := range w.Settings.Nodes {
-		if n.Role != cluster.DataRole || planned && n.Name == old {
+		if n.Role != cluster.DataRole || planned && n.Name == oldPrimary {
 			continue
 		}
 		r := candidate.NewReplica(n, w.fact(n.Name), w.Record.Epoch)
-		r.NeedsOperator = w.Settings.NeedsOperatorToPromote(n.Name, old)
+		r.NeedsOperator = w.Settings.NeedsOperatorToPromote(n.Name, oldPrimary)
 		if m := w.Record.MaintenanceOf(n.Name); m != nil {
 			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("put in maintenance by %s: %s", m.By, m.Why), ": ")
 		}
@@ -51,21 +51,21 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 			}
 		}
 
-		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasPromiseFromHealthyReplica(now) && !w.isInAnyAckSet(n.Name) {
+		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasVoteFromHealthyReplica(now) && !w.isInAnyAckSet(n.Name) {
 			// Do not wait for the unapplied transactions of a delayed or broken replica. Other
 			// nodes have all acknowledged transactions.
 			p := *r.Promise
 			p.Received, r.Promise = p.Executed, &p
 		}
 
-		if n.Follows != "" && n.Follows != old && r.Server.Replica.Source == n.Follows && !w.isInAnyAckSet(n.Name) {
+		if n.Follows != "" && n.Follows != oldPrimary && r.Server.Replica.Source == n.Follows && !w.isInAnyAckSet(n.Name) {
 			// Ignore the data of a cascading replica. That replica has acknowledged nothing. It may
 			// also have received errant transactions from its source, and those would look like
 			// transactions of the primary.
 			r.Promise = nil
 		}
 
-		r.AgentUnresponsive = !w.isFactFresh(n.Name, now, w.maxCandidateFactAge(planned))
+		r.AgentUnresponsive = !w.isFactFresh(n.Name, now, w.maxCandidateStateAge(planned))
 		for _, f := range w.Record.Failed {
 			r.Failed = r.Failed || f == n.Name
 		}
@@ -78,10 +78,10 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 	return e
 }
 
-// hasPromiseFromHealthyReplica reports whether the election has a valid vote from a node whose
+// hasVoteFromHealthyReplica reports whether the election has a valid vote from a node whose
 // replication is neither delayed nor broken.
-func (w World) hasPromiseFromHealthyReplica(now cluster.Instant) bool {
-	return slices.ContainsFunc(w.nodesWithValidPromise(w.nodesWithPromise(), now),
+func (w World) hasVoteFromHealthyReplica(now cluster.Instant) bool {
+	return slices.ContainsFunc(w.nodesWithValidVote(w.nodesThatVoted(), now),
 		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.IsDelayedOrBroken() })
 }
 
@@ -104,10 +104,10 @@ func describeRejections(c candidate.Choice) string {
 	return "no node can take over: " + strings.Join(parts, "; ")
 }
 
-// maxCandidateFactAge returns the maximum age of a candidate's published state. A node with an
+// maxCandidateStateAge returns the maximum age of a candidate's published state. A node with an
 // older state cannot be chosen. The limit is shorter in an election than in a switchover, because
 // during an election nodes publish their state at every lease renewal interval.
-func (w World) maxCandidateFactAge(planned bool) time.Duration {
+func (w World) maxCandidateStateAge(planned bool) time.Duration {
 	if planned {
 		return w.maxFactAge()
 	}

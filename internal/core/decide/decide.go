@@ -22,7 +22,7 @@ func Next(w World, now cluster.Instant) Outcome {
 	case w.DecodeError != "":
 		return noChange(cluster.NewerSchema, w.DecodeError)
 	case w.RecordRev == 0:
-		return w.withInitialVoters(bootstrap(w, now))
+		return w.withInitialLeaseVoters(bootstrapClusterRecord(w, now))
 	case w.Record.SchemaVersion > cluster.MaxSchemaVersion:
 		return noChange(cluster.NewerSchema, fmt.Sprintf("the record has schema %d, but this build supports schema %d",
 			w.Record.SchemaVersion, cluster.MaxSchemaVersion))
@@ -53,10 +53,10 @@ func decideInSteadyPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
-	if out, changed := chooseLeaseVoters(w, now); changed {
+	if out, changed := chooseLeaseByVotersOrStore(w, now); changed {
 		return out
 	}
-	f, held := approveFailover(w, now)
+	f, held := findFailureRequiringFailover(w, now)
 	if f.why != cluster.NoReason {
 		return endEpoch(w, f)
 	}
@@ -134,7 +134,7 @@ func decideInPromotingPhase(w World, now cluster.Instant) Outcome {
 	r := w.Record
 	c, f := r.Primary, w.fact(r.Primary)
 	serving := f.ServingEpoch == r.Epoch
-	if fail, _ := approveFailover(w, now); fail.why != cluster.NoReason {
+	if fail, _ := findFailureRequiringFailover(w, now); fail.why != cluster.NoReason {
 		return endEpoch(w, fail)
 	}
 	if !serving {

@@ -322,7 +322,7 @@ func asyncMode(w *World) {
 }
 
 // The test checks which operator requests are accepted and which are refused.
-func TestRequests_AcceptedOrRefused(t *testing.T) {
+func TestRequests_AreAcceptedOrRefusedDependingOnClusterState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		world   World
 		phase   cluster.Phase
@@ -371,8 +371,8 @@ func TestRequests_AcceptedOrRefused(t *testing.T) {
 	}
 }
 
-// TestBootstrap_ChoosesFirstPrimary checks how a cluster gets its first record.
-func TestBootstrap_ChoosesFirstPrimary(t *testing.T) {
+// TestBootstrapClusterRecord_ChoosesFirstPrimary checks how a cluster gets its first record.
+func TestBootstrapClusterRecord_ChoosesFirstPrimary(t *testing.T) {
 	fresh := func(w *World) {
 		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
@@ -455,7 +455,7 @@ func TestBootstrap_ChoosesFirstPrimary(t *testing.T) {
 
 // An agent refuses a record with an older epoch than it has seen, so the first record of a
 // re-created store must have a higher epoch than any node remembers.
-func TestBootstrap_EpochExceedsRememberedEpochs(t *testing.T) {
+func TestBootstrapClusterRecord_StartsAboveEveryEpochThatNodesHaveSeen(t *testing.T) {
 	noRecord := func(w *World) { w.Record, w.RecordRev = cluster.Record{}, 0 }
 	remembers := func(n cluster.NodeName, seen, marker cluster.Epoch) func(*World) {
 		return editFact(n, func(f *cluster.Fact) { f.NewestSeenEpoch, f.Server.Marker = seen, marker })
@@ -585,7 +585,7 @@ func failOverOn(checks ...string) func(*World) {
 }
 
 // An upgrade that restarts one server after another must not use up the hourly failover limit.
-func TestFailoverLimits_IgnoreOrderlyShutdown(t *testing.T) {
+func TestFailoverLimits_DoNotCountOrderlyShutdown(t *testing.T) {
 	for shutDown, counted := range map[bool]int{true: 0, false: 1} {
 		w := newWorld(primaryFenced(5), editFact("db1", func(f *cluster.Fact) {
 			f.Server.State, f.Server.ShutDown = cluster.ServerStopped, shutDown

@@ -21,7 +21,7 @@ func (w World) mayHaveLostDiscardedRelayLog(q cluster.AckQuorum, m cluster.NodeN
 		return false
 	}
 	var held gtid.Set
-	for _, n := range w.nodesWithPromise() {
+	for _, n := range w.nodesThatVoted() {
 		held = held.Union(w.fact(n).Promise.Transactions())
 	}
 	return !held.Contains(w.Record.Required)

@@ -8,7 +8,7 @@ import (
 )
 
 // db2 was elected with 500 transactions and crashed before its marker was acknowledged.
-func TestElection_WaitsIfPrimaryLostWritesThatReplicaDiscarded(t *testing.T) {
+func TestElection_WaitsIfCrashedPrimaryLostWritesDiscardedFromRelayLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		recovered, laggardSource string
 		want                     bool
@@ -31,7 +31,7 @@ func TestElection_WaitsIfPrimaryLostWritesThatReplicaDiscarded(t *testing.T) {
 			Facts: map[cluster.NodeName]ObservedValue[cluster.Fact]{
 				"db2": fact("boot-2", c.recovered, ""), "db3": fact("boot-1", "0-1-10", c.laggardSource)},
 		}
-		if got := w.effectiveQuorums()[0].IsSatisfiedBy(w.nodesWithPromise()); got != c.want {
+		if got := w.quorumsAdjustedForRestarts()[0].IsSatisfiedBy(w.nodesThatVoted()); got != c.want {
 			t.Errorf("%s: the earlier ack set is satisfied: %t, want %t", name, got, c.want)
 		}
 	}

@@ -18,12 +18,12 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	if w.AwaitsOtherSite && !w.Record.Force {
-		return awaitOtherSite(w)
+		return waitForContactWithOtherSite(w)
 	}
-	promised := w.nodesWithPromise()
-	awaitPromises := awaitPromisesCoveringData
+	promised := w.nodesThatVoted()
+	awaitPromises := awaitVotesCoveringAckedWrites
 	if w.Settings.Service {
-		awaitPromises = awaitBestServiceNode
+		awaitPromises = awaitVoteOfBestServiceNode
 	}
 	if out := awaitPromises(w, promised, now); out.Why != cluster.NoReason {
 		return out
@@ -48,8 +48,8 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 		return o
 	}
 
-	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && w.isLastResort(choice.Winner) {
-		if n := w.betterCandidateYetToVote(promised, now); n != "" {
+	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && w.isLastResortCandidate(choice.Winner) {
+		if n := w.findBetterCandidateNotYetVoted(promised, now); n != "" {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf(
 				"%s is a candidate of last resort; waiting for the promise of %s", choice.Winner, n)).withWakeupTime(until)
 		}
@@ -57,71 +57,71 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 
 	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && choice.DecidedBy != cluster.RequestedByOperator &&
 		!w.Settings.IsAtPrimarySite(w.Record.Previous, choice.Winner) {
-		if n := w.sameSiteCandidateYetToVote(promised, now); n != "" {
+		if n := w.findSameSiteCandidateNotYetVoted(promised, now); n != "" {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf("%s could serve; waiting for the promise of %s, which is at the same site as %s",
 				choice.Winner, n, w.Record.Previous)).withWakeupTime(until)
 		}
 	}
 
-	next := promoteWinner(w, choice, now)
+	next := recordForPromotingWinner(w, choice, now)
 	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.DecidedBy)
 	if w.Record.Force {
 		next.ForcedEpoch = next.Epoch
 		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
-	o.Choice, o.LossRisks = &choice, w.electionDataLossRisks(choice.Winner, w.nodesWithValidPromise(promised, now))
+	o.Choice, o.LossRisks = &choice, w.electionDataLossRisks(choice.Winner, w.nodesWithValidVote(promised, now))
 	return o
 }
 
-// awaitPromisesCoveringData makes the election of a database primary wait until the nodes that have
+// awaitVotesCoveringAckedWrites makes the election of a database primary wait until the nodes that have
 // voted together have every acknowledged transaction. The outcome's reason is NoReason if the
 // election need not wait.
-func awaitPromisesCoveringData(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
-	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
+func awaitVotesCoveringAckedWrites(w World, votedNodes []cluster.NodeName, now cluster.Instant) Outcome {
+	if out := rewindForForcedElection(w, votedNodes, now); out.Why != cluster.NoReason {
 		return out
 	}
-	valid := w.nodesWithValidPromise(promised, now)
-	for i, q := range w.effectiveQuorums() {
+	valid := w.nodesWithValidVote(votedNodes, now)
+	for i, q := range w.quorumsAdjustedForRestarts() {
 		if !q.IsSatisfiedBy(valid) && !w.Record.Force {
-			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
+			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), votedNodes, now); out.Next != nil {
 				return out
 			}
-			return noChange(cluster.AwaitingPromises, describeMissingPromises(w, w.Record.Quorums[i], valid, now)).withWakeupTime(now.Add(w.Settings.PollInterval()))
+			return noChange(cluster.AwaitingPromises, describeMissingVotes(w, w.Record.Quorums[i], valid, now)).withWakeupTime(now.Add(w.Settings.PollInterval()))
 		}
 	}
 
-	if len(promised) == 0 {
+	if len(votedNodes) == 0 {
 		return noChange(cluster.AwaitingPromises, "no node has voted in the election yet")
 	}
-	if n, lost := w.findTruncatedTransactions(promised, now); n != "" && !w.Record.Force {
+	if n, lost := w.findTruncatedTransactions(votedNodes, now); n != "" && !w.Record.Force {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
 			"%s lost %s in a restart; waiting for %s, which has received these transactions", w.Record.CurrentAckQuorum().Primary, lost, n)).withWakeupTime(
 			now.Add(w.Settings.PollInterval()))
 	}
 
 	if until := w.PhaseStartedAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
-		w.awaitsHealthyOldPrimary(promised, now) {
+		w.shouldAwaitHealthyOldPrimary(votedNodes, now) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
 			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeupTime(until)
 	}
 
-	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(promised)) && !w.Record.Force {
-		if until, more := w.awaitsMorePromises(promised, now); more {
+	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(votedNodes)) && !w.Record.Force {
+		if until, more := w.shouldAwaitMoreVotes(votedNodes, now); more {
 			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeupTime(until)
 		}
 	}
 	return Outcome{}
 }
 
-// awaitsHealthyOldPrimary reports whether the election should wait for the old primary's vote. That
+// shouldAwaitHealthyOldPrimary reports whether the election should wait for the old primary's vote. That
 // is the case if the old primary is healthy, has not voted yet, and did not cause the failover. For
 // example, the cause may have been an outage of the store. Without the wait, the election would
 // replace a healthy primary. The old primary must also have reported that it is fenced, which
 // proves that it was alive after its lease ended.
-func (w World) awaitsHealthyOldPrimary(promised []cluster.NodeName, now cluster.Instant) bool {
+func (w World) shouldAwaitHealthyOldPrimary(votedNodes []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
-	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(promised, p) &&
+	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(votedNodes, p) &&
 		w.isAlive(p, now) && w.hasReportedBeingFenced(p) && w.fact(p).HoldReason == ""
 }
 
@@ -131,41 +131,41 @@ func (w World) hasReportedBeingFenced(n cluster.NodeName) bool {
 	return fenced+1 >= w.Record.Epoch && fenced > 0
 }
 
-// isLastResort reports whether n should become primary only if no other node can.
+// isLastResortCandidate reports whether n should become primary only if no other node can.
 // That is the case if:
 //   - n has failed in this failover,
 //   - clients cannot reach n, or would miss data on n,
 //   - n fails a resource check that is set to trigger a failover, or
 //   - the service on n fails a health check.
-func (w World) isLastResort(n cluster.NodeName) bool {
+func (w World) isLastResortCandidate(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
 		func(check string) bool { return w.fact(n).FindCheckBreach(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || isCheckFailing(w.fact(n).Network) || degraded ||
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
 
-// betterCandidateYetToVote returns a live node that could become primary, has not voted yet, and is
+// findBetterCandidateNotYetVoted returns a live node that could become primary, has not voted yet, and is
 // not a last resort (see isLastResort). It returns "" if there is no such node. The old primary's
 // vote may arrive first and be enough to decide the election. But the old primary must not win
 // merely because it voted first.
-func (w World) betterCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
+func (w World) findBetterCandidateNotYetVoted(votedNodes []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
-		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(promised, n.Name) && !w.isLastResort(n.Name) {
+		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(votedNodes, n.Name) && !w.isLastResortCandidate(n.Name) {
 			return n.Name
 		}
 	}
 	return ""
 }
 
-// sameSiteCandidateYetToVote returns a live node at the old primary's site that could become
+// findSameSiteCandidateNotYetVoted returns a live node at the old primary's site that could become
 // primary and has not voted yet. It returns "" if there is no such node. The votes from other sites
 // are enough to decide the election, because the replicas there acknowledged the commits. But the
 // primary role must not move to another site merely because the nodes there voted first.
-func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
+func (w World) findSameSiteCandidateNotYetVoted(votedNodes []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.Settings.IsAtPrimarySite(w.Record.Previous, n.Name) && w.canTakeOver(n, w.Record.Previous, now) &&
-			w.isFactFresh(n.Name, now, w.maxCandidateFactAge(false)) &&
-			!slices.Contains(promised, n.Name) && !w.isLastResort(n.Name) {
+			w.isFactFresh(n.Name, now, w.maxCandidateStateAge(false)) &&
+			!slices.Contains(votedNodes, n.Name) && !w.isLastResortCandidate(n.Name) {
 			return n.Name
 		}
 	}
@@ -176,22 +176,22 @@ func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now clust
 // commits no replica acknowledged, and whose server has restarted. That server may have lost
 // transactions that replicas received. As primary, it would reuse the GTID sequence numbers of
 // those transactions.
-func (w World) reliesOnRestartedPrimary(promised []cluster.NodeName) bool {
+func (w World) reliesOnRestartedPrimary(votedNodes []cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	p := w.fact(q.Primary).Promise
-	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.HasPrimaryRestarted(p.Incarnation)
+	return len(q.Members) == 0 && slices.Contains(votedNodes, q.Primary) && q.HasPrimaryRestarted(p.Incarnation)
 }
 
 // findTruncatedTransactions looks for transactions that the old primary lost in a restart while no
 // replica acknowledged its commits. It returns a node that received those transactions, and the
 // transactions. It returns zero values if a live node that has already voted has them.
-func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluster.Instant) (cluster.NodeName, gtid.Set) {
-	if !w.reliesOnRestartedPrimary(promised) {
+func (w World) findTruncatedTransactions(votedNodes []cluster.NodeName, now cluster.Instant) (cluster.NodeName, gtid.Set) {
+	if !w.reliesOnRestartedPrimary(votedNodes) {
 		return "", gtid.Set{}
 	}
 	var held gtid.Set
-	for _, n := range promised {
-		if w.isFactFresh(n, now, w.maxCandidateFactAge(false)) && w.isAlive(n, now) {
+	for _, n := range votedNodes {
+		if w.isFactFresh(n, now, w.maxCandidateStateAge(false)) && w.isAlive(n, now) {
 			held = held.Union(w.fact(n).Promise.Transactions())
 		}
 	}
@@ -209,27 +209,27 @@ func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluste
 	return "", gtid.Set{}
 }
 
-// awaitsMorePromises reports whether the election should wait for a live replica that has not voted
+// shouldAwaitMoreVotes reports whether the election should wait for a live replica that has not voted
 // yet, and until when. It is used for elections that any single vote could decide.
-func (w World) awaitsMorePromises(promised []cluster.NodeName, now cluster.Instant) (cluster.Instant, bool) {
+func (w World) shouldAwaitMoreVotes(votedNodes []cluster.NodeName, now cluster.Instant) (cluster.Instant, bool) {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
 		return 0, false
 	}
 	for _, n := range w.Settings.DataNodes() {
-		if n != w.Record.Previous && !slices.Contains(promised, n) && w.isAlive(n, now) && !w.isObserveOnly(n) {
+		if n != w.Record.Previous && !slices.Contains(votedNodes, n) && w.isAlive(n, now) && !w.isObserveOnly(n) {
 			return until, true
 		}
 	}
 	return 0, false
 }
 
-// effectiveQuorums returns the ack quorums of the cluster record, adjusted for server restarts and
+// quorumsAdjustedForRestarts returns the ack quorums of the cluster record, adjusted for server restarts and
 // host reboots. If a primary's server has restarted, its vote alone no longer satisfies its quorum.
 // The reason is that MariaDB, when it recovers from a crash as a replica, discards transactions
 // that the storage engine had not durably committed, even if clients saw them succeed. The
 // exception is a primary with an empty ack set, because that primary has the only copy.
-func (w World) effectiveQuorums() []cluster.AckQuorum {
+func (w World) quorumsAdjustedForRestarts() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {
 		p := w.fact(q.Primary).Promise
@@ -252,21 +252,21 @@ func (w World) rebootedAckMembers(q cluster.AckQuorum) []cluster.NodeName {
 	})
 }
 
-// nodesWithValidPromise returns the nodes in votedNodes that can still provide the transactions
+// nodesWithValidVote returns the nodes in votedNodes that can still provide the transactions
 // that they reported with their vote. Transactions that a node received but did not apply are lost
 // if its server has died, and are unreachable while the node does not respond. That node may have
 // had the only copy of those transactions.
-func (w World) nodesWithValidPromise(promised []cluster.NodeName, now cluster.Instant) []cluster.NodeName {
-	return slices.DeleteFunc(slices.Clone(promised), func(n cluster.NodeName) bool {
+func (w World) nodesWithValidVote(votedNodes []cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+	return slices.DeleteFunc(slices.Clone(votedNodes), func(n cluster.NodeName) bool {
 		f := w.fact(n)
 		p := f.Promise
-		lives := w.isFactFresh(n, now, w.maxCandidateFactAge(false)) && f.Server.State == cluster.ServerUp && f.Server.Incarnation == p.Incarnation
+		lives := w.isFactFresh(n, now, w.maxCandidateStateAge(false)) && f.Server.State == cluster.ServerUp && f.Server.Incarnation == p.Incarnation
 		return !lives && !p.Executed.Union(f.Server.Executed).Contains(p.Received)
 	})
 }
 
-// describeMissingPromises explains which nodes must still vote before the election can be decided.
-func describeMissingPromises(w World, q cluster.AckQuorum, promised []cluster.NodeName, now cluster.Instant) string {
+// describeMissingVotes explains which nodes must still vote before the election can be decided.
+func describeMissingVotes(w World, q cluster.AckQuorum, votedNodes []cluster.NodeName, now cluster.Instant) string {
 	if len(q.Members) == 0 {
 		return fmt.Sprintf("no replica acknowledged %s's last writes, so only its own data may be elected; it has not promised yet", q.Primary)
 	}
@@ -278,7 +278,7 @@ func describeMissingPromises(w World, q cluster.AckQuorum, promised []cluster.No
 			q.Primary, q.Epoch, formatNames(q.Members), q.RequiredVoteCount(), q.Primary)
 	}
 
-	for i, m := range q.MembersNotYetVoted(promised) {
+	for i, m := range q.MembersNotYetVoted(votedNodes) {
 		if i > 0 {
 			b.WriteString(", ")
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestLocalEndpointTarget_FollowsServingPrimary(t *testing.T) {
+func TestLocalEndpointTarget_IsPrimaryOnceItAcceptsClients(t *testing.T) {
 	promoting := func(w *World) {
 		w.Record.Epoch, w.Record.Phase, w.Record.Primary, w.Record.Previous = 6, cluster.PhasePromoting, "db3", "db1"
 	}

@@ -71,7 +71,7 @@ func TestPlanRejoin_ReclonesIfRewindWouldDeleteRowsThatPrimaryHas(t *testing.T) 
 	}
 }
 
-func TestPlanRejoin_RefusesRewindAfterUnauditedWrites(t *testing.T) {
+func TestPlanRejoin_RefusesRewindIfNewWritesAreNotAnalyzedYet(t *testing.T) {
 	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), editFact("db3", func(f *cluster.Fact) {
 		f.Server.Executed = mustParseGTID("0-1-100,0-3-105")
 		f.ErrantReport.Undoable, f.ErrantReport.UndoObstacle = false, "0-3-102 came after the first of them"

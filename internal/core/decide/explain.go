@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// Explanation describes what Baton would do if the agents in observe mode were active. It is only
+// ObserveModeExplanation describes what Baton would do if the agents in observe mode were active. It is only
 // for display and must never be written to the store.
-type Explanation struct {
+type ObserveModeExplanation struct {
 	// Bootstrap is the first cluster record that agents in active mode would write, or the reason
 	// why they would not write one. It is nil if a cluster record exists.
 	Bootstrap *Outcome
@@ -36,14 +36,14 @@ type Explanation struct {
 // Explain simulates the decisions that agents in active mode would make in the cluster state w. If
 // all agents are in observe mode, it simulates all of them as active. Otherwise each agent keeps
 // its actual mode.
-func Explain(w World, now cluster.Instant) Explanation {
+func Explain(w World, now cluster.Instant) ObserveModeExplanation {
 	w.Requests = nil
-	var e Explanation
+	var e ObserveModeExplanation
 	if w.RecordRev == 0 || !w.hasActiveDataNode(now) {
 		w = w.withAllAgentsActive(now)
 	}
 	if w.RecordRev == 0 && !w.StoreUnavailable {
-		first := bootstrap(w, now)
+		first := bootstrapClusterRecord(w, now)
 		e.Bootstrap = &first
 		w, e.RecordInferred = w.withInferredRecord(now)
 	}
@@ -79,7 +79,7 @@ func (w World) hasActiveDataNode(now cluster.Instant) bool {
 // withAllAgentsActive returns a copy of w in which every agent is in active mode, and every live
 // agent has just published its state.
 func (w World) withAllAgentsActive(now cluster.Instant) World {
-	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
+	return w.withEditedFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		s.Value.Mode = cluster.ModeActive
 		if w.isFactFresh(n, now, w.maxFactAge()) {
 			s.At, s.ProgressAt = now, now
@@ -87,7 +87,7 @@ func (w World) withAllAgentsActive(now cluster.Instant) World {
 	})
 }
 
-func (w World) withFacts(edit func(cluster.NodeName, *ObservedValue[cluster.Fact])) World {
+func (w World) withEditedFacts(edit func(cluster.NodeName, *ObservedValue[cluster.Fact])) World {
 	facts := maps.Clone(w.Facts)
 	for n, s := range facts {
 		edit(n, &s)
@@ -114,7 +114,7 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 
 	q.Members = w.Settings.SelectAckSet(p, q.Members)
 	seen := w.Facts[p].At // assume that a live agent renews the lease whenever it reports
-	w = w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
+	w = w.withEditedFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		s.Rev, s.Value.Epoch, s.Value.RecordRev = 2, 1, 1
 		if n != p {
 			return
@@ -186,15 +186,15 @@ func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outco
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
 	w = w.restrictToOneGTIDHistory(now)
-	out := decideInElectingPhase(w.withExpectedPromises(now, func(cluster.NodeName) bool { return true }), now)
+	out := decideInElectingPhase(w.withSimulatedVotes(now, func(cluster.NodeName) bool { return true }), now)
 	return &out
 }
 
-// withExpectedPromises returns a copy of w in which each node has voted if wouldVote returns true
+// withSimulatedVotes returns a copy of w in which each node has voted if wouldVote returns true
 // for it. It skips nodes that are down, on hold or in observe mode.
-func (w World) withExpectedPromises(now cluster.Instant, expected func(cluster.NodeName) bool) World {
-	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
-		if !expected(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
+func (w World) withSimulatedVotes(now cluster.Instant, wouldVote func(cluster.NodeName) bool) World {
+	return w.withEditedFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
+		if !wouldVote(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
 			return
 		}
 		srv := s.Value.Server

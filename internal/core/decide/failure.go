@@ -27,10 +27,10 @@ type primaryFailure struct {
 	byOperator bool
 }
 
-// approveFailover returns the failure that requires replacing the primary now, or the zero value if
+// findFailureRequiringFailover returns the failure that requires replacing the primary now, or the zero value if
 // there is none. If there is a problem but no failover is allowed, the Outcome explains why. See
 // docs/dev/design.md, "Failure detection".
-func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
+func findFailureRequiringFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
 		return primaryFailure{}, explainNoFailover(w, now)
@@ -42,7 +42,7 @@ func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 		w.Settings.MaxPerHour > 0 && n >= w.Settings.MaxPerHour {
 		// The hourly limit is reached, so prefer the old primary if its server is healthy again.
 		f.notAtFault = f.notAtFault || f.cannotServe && w.isAlive(w.Record.Primary, now)
-		f.detail += fmt.Sprintf("; this is the %s automatic failover within an hour: investigate the recurring cause", ordinal(n+1))
+		f.detail += fmt.Sprintf("; this is the %s automatic failover within an hour: investigate the recurring cause", formatOrdinal(n+1))
 	}
 	return f, Outcome{}
 }
@@ -59,7 +59,7 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 				detail: fmt.Sprintf("the server of %s was shut down", p)}
 		}
 		return primaryFailure{why: cluster.PrimaryResigned, cannotServe: true, fenced: true, notAtFault: up && f.Server.WriteError == "",
-			detail: fmt.Sprintf("%s resigned and is fenced (%s)", p, describeServer(w, f))}
+			detail: fmt.Sprintf("%s resigned and is fenced (%s)", p, describeServerState(w, f))}
 	}
 
 	holds := w.Lease.Holder == p && (r.Phase != cluster.PhasePromoting || w.Lease.Epoch == r.Epoch)
@@ -117,8 +117,8 @@ func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 	return primaryFailure{}
 }
 
-// describeServer describes the state of a node's database server or service.
-func describeServer(w World, f cluster.Fact) string {
+// describeServerState describes the state of a node's database server or service.
+func describeServerState(w World, f cluster.Fact) string {
 	return cmp.Or(f.Service.DescribeClosedPorts(), w.terminology().Sprintf("server %s", f.Server.State))
 }
 
@@ -258,9 +258,11 @@ const warmupGrace = 10 * time.Second
 // The backoff grows with the number of failovers above the hourly limit, so that a recurring fault
 // causes fewer failovers. The backoff stays short, because the cluster has no writable primary
 // meanwhile, and the next failure may have a different cause.
-func failoverBackoffSeconds(more int) int64 { return min(int64(1)<<min(more, 10), 30) }
+func failoverBackoffSeconds(failoversOverLimit int) int64 {
+	return min(int64(1)<<min(failoversOverLimit, 10), 30)
+}
 
-func ordinal(n int) string {
+func formatOrdinal(n int) string {
 	switch {
 	case n%100 >= 11 && n%100 <= 13:
 	case n%10 == 1:
@@ -348,13 +350,13 @@ func isServerUnreachable(v cluster.NodeView) bool {
 // between node n and the primary. There are two cases: n has voted in this epoch and does not
 // replicate from the primary yet, or the primary blocks replication to n. In both cases, a failed
 // probe from n does not show that the primary has failed.
-func (w World) mayFirewallBlockPathToPrimary(n, p cluster.NodeName) bool {
+func (w World) mayFirewallBlockPathToPrimary(n, primary cluster.NodeName) bool {
 	if w.Settings.Service {
 		return false
 	}
 	f := w.fact(n)
-	return w.fact(p).BlocksReplicationTo(n) ||
-		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
+	return w.fact(primary).BlocksReplicationTo(n) ||
+		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != primary
 }
 
 // nodesWithMatchingProbeResult returns the other nodes whose recent health checks of node p satisfy the

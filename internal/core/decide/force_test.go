@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestForcedFailover_ProceedsWithoutLeaseVoters(t *testing.T) {
+func TestForcedFailover_ProceedsIfLeaseVotersAreUnreachable(t *testing.T) {
 	const limit = 11*time.Second + 130*time.Millisecond // lease and isolation, with drift and margin
 	survivor := func(w *World) {
 		electingAfterDb1(w)

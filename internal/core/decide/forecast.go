@@ -61,25 +61,25 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		return FailoverForecast{Primary: p, MissingQuorums: []cluster.ReadinessReason{{Reason: out.Why,
 			Detail: out.Detail + "; ask another node for the current state"}}}, true
 	}
-	o := w.forecastFailoverWithout([]cluster.NodeName{p}, now)
+	o := w.forecastFailoverAfterLossOf([]cluster.NodeName{p}, now)
 	if o.nextRecord.Primary == "" {
 		return o, true
 	}
 	for _, n := range o.survivors.deciding {
-		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
+		if rest := w.simulateLossOfHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
 			o.CriticalNodes = append(o.CriticalNodes, n)
 		}
 	}
 	return o, true
 }
 
-// forecastFailoverWithout simulates the loss of the given hosts, which include the primary's. It
+// forecastFailoverAfterLossOf simulates the loss of the given hosts, which include the primary's. It
 // does not set CriticalNodes.
-func (w World) forecastFailoverWithout(lost []cluster.NodeName, now cluster.Instant) FailoverForecast {
+func (w World) forecastFailoverAfterLossOf(lostNodes []cluster.NodeName, now cluster.Instant) FailoverForecast {
 	p := w.Record.Primary
 	o := FailoverForecast{Primary: p}
-	s := w.withoutHosts(now, lost...)
-	held := s.failoverObstacle(now)
+	s := w.simulateLossOfHosts(now, lostNodes...)
+	held := s.whyFailoverWouldNotStart(now)
 	o.survivors, o.MissingQuorums, o.DeferReason, o.DeferDetail = s, s.missingQuorums, held.Why, held.Detail
 	if len(o.MissingQuorums) > 0 {
 		return o
@@ -98,7 +98,7 @@ func (w World) forecastFailoverWithout(lost []cluster.NodeName, now cluster.Inst
 			o.Choice = *out.Choice
 		}
 		if w.Settings.Service && out.Why == cluster.NoEligibleCandidate {
-			o.BlockDetail = describeRejections(withoutRejectionsOfNodes(o.Choice, lost))
+			o.BlockDetail = describeRejections(withoutRejectionsOfNodes(o.Choice, lostNodes))
 		}
 		out = s.simulateFailover(now, true)
 	case out.Choice == nil:

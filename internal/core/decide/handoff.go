@@ -19,56 +19,56 @@ func decideInHandoffPhase(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	r := w.Record
-	if f, _ := approveFailover(w, now); f.why != cluster.NoReason {
+	if f, _ := findFailureRequiringFailover(w, now); f.why != cluster.NoReason {
 		return endEpoch(w, f)
 	}
 	p, c := w.fact(r.Primary), w.fact(r.Candidate)
 	if w.isObserveOnly(r.Candidate) {
-		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf(
+		return rollBackSwitchover(w, cluster.HandoffAborted, fmt.Sprintf(
 			"the agent of %s has changed to observe mode (mode: observe)", r.Candidate))
 	}
 	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // the old primary has stopped writes, so clients are blocked
 	if drained && c.Server.State == cluster.ServerUp &&
 		c.Server.Executed.Contains(p.FinalPosition.At) {
-		return completeHandoff(w, *p.FinalPosition, now)
+		return completeSwitchover(w, *p.FinalPosition, now)
 	}
 	deadline := w.PhaseStartedAt.Add(w.Settings.HandoffTimeout)
 	if drained {
-		deadline = min(deadline, w.lastProgressAt(r.Primary, r.Candidate).Add(w.Settings.GracePeriod()))
+		deadline = min(deadline, w.lastProgressOfEitherNode(r.Primary, r.Candidate).Add(w.Settings.GracePeriod()))
 	}
 	switch {
 	case !w.isAlive(r.Candidate, now):
-		return rollBackHandoff(w, cluster.HandoffAborted, w.terminology().Sprintf(
+		return rollBackSwitchover(w, cluster.HandoffAborted, w.terminology().Sprintf(
 			"the agent of %s does not respond, or its server is %s", r.Candidate, c.Server.State))
 	case c.HoldReason != "" || !c.Errant.IsZero():
-		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
+		return rollBackSwitchover(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
 	case now >= deadline:
-		return rollBackHandoff(w, cluster.HandoffTimedOut,
-			fmt.Sprintf("the switchover did not finish within %s: %s", now.Sub(w.PhaseStartedAt).Round(time.Millisecond), describeHandoff(p, c, r)))
+		return rollBackSwitchover(w, cluster.HandoffTimedOut,
+			fmt.Sprintf("the switchover did not finish within %s: %s", now.Sub(w.PhaseStartedAt).Round(time.Millisecond), describeSwitchoverProgress(p, c, r)))
 	}
 
-	return noChange(cluster.AwaitingDrain, describeHandoff(p, c, r)).withWakeupTime(min(deadline, w.Lease.ExpiresAt(w.Settings)))
+	return noChange(cluster.AwaitingDrain, describeSwitchoverProgress(p, c, r)).withWakeupTime(min(deadline, w.Lease.ExpiresAt(w.Settings)))
 }
 
-// lastProgressAt returns the last time that either of the two nodes made progress.
-func (w World) lastProgressAt(a, b cluster.NodeName) cluster.Instant {
+// lastProgressOfEitherNode returns the last time that either of the two nodes made progress.
+func (w World) lastProgressOfEitherNode(a, b cluster.NodeName) cluster.Instant {
 	return max(w.Facts[a].ProgressAt, w.Facts[b].ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
 }
 
-// describeHandoff describes the progress of a switchover for the operator.
-func describeHandoff(p, c cluster.Fact, r cluster.Record) string {
-	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
-		progress, _, _ := strings.Cut(p.Progress, "|") // drop the GTID position after the separator
+// describeSwitchoverProgress describes the progress of a switchover for the operator.
+func describeSwitchoverProgress(primary, target cluster.Fact, r cluster.Record) string {
+	if primary.FinalPosition == nil || primary.FinalPosition.Epoch != r.Epoch {
+		progress, _, _ := strings.Cut(primary.Progress, "|") // drop the GTID position after the separator
 		return fmt.Sprintf("%s is still draining: %s", r.Primary, progress)
 	}
 	return fmt.Sprintf("%s drained; %s still has to apply %s", r.Primary, r.Candidate,
-		p.FinalPosition.At.Subtract(c.Server.Executed))
+		primary.FinalPosition.At.Subtract(target.Server.Executed))
 }
 
-// completeHandoff makes the candidate of a switchover the primary. The candidate has all
+// completeSwitchover makes the candidate of a switchover the primary. The candidate has all
 // transactions, and the old primary is read-only and alive. So the new primary can bind the VIPs
 // before the old one releases them.
-func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outcome {
+func completeSwitchover(w World, final cluster.Position, now cluster.Instant) Outcome {
 	r := w.Record
 	next := r
 	next.Epoch++
@@ -95,8 +95,8 @@ func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outco
 	return o
 }
 
-// rollBackHandoff aborts a switchover and returns the role to the old primary.
-func rollBackHandoff(w World, why cluster.Reason, detail string) Outcome {
+// rollBackSwitchover aborts a switchover and returns the role to the old primary.
+func rollBackSwitchover(w World, why cluster.Reason, detail string) Outcome {
 	r := w.Record
 	next := r
 	next.Epoch++
@@ -128,8 +128,8 @@ func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, mem
 	return append(slices.Clone(w.Record.Quorums), q)
 }
 
-// promoteWinner returns the cluster record that starts the promotion of the election's winner.
-func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
+// recordForPromotingWinner returns the cluster record that starts the promotion of the election's winner.
+func recordForPromotingWinner(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
 	next := w.Record
 	next.Phase = cluster.PhasePromoting
 	next.Primary, next.Candidate = choice.Winner, ""
@@ -157,9 +157,9 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 // instead of the previous set.
 func (w World) initialAckSet(winner cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.RequiresRemoteAck() {
-		return w.Settings.SelectAckSet(winner, w.ackCandidates(winner, now))
+		return w.Settings.SelectAckSet(winner, w.nodesAbleToAcknowledge(winner, now))
 	}
-	promised, before := w.nodesWithPromise(), w.Record.CurrentAckQuorum().Members
+	promised, before := w.nodesThatVoted(), w.Record.CurrentAckQuorum().Members
 	var members []cluster.NodeName
 	for _, n := range w.Settings.NonCascadingDataNodes() {
 		f := w.fact(n)

@@ -9,7 +9,7 @@ import (
 
 // A server that restarted during the handoff may have lost acknowledged writes. Package reconcile
 // detects that by comparing the incarnation in the record.
-func TestSwitchover_RollbackStillDetectsPrimaryRestart(t *testing.T) {
+func TestSwitchover_PrimaryRestartStaysDetectableAfterRollback(t *testing.T) {
 	w := newWorld(inPhase(cluster.PhaseHandoff, 11*time.Second),
 		editFact("db1", func(f *cluster.Fact) { f.Server.Incarnation = "restarted" }))
 	w.Record.Epoch, w.Record.Candidate, w.Lease.Epoch = 6, "db2", 6

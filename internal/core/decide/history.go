@@ -16,7 +16,7 @@ func trackGTIDHistory(w World) Outcome {
 	if out := recordGTIDHistoryReset(w); out.Next != nil {
 		return out
 	}
-	return clearRepairedNodes(w)
+	return removeRepairedFromOutdatedList(w)
 }
 
 // recordGTIDHistoryReset adopts the primary's changed GTID history as the cluster's history. It
@@ -40,15 +40,15 @@ func recordGTIDHistoryReset(w World) Outcome {
 	detail := fmt.Sprintf("%s: %s", p, change.What)
 	if r.Phase == cluster.PhaseHandoff {
 		w.Record = next
-		return rollBackHandoff(w, cluster.HandoffAborted, detail)
+		return rollBackSwitchover(w, cluster.HandoffAborted, detail)
 	}
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryChanged, detail)
 }
 
 // withGTIDHistoryReset returns the cluster record r with a new GTID history. It ends any rejoin in
 // progress, because that rejoin belongs to the old history.
-func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
-	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
+func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, isOutdated func(cluster.NodeName) bool) cluster.Record {
+	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !isOutdated(n) })
 	slices.Sort(reset.Outdated)
 	r.Reset = &reset
 	if j := r.Rejoin; j != nil {
@@ -58,9 +58,9 @@ func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset,
 	return r
 }
 
-// clearRepairedNodes removes repaired and deleted nodes from the list of nodes with an outdated
+// removeRepairedFromOutdatedList removes repaired and deleted nodes from the list of nodes with an outdated
 // GTID history. When the list is empty, it clears Record.Reset.
-func clearRepairedNodes(w World) Outcome {
+func removeRepairedFromOutdatedList(w World) Outcome {
 	r := w.Record
 	if r.Reset == nil || r.Phase != cluster.PhaseSteady {
 		return Outcome{}
@@ -117,7 +117,7 @@ func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 		return w
 	}
 	elected := w.gtidHistoryForElection(now)
-	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
+	return w.withEditedFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		f := &s.Value
 		hold := w.Record.GTIDHistoryMismatchReason(n, f.Server)
 		switch {
@@ -163,22 +163,22 @@ func (w World) adoptOldGTIDHistory(next cluster.Record) cluster.Record {
 		func(n cluster.NodeName) bool { return !r.HasOutdatedGTIDHistory(n) })
 }
 
-// planRejoinAsIs checks a request for `baton rejoin --as-is`, with which the operator states that a
+// checkRejoinAsIsRequest checks a request for `baton rejoin --as-is`, with which the operator states that a
 // node's data and GTID position are correct.
-func (w World) planRejoinAsIs(p *RejoinPlan) {
-	s := w.fact(p.Node).Server
+func (w World) checkRejoinAsIsRequest(plan *RejoinPlan) {
+	s := w.fact(plan.Node).Server
 	beyond := s.Transactions().Subtract(w.fact(w.Record.Primary).Server.Executed)
 	switch {
-	case w.Record.GTIDHistoryMismatchReason(p.Node, s) == "":
-		p.Refused = fmt.Sprintf("%s is not held because of a changed GTID history, and --as-is ends no other hold", p.Node)
+	case w.Record.GTIDHistoryMismatchReason(plan.Node, s) == "":
+		plan.Refused = fmt.Sprintf("%s is not held because of a changed GTID history, and --as-is ends no other hold", plan.Node)
 	case s.State != cluster.ServerUp:
-		p.Refused = fmt.Sprintf("the server of %s is %s: start it first", p.Node, s.State)
+		plan.Refused = fmt.Sprintf("the server of %s is %s: start it first", plan.Node, s.State)
 	case !beyond.IsZero():
-		p.Refused = fmt.Sprintf("%s has %s in its GTID state, but the primary does not: correct its GTID state first, or run baton rejoin %s --reclone",
-			p.Node, beyond, p.Node)
+		plan.Refused = fmt.Sprintf("%s has %s in its GTID state, but the primary does not: correct its GTID state first, or run baton rejoin %s --reclone",
+			plan.Node, beyond, plan.Node)
 	default:
-		p.Warnings = append(p.Warnings, fmt.Sprintf(
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf(
 			"Baton does not compare the data: if the position of %s (%q) is wrong, it silently skips or repeats transactions",
-			p.Node, s.Executed))
+			plan.Node, s.Executed))
 	}
 }

@@ -154,7 +154,7 @@ func TestGTIDReset_RestrictsRejoinMethods(t *testing.T) {
 	}
 }
 
-func TestGTIDReset_NodeStaysOutdatedUntilRepaired(t *testing.T) {
+func TestGTIDReset_NodeKeepsOutdatedMarkUntilRepaired(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
 		r := Next(newWorld(afterReset, withRejoin("db3"),
 			editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), testNow).Next

@@ -12,11 +12,11 @@ type HookState struct {
 	Results map[string]string
 }
 
-// SwitchoverAwaitingHooks returns the switchover request that could start as soon as its hooks have
+// FindSwitchoverAwaitingHooks returns the switchover request that could start as soon as its hooks have
 // run. It also returns the cluster record with which the switchover would start.
-func SwitchoverAwaitingHooks(w World, now cluster.Instant) (q cluster.Request, next cluster.Record, ok bool) {
+func FindSwitchoverAwaitingHooks(w World, now cluster.Instant) (request cluster.Request, next cluster.Record, ok bool) {
 	if !w.Hooks.Configured || w.Self != w.Record.Primary || w.RecordRev == 0 || w.Record.Phase != cluster.PhaseSteady {
-		return q, next, false
+		return request, next, false
 	}
 	for _, seen := range w.Requests {
 		if q := seen.Value; q.Refused == "" && q.Kind == cluster.RequestSwitchover {
@@ -26,20 +26,20 @@ func SwitchoverAwaitingHooks(w World, now cluster.Instant) (q cluster.Request, n
 			}
 		}
 	}
-	return q, next, false
+	return request, next, false
 }
 
-// applyResult applies the result of the operator's hooks to a switchover that is ready to start.
+// applyHookResult applies the result of the operator's hooks to a switchover that is ready to start.
 // The switchover waits until the hooks have run, and is refused if a hook rejects it.
-func (h HookState) applyResult(q cluster.Request, out Outcome) (result Outcome, waits bool) {
-	if !h.Configured || q.Kind != cluster.RequestSwitchover || out.Next == nil {
+func (h HookState) applyHookResult(request cluster.Request, out Outcome) (result Outcome, mustWait bool) {
+	if !h.Configured || request.Kind != cluster.RequestSwitchover || out.Next == nil {
 		return out, false
 	}
-	switch why, ran := h.Results[q.ID]; {
+	switch why, ran := h.Results[request.ID]; {
 	case !ran:
 		return out, true
 	case why != "":
-		return refuseRequest(q, why), false
+		return refuseRequest(request, why), false
 	}
 	return out, false
 }

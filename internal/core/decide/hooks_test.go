@@ -10,7 +10,7 @@ func withHookResults(results map[string]string) worldOption {
 	return func(w *World) { w.Hooks = HookState{Configured: true, Results: results} }
 }
 
-func TestHooks_DelayOnlySwitchover(t *testing.T) {
+func TestHooks_DelaySwitchoverButNoOtherAction(t *testing.T) {
 	wanted := withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"})
 	paused := func(w *World) {
 		withRequest(cluster.Request{Kind: cluster.RequestPause})(w)
@@ -58,7 +58,7 @@ func TestHooks_DelayOnlySwitchover(t *testing.T) {
 				t.Errorf("%s (%s), swap to %q, refused %q; want %s, %q, %q", out.Why, out.Detail, phase,
 					refused, tt.why, tt.phase, tt.refused)
 			}
-			q, next, awaits := SwitchoverAwaitingHooks(tt.world, testNow)
+			q, next, awaits := FindSwitchoverAwaitingHooks(tt.world, testNow)
 			if awaits != tt.awaits || awaits && (q.ID != "r1" || next.Candidate != "db3" || next.Epoch != 6) {
 				t.Errorf("hooks are pending: %v, for request %+v", awaits, q)
 			}

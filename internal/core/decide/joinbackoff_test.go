@@ -71,7 +71,7 @@ func TestJoinBackoff_GrowsWithFailures(t *testing.T) {
 }
 
 // A restart of the only replica must block writes only until its server is seen to be down.
-func TestTrackMissingAcks_DownServerTimesOutAtOnce(t *testing.T) {
+func TestTrackMissingAcks_LastAckReplicaTimesOutAtOnceIfServerIsDown(t *testing.T) {
 	down, only := editFact("db2", serverDown), editRecord(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{"db2"} })
 	let := func(w World) []cluster.NodeName {
 		return TimedOutAckMembers(TrackMissingAcks(nil, w, testNow), w.Settings, testNow)

@@ -8,17 +8,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ForecastLoss predicts what would happen if the hosts of the given nodes were lost now and at the
+// ForecastLossOfHosts predicts what would happen if the hosts of the given nodes were lost now and at the
 // same time. Like AssessReadiness, it runs the real decision code on a simulated state.
-func ForecastLoss(w World, lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+func ForecastLossOfHosts(w World, lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
 	f := cluster.LossForecast{Outcome: cluster.LossUnknown}
 	switch {
 	case w.RecordRev == 0 || w.Record.Primary == "" || w.whyCannotDecide(now).Why != cluster.NoReason:
 		f.Reasons = []cluster.ReadinessReason{whyNoPrimary(w, now)}
 	case slices.Contains(lost, w.Record.Primary):
-		f = w.forecastLossWithPrimary(lost, now)
+		f = w.forecastLossIncludingPrimary(lost, now)
 	default:
-		f = w.forecastLossWithoutPrimary(lost, now)
+		f = w.forecastLossThatPrimarySurvives(lost, now)
 	}
 	f.Nodes = lost
 	members := w.storeMembers(now)
@@ -27,11 +27,11 @@ func ForecastLoss(w World, lost []cluster.NodeName, now cluster.Instant) cluster
 	return f
 }
 
-// forecastLossWithPrimary predicts what happens if the given hosts are lost, including the
+// forecastLossIncludingPrimary predicts what happens if the given hosts are lost, including the
 // primary's host.
-func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
-	o := w.forecastFailoverWithout(lost, now)
-	r := w.assessForecast(o, now)
+func (w World) forecastLossIncludingPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+	o := w.forecastFailoverAfterLossOf(lost, now)
+	r := w.assessFailoverForecast(o, now)
 	f := cluster.LossForecast{Outcome: cluster.LossNeedsOperator, Primary: r.Winner, MayLoseWrites: r.MayLoseWrites, Reasons: r.Reasons}
 	switch next := o.nextRecord.CurrentAckQuorum(); {
 	case r.State == cluster.FailoverNotPossible:
@@ -40,20 +40,20 @@ func (w World) forecastLossWithPrimary(lost []cluster.NodeName, now cluster.Inst
 			f.Command = o.survivors.recoverCommand()
 		} else {
 			f.Primary, f.Command = o.survivors.findFailoverCommand(o.DeferReason == cluster.NoReason, now)
-			f.Reasons = append(f.Reasons, o.survivors.whyNoPrimaryCouldCommit(now)...)
+			f.Reasons = append(f.Reasons, o.survivors.whyCommitsBlockOnAnyPrimary(now)...)
 		}
 	case w.wouldBlockCommits(next):
-		f.Command = o.survivors.unblockCommitsCommand(r.Winner, o.survivors.ackCandidates(r.Winner, now))
+		f.Command = o.survivors.commandToUnblockCommits(r.Winner, o.survivors.nodesAbleToAcknowledge(r.Winner, now))
 	default:
 		f.Outcome = cluster.LossFailover
 	}
 	return f
 }
 
-// forecastLossWithoutPrimary predicts what happens if the given hosts are lost, and the primary's
+// forecastLossThatPrimarySurvives predicts what happens if the given hosts are lost, and the primary's
 // host survives.
-func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
-	p, s := w.Record.Primary, w.withoutHosts(now, lost...)
+func (w World) forecastLossThatPrimarySurvives(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
+	p, s := w.Record.Primary, w.simulateLossOfHosts(now, lost...)
 	// A primary that reaches the store does not need the other nodes to grant its lease, because it
 	// can move the lease to the store.
 	if !slices.Contains(s.deciding, p) && len(s.missingQuorums) > 0 {
@@ -66,14 +66,14 @@ func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.I
 		return f
 	}
 
-	able := s.ackCandidates(p, now)
+	able := s.nodesAbleToAcknowledge(p, now)
 	q.Members = w.Settings.SelectAckSet(p, able)
 	reason := cluster.ReadinessReason{Reason: cluster.AckSetLeft,
 		Detail: fmt.Sprintf("commits would wait until %s can acknowledge them", formatNames(q.Members))}
 	f.Outcome = cluster.LossCommitsStall
 	switch isLocal := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(p, n) }; {
 	case w.wouldBlockCommits(q):
-		f.Outcome, f.Command = cluster.LossNeedsOperator, s.unblockCommitsCommand(p, able)
+		f.Outcome, f.Command = cluster.LossNeedsOperator, s.commandToUnblockCommits(p, able)
 		reason = blockedCommitsReason(q)
 	case len(q.Members) == 0:
 		reason = cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Detail: fmt.Sprintf(
@@ -86,14 +86,14 @@ func (w World) forecastLossWithoutPrimary(lost []cluster.NodeName, now cluster.I
 	return f
 }
 
-// whyNoPrimaryCouldCommit returns a reason if commits would block on every surviving node that
+// whyCommitsBlockOnAnyPrimary returns a reason if commits would block on every surviving node that
 // could become the primary. In that case, a switchover before the loss of the hosts would not help.
-func (s survivingCluster) whyNoPrimaryCouldCommit(now cluster.Instant) (reasons []cluster.ReadinessReason) {
-	for _, name := range s.runningServers() {
+func (s survivingCluster) whyCommitsBlockOnAnyPrimary(now cluster.Instant) (reasons []cluster.ReadinessReason) {
+	for _, name := range s.nodesWithUsableData() {
 		if n, _ := s.Settings.Node(name); n.NeverPromote {
 			continue
 		}
-		q := cluster.AckQuorum{Primary: name, K: s.Record.CurrentAckQuorum().K, Members: s.Settings.SelectAckSet(name, s.ackCandidates(name, now))}
+		q := cluster.AckQuorum{Primary: name, K: s.Record.CurrentAckQuorum().K, Members: s.Settings.SelectAckSet(name, s.nodesAbleToAcknowledge(name, now))}
 		if !s.wouldBlockCommits(q) {
 			return nil
 		}
@@ -105,12 +105,12 @@ func (s survivingCluster) whyNoPrimaryCouldCommit(now cluster.Instant) (reasons 
 // hasAllAcknowledgedWrites reports whether the servers that would still run have every acknowledged
 // write, even if they could not hold an election.
 func (s survivingCluster) hasAllAcknowledgedWrites() bool {
-	running := s.runningServers()
+	running := s.nodesWithUsableData()
 	return s.Settings.Service || !slices.ContainsFunc(s.Record.Quorums, func(q cluster.AckQuorum) bool { return !q.IsSatisfiedBy(running) })
 }
 
-// runningServers returns the surviving data nodes whose data a new primary could use.
-func (s survivingCluster) runningServers() []cluster.NodeName {
+// nodesWithUsableData returns the surviving data nodes whose data a new primary could use.
+func (s survivingCluster) nodesWithUsableData() []cluster.NodeName {
 	return slices.DeleteFunc(s.Settings.DataNodes(), func(n cluster.NodeName) bool {
 		f := s.fact(n)
 		return !slices.Contains(s.online, n) || f.Server.State != cluster.ServerUp || f.HoldReason != "" || s.isObserveOnly(n)
@@ -126,7 +126,7 @@ func (s survivingCluster) offlineNodes() []cluster.NodeName {
 // majority of its nodes. It returns "" if no remaining node could become primary. It also returns
 // "" if a majority remains, because then the store itself needs repair.
 func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
-	promotable := slices.ContainsFunc(s.runningServers(), func(name cluster.NodeName) bool {
+	promotable := slices.ContainsFunc(s.nodesWithUsableData(), func(name cluster.NodeName) bool {
 		n, _ := s.Settings.Node(name)
 		return !n.NeverPromote
 	})
@@ -137,19 +137,19 @@ func (s survivingCluster) recoverCommand() cluster.OperatorCommand {
 	if first, _ := s.Settings.Node(gone[0]); first.Site != "" && slices.Equal(gone, s.Settings.NodesInSite(first.Site)) {
 		return cluster.OperatorCommand("baton recover --lost-site " + first.Site)
 	}
-	return cluster.OperatorCommand("baton recover --lost " + joinForFlag(gone))
+	return cluster.OperatorCommand("baton recover --lost " + formatNamesAsFlagValue(gone))
 }
 
 // findFailoverCommand returns the `baton failover` command that would lead to a new primary, and
 // that primary. It adds --to and --force only if they are needed. failoverStarted is true if the
 // automatic failover would have begun and then become blocked.
-func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant) (cluster.NodeName, cluster.OperatorCommand) {
+func (s survivingCluster) findFailoverCommand(failoverStarted bool, now cluster.Instant) (cluster.NodeName, cluster.OperatorCommand) {
 	w := s.World
-	if started {
+	if failoverStarted {
 		w.Record = s.recordAfterLeaseExpiry()
 	}
 	for _, force := range []bool{false, true} {
-		for _, to := range append([]cluster.NodeName{""}, s.runningServers()...) {
+		for _, to := range append([]cluster.NodeName{""}, s.nodesWithUsableData()...) {
 			asked := handleRequest(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)
 			if asked.Next == nil {
 				continue
@@ -171,27 +171,27 @@ func (s survivingCluster) findFailoverCommand(started bool, now cluster.Instant)
 	return "", ""
 }
 
-// unblockCommitsCommand returns the `baton config set` command that lets the primary commit when
+// commandToUnblockCommits returns the `baton config set` command that lets the primary commit when
 // only ackReplicas can acknowledge. It returns "" if no change of settings applies.
-func (s survivingCluster) unblockCommitsCommand(primary cluster.NodeName, able []cluster.NodeName) cluster.OperatorCommand {
+func (s survivingCluster) commandToUnblockCommits(primary cluster.NodeName, ackReplicas []cluster.NodeName) cluster.OperatorCommand {
 	var changes []string
 	isRemote := func(n cluster.NodeName) bool { return !s.Settings.AreAtSameSite(primary, n) }
-	if s.Settings.IsStrictAcrossSites() && !slices.ContainsFunc(able, isRemote) {
+	if s.Settings.IsStrictAcrossSites() && !slices.ContainsFunc(ackReplicas, isRemote) {
 		changes = append(changes, "durability.across_sites=true")
 	}
 	switch {
-	case len(able) == 0 && s.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
+	case len(ackReplicas) == 0 && s.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
 		changes = append(changes, "durability.alone=continue")
-	case len(able) > 0 && len(able) < s.Settings.Acks:
-		changes = append(changes, fmt.Sprintf("durability.acks=%d", len(able)))
+	case len(ackReplicas) > 0 && len(ackReplicas) < s.Settings.Acks:
+		changes = append(changes, fmt.Sprintf("durability.acks=%d", len(ackReplicas)))
 	}
 	if len(changes) == 0 {
 		return ""
 	}
-	return cluster.OperatorCommand(fmt.Sprintf("baton config set %s --without %s", strings.Join(changes, " "), joinForFlag(s.offlineNodes())))
+	return cluster.OperatorCommand(fmt.Sprintf("baton config set %s --without %s", strings.Join(changes, " "), formatNamesAsFlagValue(s.offlineNodes())))
 }
 
-// joinForFlag formats node names as the value of a command line flag.
-func joinForFlag(names []cluster.NodeName) string {
+// formatNamesAsFlagValue formats node names as the value of a command line flag.
+func formatNamesAsFlagValue(names []cluster.NodeName) string {
 	return strings.ReplaceAll(formatNames(names), ", ", ",")
 }

@@ -32,7 +32,7 @@ func summarizeLoss(f cluster.LossForecast) string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " ")
 }
 
-func TestForecastLoss_PredictsOutcomeAndCommand(t *testing.T) {
+func TestForecastLossOfHosts_PredictsOutcomeAndOperatorCommand(t *testing.T) {
 	type options = []worldOption
 	siteA, siteB := nodeNames{"db1", "db2"}, nodeNames{"db3", "w1"}
 	strict := func(w *World) { w.Settings.StrictAcrossSites = true }
@@ -89,7 +89,7 @@ func TestForecastLoss_PredictsOutcomeAndCommand(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(append(options{withTwoSites}, tt.changes...)...)
-			if f := ForecastLoss(w, tt.lost, testNow); summarizeLoss(f) != tt.want {
+			if f := ForecastLossOfHosts(w, tt.lost, testNow); summarizeLoss(f) != tt.want {
 				t.Errorf("got  %s\nwant %s\n%+v", summarizeLoss(f), tt.want, f)
 			}
 		})

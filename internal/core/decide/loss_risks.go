@@ -10,7 +10,7 @@ import (
 
 // electionDataLossRisks lists why the winner of an election may lack acknowledged writes.
 // votedNodes are the nodes whose votes (election promises) are valid.
-func (w World) electionDataLossRisks(winner cluster.NodeName, promised []cluster.NodeName) []cluster.ReadinessReason {
+func (w World) electionDataLossRisks(winner cluster.NodeName, votedNodes []cluster.NodeName) []cluster.ReadinessReason {
 	if w.Settings.Service {
 		return nil
 	}
@@ -20,7 +20,7 @@ func (w World) electionDataLossRisks(winner cluster.NodeName, promised []cluster
 		risks = append(risks, cluster.ReadinessReason{Reason: cluster.SemiSyncOff, Node: q.Primary,
 			Detail: fmt.Sprintf("commits on %s did not wait for the ack set before it failed", q.Primary)})
 	}
-	if w.fact(winner).Server.Flavor == flavor.MariaDB && w.reliesOnRebootedMembers(promised) {
+	if w.fact(winner).Server.Flavor == flavor.MariaDB && w.quorumReliesOnRebootedReplicas(votedNodes) {
 		risks = append(risks, cluster.ReadinessReason{Reason: cluster.AwaitingPromises, Node: q.Primary,
 			Detail: "the primary and its replicas restarted; writes survive a power loss only with innodb_flush_log_at_trx_commit = 3"})
 	}
@@ -35,14 +35,14 @@ func isSemiSyncRisk(r cluster.ReadinessReason) bool {
 	return r.Reason == cluster.SemiSyncOff || r.Reason == cluster.SemiSyncUnexpectedReplica
 }
 
-// reliesOnRebootedMembers reports whether the votes satisfy some ack quorum only because the votes
+// quorumReliesOnRebootedReplicas reports whether the votes satisfy some ack quorum only because the votes
 // of rebooted replicas count together with the vote of a restarted primary (see
 // cluster.AckQuorum.IsSatisfiedBy).
-func (w World) reliesOnRebootedMembers(promised []cluster.NodeName) bool {
-	return slices.ContainsFunc(w.effectiveQuorums(), func(q cluster.AckQuorum) bool {
-		satisfied := q.IsSatisfiedBy(promised)
+func (w World) quorumReliesOnRebootedReplicas(votedNodes []cluster.NodeName) bool {
+	return slices.ContainsFunc(w.quorumsAdjustedForRestarts(), func(q cluster.AckQuorum) bool {
+		satisfied := q.IsSatisfiedBy(votedNodes)
 		q.RestartedPrimary = ""
-		return satisfied && !q.IsSatisfiedBy(promised)
+		return satisfied && !q.IsSatisfiedBy(votedNodes)
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestElection_ReportsLossRisks(t *testing.T) {
+func TestElection_ReportsDataLossRisks(t *testing.T) {
 	allRebooted := func(w *World) {
 		w.Record.Quorums[0].PrimaryIncarnation = "b1-db1"
 		w.Record.Quorums[0].BootIDs = map[cluster.NodeName]string{"db2": "b1", "db3": "b1"}
@@ -43,11 +43,11 @@ func TestElection_ReportsLossRisks(t *testing.T) {
 	}
 }
 
-func TestSwitchover_ReportsOnlyFiltersOfCandidateAsLossRisk(t *testing.T) {
+func TestSwitchover_OnlyDataLossRiskIsReplicationFilterOnCandidate(t *testing.T) {
 	w := newWorld(asyncMode, editFact("db2", func(f *cluster.Fact) { f.Server.Filters = []string{"replicate_ignore_db=app"} }))
 	for candidate, want := range map[cluster.NodeName]int{"db2": 1, "db3": 0} {
 		w.Record.Candidate = candidate
-		if got := completeHandoff(w, cluster.Position{}, testNow).LossRisks; len(got) != want {
+		if got := completeSwitchover(w, cluster.Position{}, testNow).LossRisks; len(got) != want {
 			t.Errorf("switchover to %s: got the risks %v, want %d", candidate, got, want)
 		}
 	}

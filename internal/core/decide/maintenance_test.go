@@ -69,7 +69,7 @@ func TestMaintenance_RequestsAreAppliedOrRefused(t *testing.T) {
 	}
 }
 
-func TestRequests_WithExpectationKeepAnotherOperatorsEntry(t *testing.T) {
+func TestRequests_DoNotReplacePauseOrMaintenanceThatRequesterHasNotSeen(t *testing.T) {
 	entries := editRecord(func(r *cluster.Record) {
 		*r = r.WithMaintenance(cluster.Maintenance{Node: "db3", By: "ann", At: "noon"})
 		r.Paused = &cluster.Pause{By: "ann", At: "noon"}

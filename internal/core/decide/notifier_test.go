@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestNotifyingNode_IsLeaseHolderOrFirstLiveNode(t *testing.T) {
+func TestNotificationSender_IsLeaseHolderOrFirstLiveNode(t *testing.T) {
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.NodeName
@@ -20,7 +20,7 @@ func TestNotifyingNode_IsLeaseHolderOrFirstLiveNode(t *testing.T) {
 		"no node responds":                        {newWorld(withStaleFact("db1"), withStaleFact("db2"), withStaleFact("db3")), ""},
 		"no node has ever held the lease":         {newWorld(func(w *World) { w.Lease.Holder = "" }, withStaleFact("db1")), "db2"},
 	} {
-		if got := NotifyingNode(tt.world, testNow); got != tt.want {
+		if got := NotificationSender(tt.world, testNow); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}

@@ -29,7 +29,7 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 	if asked.Next == nil {
 		return FailoverPreview{Refused: asked.Detail}
 	}
-	s := w.withoutHosts(now)
+	s := w.simulateLossOfHosts(now)
 	if len(s.missingQuorums) > 0 && !force {
 		return FailoverPreview{Blocked: s.missingQuorums[0]}
 	}

@@ -18,34 +18,34 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	if !ok {
 		return cluster.Readiness{State: cluster.FailoverNotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
 	}
-	return w.assessForecast(o, now)
+	return w.assessFailoverForecast(o, now)
 }
 
-// assessForecast rates a simulated failover as ready, at risk or not possible, and gives the
+// assessFailoverForecast rates a simulated failover as ready, at risk or not possible, and gives the
 // reasons.
-func (w World) assessForecast(o FailoverForecast, now cluster.Instant) cluster.Readiness {
-	obstacles := slices.Clone(o.MissingQuorums)
+func (w World) assessFailoverForecast(forecast FailoverForecast, now cluster.Instant) cluster.Readiness {
+	obstacles := slices.Clone(forecast.MissingQuorums)
 	var risks []cluster.ReadinessReason
-	switch o.DeferReason {
+	switch forecast.DeferReason {
 	case cluster.NoReason:
 	case cluster.TooManyFailovers: // the failover limit delays the failover only by seconds
-		risks = append(risks, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
+		risks = append(risks, cluster.ReadinessReason{Reason: forecast.DeferReason, Detail: forecast.DeferDetail})
 	default:
-		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: forecast.DeferReason, Detail: forecast.DeferDetail})
 	}
-	if o.BlockReason != cluster.NoReason {
-		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.BlockReason, Detail: o.BlockDetail})
+	if forecast.BlockReason != cluster.NoReason {
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: forecast.BlockReason, Detail: forecast.BlockDetail})
 	}
 
-	losses := w.dataLossRisks(o.Choice.Winner)
-	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.BlockReason == cluster.AwaitingPromises}
+	losses := w.dataLossRisks(forecast.Choice.Winner)
+	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || forecast.BlockReason == cluster.AwaitingPromises}
 	if len(obstacles) > 0 {
 		r.State, r.Reasons = cluster.FailoverNotPossible, slices.Concat(obstacles, losses, risks)
 		return r
 	}
 
-	r.State, r.Winner = cluster.FailoverReady, o.Choice.Winner
-	r.Reasons = slices.Concat(losses, risks, w.clusterRisks(o, now), w.electionWinnerRisks(o), w.catchUpRisks(o, now))
+	r.State, r.Winner = cluster.FailoverReady, forecast.Choice.Winner
+	r.Reasons = slices.Concat(losses, risks, w.clusterWideFailoverRisks(forecast, now), w.electionWinnerRisks(forecast), w.catchUpRisks(forecast, now))
 	if len(r.Reasons) > 0 {
 		r.State = cluster.FailoverAtRisk
 	}
@@ -119,13 +119,13 @@ func (w World) conditionsOf(n cluster.NodeName, reasons ...cluster.Reason) (foun
 	return found
 }
 
-// clusterRisks lists the cluster-wide problems that could affect a failover even if its election
+// clusterWideFailoverRisks lists the cluster-wide problems that could affect a failover even if its election
 // succeeds.
-func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
+func (w World) clusterWideFailoverRisks(forecast FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
 	}
-	winner := o.Choice.Winner
+	winner := forecast.Choice.Winner
 	if r := w.Record; r.Phase != cluster.PhaseSteady {
 		add(cluster.PrimaryChangeInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
 	}
@@ -133,27 +133,27 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		add(cluster.ConfigDiffers, "", "%s has different settings than %s", formatNames(differ), winner)
 	}
 
-	for _, c := range w.fact(o.Primary).Server.Channels {
+	for _, c := range w.fact(forecast.Primary).Server.Channels {
 		if c.Running {
-			add(cluster.ChannelNotOnPrimary, o.Primary, "%s would not move to the new primary", c)
+			add(cluster.ChannelNotOnPrimary, forecast.Primary, "%s would not move to the new primary", c)
 		}
 	}
-	for _, n := range o.Promised {
+	for _, n := range forecast.Promised {
 		all = append(all, w.conditionsOf(n, cluster.ClonedServer)...)
 		// The node's agent needs several seconds to confirm errant transactions. It may then
 		// exclude the node (put it on hold) in the middle of the election.
 		srv := w.fact(n).Server
 		own := srv.Executed.FilterByServerID(srv.ID).Union(srv.Executed.FilterByServerUUID(srv.UUID))
-		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
+		if errant := own.Subtract(w.fact(forecast.Primary).Server.Executed); !errant.IsZero() {
 			add(cluster.Diverged, n, "it has transactions that the primary lacks: %s", errant)
 		}
 	}
 
-	cutOff := o.survivors.nodesWithMatchingProbeResult(winner, now, isServerUnreachable)
-	for _, n := range o.survivors.deciding {
-		missing := slices.DeleteFunc(slices.Clone(o.survivors.deciding), func(m cluster.NodeName) bool {
+	cutOff := forecast.survivors.nodesWithMatchingProbeResult(winner, now, isServerUnreachable)
+	for _, n := range forecast.survivors.deciding {
+		missing := slices.DeleteFunc(slices.Clone(forecast.survivors.deciding), func(m cluster.NodeName) bool {
 			return !(len(w.Record.Voters) > 0 && slices.Contains(w.UnreachablePeers(n), m) ||
-				!w.ExternalStore && w.cannotReachMember(n, m) ||
+				!w.ExternalStore && w.cannotReachStoreMember(n, m) ||
 				m == winner && slices.Contains(cutOff, n) && w.isAlive(n, now))
 		})
 		if len(missing) > 0 {
@@ -161,7 +161,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 	}
 
-	if q := o.nextRecord.CurrentAckQuorum(); w.wouldBlockCommits(q) {
+	if q := forecast.nextRecord.CurrentAckQuorum(); w.wouldBlockCommits(q) {
 		all = append(all, blockedCommitsReason(q))
 	}
 	return all
@@ -180,8 +180,8 @@ func blockedCommitsReason(q cluster.AckQuorum) cluster.ReadinessReason {
 
 // electionWinnerRisks lists why the election's winner would be a poor primary. A node with these
 // problems wins only if there is no better node.
-func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason {
-	winner := o.Choice.Winner
+func (w World) electionWinnerRisks(forecast FailoverForecast) []cluster.ReadinessReason {
+	winner := forecast.Choice.Winner
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
 	for _, check := range w.Settings.FailOverOn {
@@ -195,13 +195,13 @@ func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason
 // catchUpRisks lists the problems that could delay or prevent the replicas from catching up during
 // a failover. Any semi-sync replica may be the only one that receives the last transaction. The
 // failover then depends on that replica.
-func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
+func (w World) catchUpRisks(forecast FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
 	}
-	winner, s := o.Choice.Winner, o.survivors
+	winner, s := forecast.Choice.Winner, forecast.survivors
 
-	for _, n := range o.Promised {
+	for _, n := range forecast.Promised {
 		srv := s.fact(n).Server
 		if n == winner || slices.Contains(w.Record.CurrentAckQuorum().Members, n) {
 			switch {
@@ -214,14 +214,14 @@ func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 
 		if n != winner && slices.Contains(w.Record.CurrentAckQuorum().Members, n) {
-			if why, detail := w.catchUpSourceRisk(n, winner); why != cluster.NoReason {
+			if why, detail := w.whyWinnerCannotReplicateFrom(n, winner); why != cluster.NoReason {
 				add(why, n, "it may be the only replica with the last transaction, and %s could not fetch it: %s", winner, detail)
 			}
 		}
 
 		source := winner
 		if n == winner {
-			source = o.Choice.Source
+			source = forecast.Choice.Source
 		}
 		if missing := s.fact(source).Server.Purged.Subtract(srv.Transactions()); !missing.IsZero() && s.isAlive(n, now) {
 			add(cluster.BinlogPurged, source, "its binary log no longer has %s, which %s would need from it", missing, n)
@@ -230,8 +230,8 @@ func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	return all
 }
 
-// catchUpSourceRisk returns why the winner could not replicate from a member of the ack set.
-func (w World) catchUpSourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
+// whyWinnerCannotReplicateFrom returns why the winner could not replicate from a member of the ack set.
+func (w World) whyWinnerCannotReplicateFrom(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)
 	electable := !node.NeverPromote && !w.Settings.NeedsOperatorToPromote(member, w.Record.Primary) &&

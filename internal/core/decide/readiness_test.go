@@ -226,7 +226,7 @@ func TestAssessReadiness_ReportsFailoverRisksAndObstacles(t *testing.T) {
 	}
 }
 
-func TestExplain_ChecksStoreQuorumInObserveMode(t *testing.T) {
+func TestExplain_PredictsLossOfStoreQuorum(t *testing.T) {
 	got := Explain(newWorld(withStaleFact("db3"), withAckSet("db2")), testNow).IfPrimaryLost
 	if got == nil || got.Next != nil || got.Why != cluster.NoStoreQuorum {
 		t.Errorf("with one of three hosts down the forecast is %+v", got)

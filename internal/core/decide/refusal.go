@@ -32,20 +32,20 @@ func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 		"wait until it has caught up (baton status), or name another node", n, left, takes.Round(time.Second), limit, key)
 }
 
-// describeRejectedTarget explains why the requested node was rejected, and what the operator can
+// describeRejectedRequestedNode explains why the requested node was rejected, and what the operator can
 // do.
-func describeRejectedTarget(wanted cluster.NodeName, c candidate.Choice) string {
-	for _, p := range c.Rejected {
-		if p.Node != wanted {
+func describeRejectedRequestedNode(requested cluster.NodeName, choice candidate.Choice) string {
+	for _, p := range choice.Rejected {
+		if p.Node != requested {
 			continue
 		}
-		text := fmt.Sprintf("%s cannot take over: %s", wanted, p.Reason)
+		text := fmt.Sprintf("%s cannot take over: %s", requested, p.Reason)
 		if p.Detail != "" {
 			text += " (" + p.Detail + ")"
 		}
-		return text + ". " + rejectionRemedy(p.Reason, wanted)
+		return text + ". " + rejectionRemedy(p.Reason, requested)
 	}
-	return describeRejections(c)
+	return describeRejections(choice)
 }
 
 // rejectionRemedy tells the operator what to do about node n, which was rejected as a candidate for

@@ -53,7 +53,7 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("it has %s", f.ErrantReport))
 		}
 	case cluster.RejoinAsIs:
-		w.planRejoinAsIs(&p)
+		w.checkRejoinAsIsRequest(&p)
 	case cluster.RejoinReclone:
 		w.planReclone(q, now, &p)
 	default:
@@ -157,7 +157,7 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "according to the rejoin policy"
-		if p.Method == cluster.RejoinHold && w.shouldRewindLastCandidate(n) {
+		if p.Method == cluster.RejoinHold && w.shouldRewindToGetCandidate(n) {
 			q.Method = cluster.RejoinRewind
 			p, why = PlanRejoin(w, q, now), "because no other node could take over"
 		}
@@ -173,12 +173,12 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 	return Outcome{}
 }
 
-// shouldRewindLastCandidate reports whether to undo the errant transactions of n so that the
+// shouldRewindToGetCandidate reports whether to undo the errant transactions of n so that the
 // cluster has a failover candidate again. That is the case if every possible candidate has
 // diverged, and the transactions were written directly on n while it was a replica. A report keeps
 // a copy of the transactions. Transactions that clients may have written while n was the primary
 // are left for the operator to review.
-func (w World) shouldRewindLastCandidate(n cluster.NodeName) bool {
+func (w World) shouldRewindToGetCandidate(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
 	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // if true, no old primary has acknowledged writes that the cluster lacks
@@ -224,7 +224,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 		return
 	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
-		len(acks) == 1 && !w.hasOtherSameSiteAckReplica(q.Node, now) {
+		len(acks) == 1 && !w.hasReplacementAckReplicaAtSite(q.Node, now) {
 		if w.Settings.WaitsOnEmptyAckSet() {
 			p.Refused = fmt.Sprintf("%s is the only acknowledging replica, and commits wait for it (%s): restore another replica first, "+
 				"or set %s until the reclone is complete", q.Node, waitSetting, relaxedSetting)
@@ -247,7 +247,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 // chooseDonor chooses the node that a reclone copies from. It prefers a replica to the primary,
 // which must serve clients. Among replicas it prefers one that is never promoted, then one outside
 // the ack set, then one at the same site. The name breaks ties.
-func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluster.NodeName, why, refused string) {
+func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluster.NodeName, choiceReason, refusal string) {
 	r := w.Record
 	whyUnfit := func(n cluster.NodeName) string {
 		f := w.fact(n)
@@ -303,16 +303,16 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 	c := cost(best)
 	switch {
 	case c[0] == 1:
-		why = "it is the primary, and no replica is suitable: " + describeRejectedDonors(w.Settings.DataNodes(), whyUnfit)
+		choiceReason = "it is the primary, and no replica is suitable: " + describeRejectedDonors(w.Settings.DataNodes(), whyUnfit)
 	case c[1] == 0:
-		why = "a replica that is never promoted"
+		choiceReason = "a replica that is never promoted"
 	case c[2] == 0:
-		why = "a replica outside the ack set"
+		choiceReason = "a replica outside the ack set"
 	default:
-		why = "a replica"
+		choiceReason = "a replica"
 	}
 
-	return best, why, ""
+	return best, choiceReason, ""
 }
 
 func describeRejectedDonors(nodes []cluster.NodeName, whyUnfit func(cluster.NodeName) string) string {

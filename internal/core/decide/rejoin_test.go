@@ -225,7 +225,7 @@ func TestRejoin_EndsWhenNodeIsPromoted(t *testing.T) {
 }
 
 // No election may rely on a node while its data is being replaced.
-func TestRejoin_NodeDoesNotEnterAckSet(t *testing.T) {
+func TestRejoin_RejoiningNodeDoesNotEnterAckSet(t *testing.T) {
 	enters := func(changes ...worldOption) bool {
 		w := newWorld(append([]worldOption{seenFrom("db1"), acknowledgedBy("db2")}, changes...)...)
 		out := Next(w, testNow)

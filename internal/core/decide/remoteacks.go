@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RemoteSiteAckState tracks, on the primary, whether replicas at other sites acknowledge commits
+// RemoteSiteAckTracker tracks, on the primary, whether replicas at other sites acknowledge commits
 // (see Settings.SelectAckSet). It determines when replicas at the primary's site must acknowledge
 // instead, and when those replicas can stop acknowledging. It is a value type, and the zero value
 // is ready to use.
-type RemoteSiteAckState struct {
+type RemoteSiteAckTracker struct {
 	epoch cluster.Epoch
 	// missingSince is the time when the last replica at another site stopped acknowledging. It is 0
 	// while such a replica acknowledges.
@@ -32,13 +32,13 @@ const (
 )
 
 // Update returns the state after observing w at now.
-func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckState {
+func (a RemoteSiteAckTracker) Update(w World, now cluster.Instant) RemoteSiteAckTracker {
 	r := w.Record
 	switch {
 	case w.Self != r.Primary || !w.Settings.RequiresRemoteAck():
-		return RemoteSiteAckState{}
+		return RemoteSiteAckTracker{}
 	case a.epoch != r.Epoch || w.fact(w.Self).ServingEpoch != r.Epoch:
-		return RemoteSiteAckState{epoch: r.Epoch, lastUnavailableAt: now}
+		return RemoteSiteAckTracker{epoch: r.Epoch, lastUnavailableAt: now}
 	case w.StoreUnavailable:
 		return a // while the store is down, node states are outdated, so change nothing
 	}
@@ -49,7 +49,7 @@ func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckSt
 	}
 
 	before := a.Unavailable
-	a.Unavailable = w.allRemoteMembersUnavailable() || a.missingSince != 0 && now.Sub(a.missingSince) >= w.Settings.GracePeriod()
+	a.Unavailable = w.areAllRemoteAckMembersUnavailable() || a.missingSince != 0 && now.Sub(a.missingSince) >= w.Settings.GracePeriod()
 	if !a.Unavailable {
 		return a
 	}
@@ -69,7 +69,7 @@ func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckSt
 // recovering its own lost transactions must keep acknowledging until it has them (see
 // cluster.ServerFact.MissingOwnTransactions). With durability.across_sites: strict, the local
 // members that this setting forbids are returned at once.
-func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
+func (a RemoteSiteAckTracker) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.IsStrictAcrossSites() {
 		return w.Settings.LocalAckMembersForbiddenByStrictMode(w.Record.CurrentAckQuorum())
 	}
@@ -94,7 +94,7 @@ func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instan
 
 // requiredHealthyDuration returns how long the ack set members at other sites must be healthy before the
 // primary relies on them alone. It is longer than the time needed to detect an unresponsive node.
-func (a RemoteSiteAckState) requiredHealthyDuration(s cluster.Settings) time.Duration {
+func (a RemoteSiteAckTracker) requiredHealthyDuration(s cluster.Settings) time.Duration {
 	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.outageCount-1, 0), 10), max(maxRemoteProbation, s.AckLeaveTimeout+s.HeartbeatInterval))
 }
 
@@ -118,9 +118,9 @@ func (w World) hasAcksFromOtherSite() bool {
 	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.remoteAckMembers(), w.isAcknowledging)
 }
 
-// allRemoteMembersUnavailable reports whether all ack set members at other sites are down, in
+// areAllRemoteAckMembersUnavailable reports whether all ack set members at other sites are down, in
 // maintenance or rejoining, so that commits should not wait for them.
-func (w World) allRemoteMembersUnavailable() bool {
+func (w World) areAllRemoteAckMembersUnavailable() bool {
 	return !slices.ContainsFunc(w.remoteAckMembers(), func(m cluster.NodeName) bool { return !w.isAckMemberUnavailable(m) })
 }
 
@@ -139,12 +139,12 @@ func (w World) dataNodesRemoteFirst() []cluster.NodeName {
 		slices.DeleteFunc(data, func(n cluster.NodeName) bool { return !near(n) })...)
 }
 
-// ackCandidates returns the nodes that could acknowledge the commits of a new primary.
+// nodesAbleToAcknowledge returns the nodes that could acknowledge the commits of a new primary.
 //
 // A node that failed together with the old primary can still appear alive, and commits would wait
 // for it. So if the old primary has not reported the election's epoch, a node qualifies only if it
 // has reported that epoch itself.
-func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+func (w World) nodesAbleToAcknowledge(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
 	return slices.DeleteFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		f := w.fact(n)
@@ -155,27 +155,27 @@ func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cl
 	})
 }
 
-// hasOtherSameSiteAckReplica reports whether a replica at the primary's site could acknowledge commits
+// hasReplacementAckReplicaAtSite reports whether a replica at the primary's site could acknowledge commits
 // in place of the given node.
-func (w World) hasOtherSameSiteAckReplica(gone cluster.NodeName, now cluster.Instant) bool {
+func (w World) hasReplacementAckReplicaAtSite(leaving cluster.NodeName, now cluster.Instant) bool {
 	return !w.Settings.IsStrictAcrossSites() && slices.ContainsFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
-		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
+		return n != leaving && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})
 }
 
-// isAllowedInAckSetBySite reports whether the site of replica n allows it to enter the ack set (the
+// doesSiteAllowJoiningAckSet reports whether the site of replica n allows it to enter the ack set (the
 // semi-sync replicas). If a commit needs k acknowledgements, at most k-1 members may be at the
 // primary's site. That limit does not apply while the members at other sites are unavailable.
-func (w World) isAllowedInAckSetBySite(n cluster.NodeName) bool {
+func (w World) doesSiteAllowJoiningAckSet(n cluster.NodeName) bool {
 	members := w.Record.CurrentAckQuorum().Members
 	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.RemoteAcks.Unavailable ||
 		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
 }
 
-// isForbiddenInAckSet reports whether the setting durability.across_sites: strict keeps replica n
+// isExcludedFromAckSetByStrictMode reports whether the setting durability.across_sites: strict keeps replica n
 // out of the ack set. It does so if, with n as a member, a commit could complete without an
 // acknowledgement from another site.
-func (w World) isForbiddenInAckSet(n cluster.NodeName) bool {
+func (w World) isExcludedFromAckSetByStrictMode(n cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	q.Members = append(slices.Clone(q.Members), n)
 	return slices.Contains(w.Settings.LocalAckMembersForbiddenByStrictMode(q), n)

@@ -27,7 +27,7 @@ var commitsStalled = editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSo
 
 // observedFor updates the ack tracking every 100 ms for the duration d, ending at testNow.
 func (w World) observedFor(d time.Duration) World {
-	var a RemoteSiteAckState
+	var a RemoteSiteAckTracker
 	silent := w.AckMissingSince
 	for now := testNow.Add(-d); now <= testNow; now = now.Add(100 * time.Millisecond) {
 		silent = TrackMissingAcks(silent, w, now)
@@ -122,12 +122,12 @@ func lostOwnTransactions(n cluster.NodeName) worldOption {
 
 // The link between two sites fails repeatedly. Each failure blocks commits until it is detected, so
 // the probation of the remote site must grow.
-func TestRemoteSite_WaitsLongerToJoinAckSetAfterEachOutage(t *testing.T) {
+func TestRemoteSite_MustStayHealthyLongerAfterEachOutage(t *testing.T) {
 	both := newWorld(withTwoSites, withAckMembers("db2", "db3"), withSemiSync("db2"))
 	cut := newWorld(withTwoSites, withAckMembers("db2", "db3"), withSemiSync("db2"),
 		editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false }))
 	now := testNow
-	var a RemoteSiteAckState
+	var a RemoteSiteAckTracker
 	observe := func(w World) World {
 		now = now.Add(100 * time.Millisecond)
 		w.StoreRecoveredAt = now // keep all facts fresh

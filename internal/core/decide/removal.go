@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// StoreMembers counts the members of the embedded store. It is the zero value for an external
+// StoreMemberCounts counts the members of the embedded store. It is the zero value for an external
 // store.
-type StoreMembers struct {
+type StoreMemberCounts struct {
 	Total        int
 	Responding   int  // number of members that respond
 	IncludesNode bool // true if the node to be removed is a store member
@@ -23,11 +23,11 @@ type RemovalPlan struct {
 	Effects    []string
 }
 
-// PlanRemoval evaluates the removal of node n without performing it.
-func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instant) RemovalPlan {
+// PlanNodeRemoval evaluates the removal of node n without performing it.
+func PlanNodeRemoval(w World, n cluster.NodeName, members StoreMemberCounts, now cluster.Instant) RemovalPlan {
 	node, known := w.Settings.Node(n)
 	if !known {
-		return RemovalPlan{Refused: fmt.Sprintf("%q is not a node of this cluster; the nodes are %s", n, formatNames(w.configuredNames()))}
+		return RemovalPlan{Refused: fmt.Sprintf("%q is not a node of this cluster; the nodes are %s", n, formatNames(w.configuredNodeNames()))}
 	}
 	left := w.Settings
 	left.Nodes = slices.DeleteFunc(slices.Clone(left.Nodes), func(o cluster.Node) bool { return o.Name == n })
@@ -40,9 +40,9 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	case len(left.Nodes) < 3 && !(left.IsTwoNodeService() && w.ExternalStore):
 		return RemovalPlan{Refused: fmt.Sprintf("only %d nodes would remain, and losing one of them would %s: add another node first; a witness is enough",
 			len(left.Nodes), w.terminology().SelectMessage("stop all writes", "leave the VIP on no host"))}
-	case len(w.followersOf(n)) > 0:
+	case len(w.cascadingReplicasOf(n)) > 0:
 		return RemovalPlan{Refused: fmt.Sprintf("%s is the replication source of %s: remove their follows setting first",
-			n, formatNames(w.followersOf(n)))}
+			n, formatNames(w.cascadingReplicasOf(n)))}
 	case len(left.DataNodes()) < 2:
 		return RemovalPlan{Refused: w.terminology().Sprintf("only %s would have a server, so no node could take over from it: add another data node first",
 			formatNames(left.DataNodes()))}
@@ -52,12 +52,12 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	against := func(format string, args ...any) {
 		out.Objections = append(out.Objections, fmt.Sprintf(format, args...))
 	}
-	if v.Total > 0 {
-		all, answer := v.Total, v.Responding
-		if v.IncludesNode {
+	if members.Total > 0 {
+		all, answer := members.Total, members.Responding
+		if members.IncludesNode {
 			all--
 		}
-		if v.NodeResponds {
+		if members.NodeResponds {
 			answer--
 		}
 		if answer < all/2+1 {
@@ -123,7 +123,7 @@ func WhyNodeIsStillNeeded(r cluster.Record, n cluster.NodeName) string {
 	return ""
 }
 
-func (w World) configuredNames() (all []cluster.NodeName) {
+func (w World) configuredNodeNames() (all []cluster.NodeName) {
 	for _, n := range w.Settings.Nodes {
 		all = append(all, n.Name)
 	}

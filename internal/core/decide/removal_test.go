@@ -7,18 +7,18 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestPlanRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
+func TestPlanNodeRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
 	more := func(nodes ...cluster.Node) worldOption {
 		return func(w *World) { w.Settings.Nodes = append(w.Settings.Nodes, nodes...) }
 	}
 	w1, w2 := cluster.Node{Name: "w1", Role: cluster.WitnessRole}, cluster.Node{Name: "w2", Role: cluster.WitnessRole}
-	all := func(answer int) StoreMembers {
-		return StoreMembers{Total: 5, Responding: answer, IncludesNode: true, NodeResponds: true}
+	all := func(answer int) StoreMemberCounts {
+		return StoreMemberCounts{Total: 5, Responding: answer, IncludesNode: true, NodeResponds: true}
 	}
 	for name, tt := range map[string]struct {
 		world   World
 		node    cluster.NodeName
-		voters  StoreMembers
+		voters  StoreMemberCounts
 		refused string
 		against []string
 		means   string
@@ -39,7 +39,7 @@ func TestPlanRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
 		"the remaining members have no quorum": {world: newWorld(more(w1, w2)), node: "db3", voters: all(3),
 			against: []string{"only 2 of the 4 other members of the store respond"}},
 		"removing a dead member keeps the quorum": {world: newWorld(more(w1, w2)), node: "db3",
-			voters: StoreMembers{Total: 5, Responding: 3, IncludesNode: true}},
+			voters: StoreMemberCounts{Total: 5, Responding: 3, IncludesNode: true}},
 		"no other replica replicates": {world: newWorld(more(w1), withStaleFact("db2")), node: "db3",
 			against: []string{"no other node could take over from db1"}},
 		"the other replica is marked never": {world: newWorld(more(w1), func(w *World) { w.Settings.Nodes[1].NeverPromote = true }),
@@ -52,7 +52,7 @@ func TestPlanRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
 		}), func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }), node: "db3", refused: "commits would wait indefinitely"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := PlanRemoval(tt.world, tt.node, tt.voters, testNow)
+			got := PlanNodeRemoval(tt.world, tt.node, tt.voters, testNow)
 			if !strings.Contains(got.Refused, tt.refused) || (got.Refused == "") != (tt.refused == "") {
 				t.Errorf("refused: %q, want %q", got.Refused, tt.refused)
 			}
@@ -68,7 +68,7 @@ func TestPlanRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
 	}
 }
 
-func TestWhyStillNeeded_ExplainsWhyNodeCannotBeRemoved(t *testing.T) {
+func TestWhyNodeIsStillNeeded_ExplainsWhyNodeCannotBeRemoved(t *testing.T) {
 	r := newWorld().Record
 	for name, tt := range map[string]struct {
 		edit func(*cluster.Record)

@@ -25,7 +25,7 @@ func handleNextRequest(w World, now cluster.Instant) (Outcome, bool) {
 		if out.isCandidateReconnecting && now.Sub(seen.At) < receiverReconnectTime {
 			continue
 		}
-		if out, waits := w.Hooks.applyResult(seen.Value, out); !waits && out.awaitedCatchUp == nil {
+		if out, waits := w.Hooks.applyHookResult(seen.Value, out); !waits && out.awaitedCatchUp == nil {
 			return out, true
 		}
 	}
@@ -35,7 +35,7 @@ func handleNextRequest(w World, now cluster.Instant) (Outcome, bool) {
 func handleRequest(w World, q cluster.Request, now cluster.Instant) Outcome {
 	r := w.Record
 	switch {
-	case (q.Kind == cluster.RequestPause || q.Kind == cluster.RequestResume) && r.Paused != nil && isUnexpectedEntry(q, r.Paused.At):
+	case (q.Kind == cluster.RequestPause || q.Kind == cluster.RequestResume) && r.Paused != nil && isUnexpectedPauseOrMaintenance(q, r.Paused.At):
 		return refuseRequest(q, fmt.Sprintf("%s has paused the cluster in the meantime: see `baton status`", r.Paused.By))
 	case q.Kind == cluster.RequestPause:
 		next := r
@@ -86,7 +86,7 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 	if _, ok := w.Settings.Node(q.Node); !ok {
 		return refuseRequest(q, fmt.Sprintf("%q is not a node of this cluster; the nodes are %s", q.Node, formatNames(namesOfNodes(w.Settings.Nodes))))
 	}
-	if m := r.MaintenanceOf(q.Node); m != nil && isUnexpectedEntry(q, m.At) {
+	if m := r.MaintenanceOf(q.Node); m != nil && isUnexpectedPauseOrMaintenance(q, m.At) {
 		return refuseRequest(q, fmt.Sprintf("%s has put %s in maintenance in the meantime: see `baton status`", m.By, q.Node))
 	}
 	next, why := r.WithoutMaintenance(q.Node), cluster.MaintenanceEnded
@@ -103,11 +103,11 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 	return markRequestDone(q, replaceRecord(next, r.Reason, r.Detail).withReason(why, fmt.Sprintf("%s, %s", q.Node, describeRequester(q))))
 }
 
-// isUnexpectedEntry reports whether the requester has neither seen nor made the pause or
+// isUnexpectedPauseOrMaintenance reports whether the requester has neither seen nor made the pause or
 // maintenance entry that was made at entryTime. The request must then not change that entry. The
 // result is false if Request.Expect is empty.
-func isUnexpectedEntry(q cluster.Request, at string) bool {
-	return q.Expect != "" && q.Expect != at && q.At != at
+func isUnexpectedPauseOrMaintenance(request cluster.Request, entryTime string) bool {
+	return request.Expect != "" && request.Expect != entryTime && request.At != entryTime
 }
 
 // describeRequester names the user who made the request, and the reason if one was given.
@@ -172,7 +172,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 func refuseForLackOfCandidate(w World, q cluster.Request, choice candidate.Choice) Outcome {
 	why, candidates := describeRejections(choice), w.Settings.DataNodes()
 	if q.To != "" {
-		why, candidates = describeRejectedTarget(q.To, choice), []cluster.NodeName{q.To}
+		why, candidates = describeRejectedRequestedNode(q.To, choice), []cluster.NodeName{q.To}
 	}
 	out := refuseRequest(q, why)
 	out.isCandidateReconnecting = slices.ContainsFunc(candidates, func(n cluster.NodeName) bool {

@@ -9,7 +9,7 @@ import (
 )
 
 // The record's detail appears in the log, the history, notifications and hooks.
-func TestRequests_ClusterRecordNamesRequesterAndReason(t *testing.T) {
+func TestRequests_RequesterAndReasonAreSavedInClusterRecord(t *testing.T) {
 	for _, tt := range []struct {
 		q    cluster.Request
 		want string
@@ -34,7 +34,7 @@ func TestRequests_ClusterRecordNamesRequesterAndReason(t *testing.T) {
 	}
 }
 
-func TestSwitchover_WaitsBrieflyForRestartingReceiver(t *testing.T) {
+func TestSwitchover_WaitsBrieflyWhileCandidateReconnectsToPrimary(t *testing.T) {
 	for name, tt := range map[string]struct {
 		age       time.Duration
 		lastError string

@@ -12,9 +12,9 @@ import (
 // election that no other node can win. With those transactions, the server could neither apply its
 // relay log nor be a source. The election first waits for nodes without errant transactions. The
 // outcome's reason is NoReason if no node can be rewound.
-func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+func rewindForForcedElection(w World, votedNodes []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
-	if !r.Force || slices.ContainsFunc(promised, func(n cluster.NodeName) bool { return w.fact(n).Errant.IsZero() }) {
+	if !r.Force || slices.ContainsFunc(votedNodes, func(n cluster.NodeName) bool { return w.fact(n).Errant.IsZero() }) {
 		return Outcome{}
 	}
 	if j := r.Rejoin; j != nil && !j.IsLocalWorkFinished(w.fact(j.Node)) {
@@ -24,10 +24,10 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 	var held gtid.Set // the best node's transactions, without the errant ones
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		if !w.isAlive(n, now) || w.isObserveOnly(n) || slices.Contains(promised, n) {
+		if !w.isAlive(n, now) || w.isObserveOnly(n) || slices.Contains(votedNodes, n) {
 			continue
 		}
-		if f.HoldReason == "" && !slices.Contains(promised, r.Candidate) {
+		if f.HoldReason == "" && !slices.Contains(votedNodes, r.Candidate) {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the promise of %s", n))
 		}
 		q := cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}
@@ -50,7 +50,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 
 // rewindNoOpTransactions starts to undo (rewind) a node's errant transactions if they changed no
 // data and the election needs the node's vote. This rewind needs no approval from the operator.
-func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now cluster.Instant) Outcome {
+func rewindNoOpTransactions(w World, neededVoters, votedNodes []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
 	if r.Rejoin != nil && !r.Rejoin.IsLocalWorkFinished(w.fact(r.Rejoin.Node)) {
 		return Outcome{}
@@ -58,7 +58,7 @@ func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now c
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
 		failed := r.Rejoin != nil && r.Rejoin.Node == n // the node's rejoin has already failed
-		if f.Errant.IsZero() || !f.ErrantReport.NoDataChanged || failed || !slices.Contains(lacking, n) || slices.Contains(promised, n) ||
+		if f.Errant.IsZero() || !f.ErrantReport.NoDataChanged || failed || !slices.Contains(neededVoters, n) || slices.Contains(votedNodes, n) ||
 			slices.Contains(r.HeldNodes, n) || !w.isAlive(n, now) {
 			continue
 		}

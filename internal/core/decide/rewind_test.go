@@ -113,7 +113,7 @@ func TestElection_ReplicasNeedRecloneIfDivergedNodeWins(t *testing.T) {
 
 // A node with errant transactions was elected but failed before it served. The next primary lacks
 // those transactions, so no replica needs them.
-func TestElection_ForgetsErrantGTIDsOfFailedWinner(t *testing.T) {
+func TestElection_ForgetsErrantGTIDsOfWinnerThatFailedBeforeServing(t *testing.T) {
 	w := newWorld(withStaleFact("db3"), electingAfterDb1, editRecord(func(r *cluster.Record) {
 		r.PrimaryOnly = mustParseGTID("0-3-101..101")
 	}))

@@ -11,7 +11,7 @@ import (
 
 // A promise counts towards a quorum only while its transactions are available. Only db3 has
 // received 0-1-101, which was acknowledged to a client.
-func TestElection_CountsOnlyValidPromises(t *testing.T) {
+func TestElection_CountsOnlyValidVotes(t *testing.T) {
 	for name, tt := range map[string]struct {
 		world World
 		why   cluster.Reason
@@ -48,7 +48,7 @@ func withFactAge(n cluster.NodeName, d time.Duration) worldOption {
 
 // An agent that restarted, or whose cut was interrupted, finds the cut in the kernel without the
 // matching position. Only db3 may have acknowledged 0-1-101.
-func TestAckSet_KeepsBlockedMemberUntilItsGTIDPositionIsKnown(t *testing.T) {
+func TestAckSet_KeepsCutOffReplicaUntilItsAcknowledgedPositionIsKnown(t *testing.T) {
 	w := newWorld(seenFrom("db1"), editFact("db1", func(f *cluster.Fact) {
 		f.CutReplicas,
 			f.Server.Executed = []cluster.NodeName{"db3"}, mustParseGTID("0-1-101")
@@ -59,7 +59,7 @@ func TestAckSet_KeepsBlockedMemberUntilItsGTIDPositionIsKnown(t *testing.T) {
 }
 
 // The server of a joining replica may keep acknowledging after its agent has died.
-func TestAckSet_DropsJoiningReplicaOnlyAfterBlockingReplication(t *testing.T) {
+func TestAckSet_DropsJoiningReplicaOnlyAfterItsReplicationIsCutOff(t *testing.T) {
 	joining := editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" })
 	if out := Next(newWorld(seenFrom("db1"), joining, withStaleFact("db2")), testNow); out.Next != nil {
 		t.Fatalf("the joining replica was dropped while its server may acknowledge: %+v", out.Next)
@@ -135,7 +135,7 @@ func TestElection_StopsWaitingForRequestedNodeAfterTimeout(t *testing.T) {
 
 // The primary was writable before Baton adopted it, and never held a lease whose expiry would stop
 // it.
-func TestFencing_WaitsForAdoptedPrimaryWithoutLease(t *testing.T) {
+func TestFencing_WaitsUntilAdoptedPrimaryWithoutLeaseIsReadOnly(t *testing.T) {
 	adopted := func(w *World) {
 		electingAfterDb1(w)
 		asyncMode(w)
@@ -156,7 +156,7 @@ func TestFencing_WaitsForAdoptedPrimaryWithoutLease(t *testing.T) {
 }
 
 // The failover times were written by a node whose wall clock was a year ahead.
-func TestFailoverLimits_IgnoreFutureTimes(t *testing.T) {
+func TestFailoverLimits_IgnoreTimestampsInTheFuture(t *testing.T) {
 	year := int64(365 * 24 * 3600)
 	ahead := editRecord(func(r *cluster.Record) {
 		r.FailoverTimes = []int64{1_000_000 + year, 1_000_001 + year, 1_000_002 + year}
@@ -172,7 +172,7 @@ func TestFailoverLimits_IgnoreFutureTimes(t *testing.T) {
 
 // A node that has promised blocks its own path to every other server until it replicates from the
 // new primary.
-func TestFailover_IgnoresProbesFromNodesThatBlockPathToPrimary(t *testing.T) {
+func TestFailover_IgnoresProbesFromNodesWhoseFirewallBlocksPrimary(t *testing.T) {
 	serving := func(w *World) {
 		electingAfterDb1(w)
 		w.Record.Phase, w.Record.Primary = cluster.PhasePromoting, "db2"
@@ -197,7 +197,7 @@ func TestFailover_IgnoresProbesFromNodesThatBlockPathToPrimary(t *testing.T) {
 
 // The primary's agent uses a longer lease than this node, and its last fact is too old to compare
 // the settings.
-func TestLeaseExpiry_UsesHolderLeaseLength(t *testing.T) {
+func TestLeaseExpiry_UsesLeaseDurationOfLeaseHolder(t *testing.T) {
 	w := newWorld(withLeaseAge(5*time.Second), withStaleFact("db1"), func(w *World) { w.Lease.Length = 10 * time.Second })
 	if out := Next(w, testNow); out.Next != nil {
 		t.Fatalf("the 10 s lease expired after 5 s: %s", out.Detail)
@@ -320,7 +320,7 @@ func TestElection_WaitsForTransactionsThatPrimaryLostInRestart(t *testing.T) {
 
 // The incarnation is recorded when the primary is chosen, and again when the epoch becomes steady,
 // because the candidate may restart in between.
-func TestAckQuorum_IdentifiesPrimaryServerProcess(t *testing.T) {
+func TestAckQuorum_RecordsIdentityOfPrimaryServerProcess(t *testing.T) {
 	out := Next(newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100")), testNow)
 	if out.Next == nil || out.Next.CurrentAckQuorum().PrimaryIncarnation != "s-db2" {
 		t.Fatalf("got %+v", out.Next)
@@ -382,7 +382,7 @@ func TestObserveMode_NodeIsExcludedFromFailover(t *testing.T) {
 
 // A candidate that changes to observe mode is abandoned immediately, without a timeout. Even if its
 // server has the final position, its agent would not promote it.
-func TestObserveMode_CandidateIsAbandoned(t *testing.T) {
+func TestObserveMode_CandidateThatEntersItIsAbandoned(t *testing.T) {
 	observes := editFact("db2", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	handingOver := func(w *World) {
 		w.Record.Epoch, w.Record.Phase, w.Record.Candidate, w.Lease.Epoch = 6, cluster.PhaseHandoff, "db2", 6
@@ -404,7 +404,7 @@ func TestObserveMode_CandidateIsAbandoned(t *testing.T) {
 
 // An operator who sees a deferred failover must learn until when it is deferred and how to override
 // it, without reading the manual.
-func TestFailoverLimits_ReportDeadlineAndOverride(t *testing.T) {
+func TestFailoverLimits_ReportEndOfDelayAndHowToOverrideIt(t *testing.T) {
 	hung := []worldOption{editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung }),
 		withView("db2", cluster.HealthDown, "db1")}
 	busy := []worldOption{withBreach("db1", "locks"), failOverOn("locks")}

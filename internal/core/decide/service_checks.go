@@ -13,10 +13,10 @@ import (
 // its current state. The zero value is an empty history.
 type CheckHistory struct {
 	healthySince map[cluster.NodeName]cluster.Instant // since when each node's service has passed its checks
-	failedSince  map[nodeCheck]cluster.Instant        // since when each check has been suspect or failing
+	failedSince  map[nodeCheckKey]cluster.Instant     // since when each check has been suspect or failing
 }
 
-type nodeCheck struct {
+type nodeCheckKey struct {
 	node  cluster.NodeName
 	check string
 }
@@ -26,14 +26,14 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 	if !w.Settings.Service {
 		return h
 	}
-	next := CheckHistory{map[cluster.NodeName]cluster.Instant{}, map[nodeCheck]cluster.Instant{}}
+	next := CheckHistory{map[cluster.NodeName]cluster.Instant{}, map[nodeCheckKey]cluster.Instant{}}
 	for _, n := range w.Settings.DataNodes() {
 		service := w.fact(n).Service
 		if w.isAlive(n, now) && service.IsHealthy() {
 			next.healthySince[n] = cmp.Or(h.healthySince[n], now)
 		}
 		for _, c := range service.ChecksInStates(cluster.CheckSuspect, cluster.CheckFailing) {
-			key := nodeCheck{n, c.Name}
+			key := nodeCheckKey{n, c.Name}
 			next.failedSince[key] = cmp.Or(h.failedSince[key], now)
 		}
 	}
@@ -51,7 +51,7 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 	var held Outcome
 	for _, c := range w.fact(p).Service.ChecksInStates(cluster.CheckFailing) {
 		failure := fmt.Sprintf("%s fails its check %s", p, c)
-		target, at := w.earliestTakeover(c, now)
+		target, at := w.earliestTakeoverByStandby(c, now)
 		switch {
 		case target == "":
 			held = noChange(cluster.NoHealthyNode, failure+", and no other node that could take over passes its checks")
@@ -82,7 +82,7 @@ func (w World) hasHealthyStandby(now cluster.Instant) bool {
 	})
 }
 
-// earliestTakeover returns the healthy node that may take over soonest from an active node on which
+// earliestTakeoverByStandby returns the healthy node that may take over soonest from an active node on which
 // failingCheck fails, and the earliest time for that takeover. It returns "" if no node is healthy.
 //
 // The nodes run their checks at different moments. If a failure affects all nodes, they detect its
@@ -90,17 +90,17 @@ func (w World) hasHealthyStandby(now cluster.Instant) bool {
 // pass on the other node for longer than one period plus the time to publish a result. A flapping
 // node takes over only after the active node has failed for ServiceFact.FlapHold. See
 // docs/dev/design.md, "Services".
-func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (target cluster.NodeName, earliest cluster.Instant) {
+func (w World) earliestTakeoverByStandby(failingCheck cluster.CheckResult, now cluster.Instant) (target cluster.NodeName, earliest cluster.Instant) {
 	p := w.Record.Primary
-	failedSince := cmp.Or(w.CheckHistory.failedSince[nodeCheck{p, c.Name}], now)
+	failedSince := cmp.Or(w.CheckHistory.failedSince[nodeCheckKey{p, failingCheck.Name}], now)
 	for _, n := range w.Settings.Nodes {
 		service := w.fact(n.Name).Service
-		passes := slices.ContainsFunc(service.ChecksInStates(cluster.CheckPassing), func(own cluster.CheckResult) bool { return own.Name == c.Name })
+		passes := slices.ContainsFunc(service.ChecksInStates(cluster.CheckPassing), func(own cluster.CheckResult) bool { return own.Name == failingCheck.Name })
 		if !passes || !service.IsHealthy() || !w.canTakeOver(n, p, now) || isCheckFailing(w.fact(n.Name).Network) {
 			continue
 		}
 		since := max(failedSince, cmp.Or(w.CheckHistory.healthySince[n.Name], now), w.PhaseStartedAt, w.StoreRecoveredAt)
-		at := max(since.Add(w.maxCheckDelayBetweenNodes(c)), failedSince.Add(service.FlapHold))
+		at := max(since.Add(w.maxCheckReportSkew(failingCheck)), failedSince.Add(service.FlapHold))
 		if target == "" || at < earliest {
 			target, earliest = n.Name, at
 		}
@@ -108,16 +108,16 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 	return target, earliest
 }
 
-// maxCheckDelayBetweenNodes returns how far apart in time two nodes may report the same state
+// maxCheckReportSkew returns how far apart in time two nodes may report the same state
 // change of health check c.
-func (w World) maxCheckDelayBetweenNodes(c cluster.CheckResult) time.Duration {
+func (w World) maxCheckReportSkew(c cluster.CheckResult) time.Duration {
 	return c.Period + w.Settings.PollInterval()
 }
 
-// DescribeNoHealthyNode handles a service whose active node fails its health checks while no other
+// DescribeLackOfHealthyNode handles a service whose active node fails its health checks while no other
 // node passes them. It explains why the VIP stays on the active node. In any other state it returns
 // "".
-func DescribeNoHealthyNode(w World, now cluster.Instant) string {
+func DescribeLackOfHealthyNode(w World, now cluster.Instant) string {
 	if _, held := detectServiceFailure(w, now); held.Why == cluster.NoHealthyNode {
 		return held.Detail
 	}

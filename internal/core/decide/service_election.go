@@ -62,18 +62,18 @@ func (w World) hasVIPWithoutFirewallGate(n cluster.NodeName) bool {
 	return w.Settings.Service && len(f.Addresses) > 0 && f.ServingEpoch == 0 && (f.Gate == "" || f.Gate == cluster.NoGate)
 }
 
-// awaitBestServiceNode makes the election of a service wait for one vote: the vote of the best
+// awaitVoteOfBestServiceNode makes the election of a service wait for one vote: the vote of the best
 // node, which would win if every live node had voted. No other vote matters, because the nodes hold
 // no data. The outcome's reason is NoReason if the election need not wait.
-func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+func awaitVoteOfBestServiceNode(w World, votedNodes []cluster.NodeName, now cluster.Instant) Outcome {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
 		return Outcome{}
 	}
 	// A lost host still looks alive in its last published state. So expect a vote from the old
 	// active node only if that node has reported that it is fenced.
-	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedBeingFenced(n) })
-	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(promised, best.Winner) {
+	expected := w.withSimulatedVotes(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedBeingFenced(n) })
+	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(votedNodes, best.Winner) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeupTime(until)
 	}
 	return Outcome{}

@@ -222,7 +222,7 @@ func TestServiceCluster_ReportsFailoverReadiness(t *testing.T) {
 	}
 }
 
-func TestServiceInObserveMode_ExplainTreatsVIPOwnerAsActive(t *testing.T) {
+func TestExplain_TreatsVIPOwnerAsActiveNodeInObserveMode(t *testing.T) {
 	observing := editFacts([]cluster.NodeName{"db1", "db2", "db3"}, func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	w := newServiceWorld(time.Hour, beforeBootstrap("db3"), observing, withCheck(cluster.CheckFailing, "db3"), withPreference(1, 1))
 	if out := Next(w, testNow); out.Next != nil || out.Why != cluster.ObserveOnly {
@@ -238,10 +238,10 @@ func TestServiceCluster_ShrinksToTwoNodesOnlyWithExternalStore(t *testing.T) {
 	for _, external := range []bool{false, true} {
 		w := newServiceWorld(time.Hour)
 		w.ExternalStore = external
-		plan := PlanRemoval(w, "db3", StoreMembers{}, testNow)
+		plan := PlanNodeRemoval(w, "db3", StoreMemberCounts{}, testNow)
 		if (plan.Refused == "") != external || len(plan.Objections) > 0 {
 			t.Errorf("external store: %t: got %+v", external, plan)
 		}
-		requireServiceWords(t, append(plan.Effects, plan.Refused, PlanRemoval(w, "db1", StoreMembers{}, testNow).Refused)...)
+		requireServiceWords(t, append(plan.Effects, plan.Refused, PlanNodeRemoval(w, "db1", StoreMemberCounts{}, testNow).Refused)...)
 	}
 }

@@ -25,14 +25,14 @@ type survivingCluster struct {
 // expiredAge is an age at which every lease and every node's published state has expired.
 const expiredAge = 100 * time.Hour
 
-// withoutHosts simulates the loss of the given hosts, including their agents, servers, store
+// simulateLossOfHosts simulates the loss of the given hosts, including their agents, servers, store
 // members and votes.
-func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survivingCluster {
+func (w World) simulateLossOfHosts(now cluster.Instant, gone ...cluster.NodeName) survivingCluster {
 	past := now.Add(-expiredAge)
 	// Ignore the grace period that follows a store outage. It delays failovers, but does not prove
 	// that a node is alive.
 	w.Requests, w.StoreRecoveredAt = nil, past
-	w = w.withEqualizedPositions(now)
+	w = w.withEqualReplicaPositions(now)
 
 	var s survivingCluster
 	for _, n := range w.Settings.NodeNames() {
@@ -46,11 +46,11 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 	}
 	mostMembers, mostVotes := 0, 0
 	for _, n := range s.online {
-		reached := w.countReachableMembers(n, members, s.online, gone)
+		reached := w.countReachableStoreMembers(n, members, s.online, gone)
 		mostMembers = max(mostMembers, reached)
 		if (len(members) == 0 || reached > len(members)/2) && !slices.Contains(w.NodesWithoutStore, n) {
 			s.deciding = append(s.deciding, n)
-			mostVotes = max(mostVotes, w.countReachableVoters(n, s.online))
+			mostVotes = max(mostVotes, w.countReachableLeaseVoters(n, s.online))
 		}
 	}
 
@@ -71,7 +71,7 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)
 	}
 
-	s.World = w.withFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
+	s.World = w.withEditedFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
 		if slices.Contains(gone, n) { // keep only the server version, which the election compares
 			seen.Value = cluster.Fact{Node: n, Server: cluster.ServerFact{Version: seen.Value.Server.Version}}
 		}
@@ -97,25 +97,25 @@ func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	return w.Settings.NodeNames()
 }
 
-// countReachableMembers counts the store members that node n would reach. A member of the embedded
+// countReachableStoreMembers counts the store members that node n would reach. A member of the embedded
 // store counts as stopped if its agent is not online.
-func (w World) countReachableMembers(n cluster.NodeName, members, online, gone []cluster.NodeName) (count int) {
+func (w World) countReachableStoreMembers(n cluster.NodeName, members, online, lost []cluster.NodeName) (count int) {
 	for _, m := range members {
 		_, isNode := w.Settings.Node(m)
-		stopped := slices.Contains(gone, m) || !w.ExternalStore && isNode && !slices.Contains(online, m)
-		if !stopped && !w.cannotReachMember(n, m) && (w.ExternalStore || !w.cannotReachMember(m, n)) {
+		stopped := slices.Contains(lost, m) || !w.ExternalStore && isNode && !slices.Contains(online, m)
+		if !stopped && !w.cannotReachStoreMember(n, m) && (w.ExternalStore || !w.cannotReachStoreMember(m, n)) {
 			count++
 		}
 	}
 	return count
 }
 
-func (w World) cannotReachMember(n, member cluster.NodeName) bool {
+func (w World) cannotReachStoreMember(n, member cluster.NodeName) bool {
 	return slices.Contains(w.fact(n).Store.Unreachable, member)
 }
 
-// countReachableVoters counts the lease voters that would respond to n.
-func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeName) (count int) {
+// countReachableLeaseVoters counts the lease voters that would respond to n.
+func (w World) countReachableLeaseVoters(n cluster.NodeName, online []cluster.NodeName) (count int) {
 	unlinked := w.UnreachablePeers(n)
 	for _, m := range w.Record.Voters {
 		if slices.Contains(online, m) && !slices.Contains(unlinked, m) {
@@ -125,10 +125,10 @@ func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeNam
 	return count
 }
 
-// withEqualizedPositions gives the same GTID position to all replicas that keep up with a live
+// withEqualReplicaPositions gives the same GTID position to all replicas that keep up with a live
 // primary. Their positions were read at different times. Without this adjustment, the most recently
 // read replica would win under load, and each node would predict a different winner.
-func (w World) withEqualizedPositions(now cluster.Instant) World {
+func (w World) withEqualReplicaPositions(now cluster.Instant) World {
 	p, recent := w.Record.Primary, w.PrimaryPositions.Recently
 	if recent.IsZero() || !w.isAlive(p, now) {
 		return w
@@ -141,7 +141,7 @@ func (w World) withEqualizedPositions(now cluster.Instant) World {
 	for _, n := range current {
 		newest = newest.Union(w.fact(n).Server.Transactions())
 	}
-	return w.withFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
+	return w.withEditedFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
 		if !slices.Contains(current, n) {
 			return
 		}
@@ -167,9 +167,9 @@ func (w World) asSeenByNode(n cluster.NodeName) World {
 	return w
 }
 
-// failoverObstacle returns the reason why no surviving node would start a failover after the failed
+// whyFailoverWouldNotStart returns the reason why no surviving node would start a failover after the failed
 // primary's lease has expired. The outcome's reason is NoReason if some node would start it.
-func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
+func (s survivingCluster) whyFailoverWouldNotStart(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
 	w.Lease.SeenAt, w.Lease.StoreRecoveredAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.ExpiryVotes{}
 	f := detectPrimaryFailure(w, now)

@@ -15,9 +15,9 @@ func (w World) isNetworkStableLongEnough(since, now cluster.Instant) bool {
 	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
 
-// chooseLeaseVoters decides whether a majority of the nodes (the voters) or the store should grant
+// chooseLeaseByVotersOrStore decides whether a majority of the nodes (the voters) or the store should grant
 // the lease. Only the serving primary makes this change (see Outcome.ChangesVoters).
-func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
+func chooseLeaseByVotersOrStore(w World, now cluster.Instant) (Outcome, bool) {
 	r := w.Record
 	if r.Primary != w.Self || w.LeaseHeldUntil <= now {
 		return Outcome{}, false
@@ -32,7 +32,7 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 		switch lost := w.UnreachablePeers(w.Self); {
 		case w.Settings.IsTwoNodeService():
 			return change(nil, cluster.LeaseMovedToStore, "one of two nodes would be no majority")
-		case w.VotersMissingSince != 0 && now >= w.LeaseFallbackToStoreAt():
+		case w.VotersMissingSince != 0 && now >= w.LeaseFallbackTime():
 			return change(nil, cluster.LeaseMovedToStore, w.terminology().Reword("the primary cannot reach a majority of the nodes directly, but can reach the store"))
 		case w.ExternalStore && len(lost) > 0:
 			return change(nil, cluster.LeaseMovedToStore, w.terminology().Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
@@ -46,9 +46,9 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 	return Outcome{}, false
 }
 
-// withInitialVoters makes all nodes lease voters in the first cluster record, if they can already
+// withInitialLeaseVoters makes all nodes lease voters in the first cluster record, if they can already
 // reach each other.
-func (w World) withInitialVoters(o Outcome) Outcome {
+func (w World) withInitialLeaseVoters(o Outcome) Outcome {
 	if o.Next != nil && w.ConnectedSince != 0 {
 		next := o.Next.WithLeaseVoters(w.Settings.NodeNames())
 		o.Next = &next
@@ -56,23 +56,23 @@ func (w World) withInitialVoters(o Outcome) Outcome {
 	return o
 }
 
-// LeaseVoterDeadline returns the time at which the voters count as unresponsive if they have not
+// VoterRenewalDeadline returns the time at which the voters count as unresponsive if they have not
 // renewed this node's lease. It returns 0 if this node holds no lease from voters. Renewals
 // normally happen much sooner, so a missed deadline means that no majority responds.
-func (w World) LeaseVoterDeadline() cluster.Instant {
+func (w World) VoterRenewalDeadline() cluster.Instant {
 	if len(w.Record.Voters) == 0 || w.LeaseHeldUntil == 0 {
 		return 0
 	}
 	return w.LeaseHeldUntil.Add(-w.Settings.Lease * 5 / 8)
 }
 
-// LeaseFallbackToStoreAt returns the time at which the primary moves its lease to the store, if the
+// LeaseFallbackTime returns the time at which the primary moves its lease to the store, if the
 // store responds and the voters do not. Otherwise it returns 0.
 //
 // The voters first get a short time to recover. After a short network outage, the store may recover
 // just before the voters, and may be slow to complete the compare-and-swap that moves the lease.
 // During that write, the voters alone cannot renew the lease.
-func (w World) LeaseFallbackToStoreAt() cluster.Instant {
+func (w World) LeaseFallbackTime() cluster.Instant {
 	if w.VotersMissingSince == 0 {
 		return 0
 	}

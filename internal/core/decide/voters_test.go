@@ -19,7 +19,7 @@ func withLinks(links map[cluster.NodeName][]cluster.NodeName) worldOption {
 	}
 }
 
-func TestChooseLeaseVoters_SwitchesBetweenNodesAndStore(t *testing.T) {
+func TestLease_MovesBetweenVotersAndStore(t *testing.T) {
 	type names = []cluster.NodeName
 	all := map[cluster.NodeName]names{"db1": {"db2", "db3"}, "db2": {"db1", "db3"}, "db3": {"db1", "db2"}}
 	without := func(cut cluster.NodeName) map[cluster.NodeName]names {

@@ -107,7 +107,7 @@ type World struct {
 	JoinBackoff AckSetJoinBackoff
 	// RemoteAcks tracks the acknowledgements of replicas at other sites. It is set only on the
 	// primary.
-	RemoteAcks RemoteSiteAckState
+	RemoteAcks RemoteSiteAckTracker
 	// CheckHistory tracks how long each health check of a service has been in its current state.
 	CheckHistory CheckHistory
 	// WallTime is the wall-clock time that most nodes agree on, in Unix seconds. Only the cool-down
@@ -247,9 +247,9 @@ func (w World) nodesWithIncompatibleSettings(now cluster.Instant) []cluster.Node
 	})
 }
 
-// nodesWithPromise returns the nodes that have voted (given an election promise) in the current
+// nodesThatVoted returns the nodes that have voted (given an election promise) in the current
 // epoch.
-func (w World) nodesWithPromise() []cluster.NodeName {
+func (w World) nodesThatVoted() []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		if p := w.fact(n).Promise; p != nil && p.Epoch == w.Record.Epoch {

@@ -9,7 +9,7 @@ import (
 // trackCatchUp checks whether a requested switchover is waiting for its candidate to catch up, and
 // records the answer in the input for package reconcile.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
-	awaited, ok := decide.SwitchoverAwaitingCatchUp(w, in.Now)
+	awaited, ok := decide.FindSwitchoverAwaitingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
 		n.CatchUp, n.Progress = awaited, ""
 	}

@@ -69,7 +69,7 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 		return at
 	}
 	l.connectedSince, l.isolatedSince = since(w.IsFullyConnected(now), l.connectedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
-	l.votersMissingSince = since(w.LeaseVoterDeadline() != 0 && w.StoreRespondedAt >= w.LeaseVoterDeadline(), l.votersMissingSince)
+	l.votersMissingSince = since(w.VoterRenewalDeadline() != 0 && w.StoreRespondedAt >= w.VoterRenewalDeadline(), l.votersMissingSince)
 	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 

@@ -114,7 +114,7 @@ type Node struct {
 	AuditedErrant      gtid.Set              // the transactions that ErrantReport describes
 	AckMissingSince    map[cluster.NodeName]cluster.Instant
 	JoinBackoff        decide.AckSetJoinBackoff
-	RemoteAcks         decide.RemoteSiteAckState
+	RemoteAcks         decide.RemoteSiteAckTracker
 	Conditions         Conditions
 	View               map[cluster.NodeName]cluster.NodeView
 	ViewChanged        bool
@@ -229,7 +229,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
 	in.AckRemovable = n.RemoteAcks.RemovableLocalAckMembers(w, now)
-	in.CascadeSource = decide.CascadeSource(w, now)
+	in.CascadeSource = decide.ChooseCascadingSource(w, now)
 	in.ReconnectTurn = n.isTurnToReconnect(in.LocalFact, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
@@ -243,11 +243,11 @@ func (n *Node) Tick(s TickInput) TickResult {
 	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
 		result.WakeAt = earliest(result.WakeAt, s.Lease.ExpiresAt)
-		if doubt := w.LeaseVoterDeadline(); doubt != 0 {
+		if doubt := w.VoterRenewalDeadline(); doubt != 0 {
 			result.PollStore = now >= doubt && s.StoreRespondedAt < doubt
 			result.WakeAt = earliest(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
 		}
-		if at := w.LeaseFallbackToStoreAt(); at > now {
+		if at := w.LeaseFallbackTime(); at > now {
 			result.WakeAt = earliest(result.WakeAt, at)
 		}
 	}

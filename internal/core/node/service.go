@@ -70,7 +70,7 @@ func describeFlapping(s cluster.ServiceFact) string {
 func (n *Node) updateNoHealthyNodeCondition(w decide.World, now cluster.Instant) {
 	detail := ""
 	if n.Settings.Service && w.Record.Primary == n.Self {
-		detail = decide.DescribeNoHealthyNode(w, now)
+		detail = decide.DescribeLackOfHealthyNode(w, now)
 	}
 	n.Conditions.Set(cluster.NoHealthyNode, detail)
 }
