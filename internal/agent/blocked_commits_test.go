@@ -55,11 +55,11 @@ func TestBlockedCommitDetector_DetectsBlockedCommits(t *testing.T) {
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
 				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WasWrittenSince(before),
 					LogSent: logs.WasReadSince(before)}, limit)
-				monitor.RecordProgress(progress.ProgressExplainingSlowStatus())
+				monitor.RecordProgress(progress.ProgressExplainingSlowStatusQuery())
 				commits.observe(probe, tt.noResponse && monitor.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
 				writes = writes.Observe(probe).WithServerProgress(progress.ProgressExplainingSlowCommit().At)
 			}
-			why, _ := writes.FailureReason(limit)
+			why, _ := writes.PersistentFailureReason(limit)
 			if blocked := commits.describeBlockedCommits(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {
 				t.Errorf("blocked: %q, failed: %q; want %t and %t", blocked, why, tt.blocked, tt.failed)
 			}

@@ -31,8 +31,8 @@ type databaseMeasurements struct {
 	self cluster.NodeName
 }
 
-func (h databaseMeasurements) IsPrimary() bool    { return h.host.isPrimary(h.self) }
-func (h databaseMeasurements) Disk() *detect.Disk { return h.host.disk.Load() }
+func (h databaseMeasurements) IsPrimary() bool         { return h.host.isPrimary(h.self) }
+func (h databaseMeasurements) Disk() *detect.DiskState { return h.host.disk.Load() }
 
 func (h databaseMeasurements) LastWriteDuration() time.Duration {
 	return time.Duration(h.host.lastWriteDuration.Load())
@@ -48,7 +48,7 @@ func (h databaseMeasurements) ServerLoad(ctx context.Context) (db.Load, error) {
 type serviceMeasurements struct{}
 
 func (serviceMeasurements) IsPrimary() bool                  { return false }
-func (serviceMeasurements) Disk() *detect.Disk               { return nil }
+func (serviceMeasurements) Disk() *detect.DiskState          { return nil }
 func (serviceMeasurements) LastWriteDuration() time.Duration { return 0 }
 
 func (serviceMeasurements) ServerLoad(context.Context) (db.Load, error) {

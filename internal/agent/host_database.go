@@ -58,10 +58,10 @@ type databaseHost struct {
 
 	progress          progressMonitor
 	cpuQueue          hoststat.RunQueue
-	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
-	lastWriteDuration atomic.Int64                // duration of the last successful write probe in ns; 0 if none in this epoch
-	isScanningBinlog  atomic.Bool                 // true while the primary searches its binary log for a replica's position
-	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
+	disk              atomic.Pointer[detect.DiskState] // latest state of the data directory's disk
+	lastWriteDuration atomic.Int64                     // duration of the last successful write probe in ns; 0 if none in this epoch
+	isScanningBinlog  atomic.Bool                      // true while the primary searches its binary log for a replica's position
+	writeTimedOut     atomic.Bool                      // the primary's last write probe got no response
 }
 
 func newDatabaseHost(a *Agent, host *hostComponents) (*databaseHost, error) {

@@ -30,7 +30,7 @@ type nodeProber interface {
 type nodeWatcher struct {
 	node    cluster.NodeName
 	prober  nodeProber
-	limits  detect.Limits
+	limits  detect.HealthCheckLimits
 	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// onReadResult receives the error of the user-defined read statement, or "" on success.

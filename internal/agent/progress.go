@@ -131,7 +131,7 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 		if e := progress.ProgressExplainingSlowPromotion(); e.At == s.At && m.promotion.hasLasted(hang) {
 			h.executor.ReportProgress(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
 		}
-		for _, e := range []detect.ProgressEvidence{progress.ProgressExplainingSlowStatus(), progress.ProgressExplainingSlowFence()} {
+		for _, e := range []detect.ProgressEvidence{progress.ProgressExplainingSlowStatusQuery(), progress.ProgressExplainingSlowFencing()} {
 			if e.At == s.At && took >= hang/2 && !logged[e.What] {
 				logged[e.What] = true
 				a.Log.Info("the server is busy but making progress", "doing", e.What)
@@ -199,7 +199,7 @@ func (p fencingProgressMonitor) Watch() (stop func()) {
 }
 
 func (p fencingProgressMonitor) IsBusy() bool {
-	return p.monitor.lastProgress().ProgressExplainingSlowFence().IsYoungerThan(clock.Now(), p.hangTimeout())
+	return p.monitor.lastProgress().ProgressExplainingSlowFencing().IsYoungerThan(clock.Now(), p.hangTimeout())
 }
 
 func (p fencingProgressMonitor) IsStalled() bool {

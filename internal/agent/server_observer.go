@@ -101,7 +101,7 @@ func (o *serverObserver) readStateAndMonitorProgress(ctx context.Context) (clust
 	if err == nil || ctx.Err() == nil {
 		o.progress.statusQuery.end()
 	}
-	o.monitor.RecordProgress(o.progress.lastProgress().ProgressExplainingSlowStatus())
+	o.monitor.RecordProgress(o.progress.lastProgress().ProgressExplainingSlowStatusQuery())
 	return fact, tick, err
 }
 

@@ -63,7 +63,7 @@ func TestNodeWatcher_ForgetsPortFailureOfEarlierEpoch(t *testing.T) {
 	verdicts := make(chan cluster.HealthState, 64)
 	const interval = 5 * time.Millisecond
 	w := &nodeWatcher{node: "lb2", prober: p, log: slog.New(slog.DiscardHandler), lastResponses: &lastResponseTimes{}, clientLayer: detect.PortProbe,
-		limits:  detect.Limits{Normal: interval, Suspect: interval, Critical: interval, Failures: 2, RecoverAfter: 1, HangTimeout: time.Hour},
+		limits:  detect.HealthCheckLimits{Normal: interval, Suspect: interval, Critical: interval, Failures: 2, RecoverAfter: 1, HangTimeout: time.Hour},
 		timeout: func(detect.ProbeKind) time.Duration { return time.Minute },
 		report:  func(_ cluster.NodeName, _ detect.ProbeKind, v cluster.HealthResult) { verdicts <- v.State }}
 	done := make(chan struct{})

@@ -49,7 +49,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		// Limit each write probe to the hang timeout, so that the agent inspects the host for the
 		// cause of a stall at least that often.
 		hang := now.settings.HangTimeout
-		timeout := min(hang, own.NextTimeout(clock.Now(), h.hangTimeout(now.settings)))
+		timeout := min(hang, own.NextProbeTimeout(clock.Now(), h.hangTimeout(now.settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
 		h.progress.write.begin()
 		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyBuiltinWriteProbe)
@@ -67,7 +67,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}
 		p := writeProbeResult{refusalReason: response.RefusalReason, blockedDetail: commits.describeBlockedCommits(clock.Now(), hang)}
-		p.failureReason, p.failureDetail = own.FailureReason(hang)
+		p.failureReason, p.failureDetail = own.PersistentFailureReason(hang)
 		if locked := own.LockWaitDuration(clock.Now()); locked >= hang {
 			p.lockDetail = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
 		}
@@ -75,13 +75,13 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 			business = detect.WriteProbeTracker{}
 		} else {
 			business = h.runCustomWriteProbe(ctx, business, statement, now.config.Detection.Timeout.Business)
-			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.failureDetail == "" && why != cluster.NoReason {
+			if why, stuck := business.PersistentFailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.failureDetail == "" && why != cluster.NoReason {
 				p.failureReason, p.failureDetail = why, "server.business.write: "+stuck
 			}
 			if detail, failing := business.LastFailure(); failing && !business.HasSucceeded {
 				p.businessError = detail
 			}
-			p.businessError = cmp.Or(p.businessError, business.LastRefusal())
+			p.businessError = cmp.Or(p.businessError, business.LastRefusalMessage())
 		}
 
 		if response.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {

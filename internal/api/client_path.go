@@ -18,7 +18,7 @@ type ClientPath struct {
 	Hosts []convergence.Host
 	// Limits are the probe limits for declaring a server down. ConnectTimeout is the timeout of one
 	// probe.
-	Limits         detect.Limits
+	Limits         detect.HealthCheckLimits
 	ConnectTimeout time.Duration
 	// Tickle is true if Baton sends TCP tickle ACKs, so that the clients of a lost host notice that
 	// their connections are dead.

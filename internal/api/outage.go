@@ -258,7 +258,7 @@ func probeDetectionPhase(set cluster.Settings, clientPath ClientPath) OutagePhas
 			l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout)}
 }
 
-func maxProbeTime(l detect.Limits, deadline time.Duration) time.Duration {
+func maxProbeTime(l detect.HealthCheckLimits, deadline time.Duration) time.Duration {
 	return l.Normal + l.Suspect + time.Duration(max(l.Failures-2, 0))*l.Critical + time.Duration(l.Failures)*deadline
 }
 

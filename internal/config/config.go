@@ -382,9 +382,9 @@ func (c *Config) ProtocolSettings() cluster.Settings {
 }
 
 // DetectionLimits returns the intervals and thresholds for evaluating server probes.
-func (c *Config) DetectionLimits() detect.Limits {
+func (c *Config) DetectionLimits() detect.HealthCheckLimits {
 	d := c.Detection
-	return detect.Limits{Normal: d.Normal, Suspect: d.Suspect, Critical: d.Critical, Failures: d.Failures,
+	return detect.HealthCheckLimits{Normal: d.Normal, Suspect: d.Suspect, Critical: d.Critical, Failures: d.Failures,
 		RecoverAfter: d.Recover, HangTimeout: c.Timing.Hang}
 }
 

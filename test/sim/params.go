@@ -12,7 +12,7 @@ import (
 // runParams holds the parameters of a run that the seed determines, other than the cluster
 // settings.
 type runParams struct {
-	limits            detect.Limits
+	limits            detect.HealthCheckLimits
 	portProbeTimeout  time.Duration // timeout of a port health check
 	maxApplyTime      time.Duration // maximum time for a replica to apply one transaction
 	maxLinkDelay      time.Duration // maximum network delay of a packet
@@ -88,12 +88,12 @@ func (w *world) chooseTiming(s *cluster.Settings) string {
 		profile = "fast"
 		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 750*ms, 20*ms, time.Second,
 			time.Second, 2*time.Second, 5*time.Second
-		w.params.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout}
+		w.params.limits = detect.HealthCheckLimits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout}
 		w.params.portProbeTimeout = 200 * ms
 	} else {
 		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 2*time.Second, 50*ms, time.Second,
 			3*time.Second, 3*time.Second, 10*time.Second
-		w.params.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: s.HangTimeout}
+		w.params.limits = detect.HealthCheckLimits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: s.HangTimeout}
 		w.params.portProbeTimeout = 500 * ms
 	}
 

@@ -42,7 +42,7 @@ func (p *fenceProgress) Watch() (stop func()) {
 }
 
 func (p *fenceProgress) IsBusy() bool {
-	return p.progress.ProgressExplainingSlowFence().IsYoungerThan(p.a.h.clock(), p.a.n.Settings.HangTimeout)
+	return p.progress.ProgressExplainingSlowFencing().IsYoungerThan(p.a.h.clock(), p.a.n.Settings.HangTimeout)
 }
 
 func (p *fenceProgress) IsStalled() bool {

@@ -56,7 +56,7 @@ func NewScriptedCluster(c scenario.Cluster, seed uint64, trace bool) *ScriptedCl
 		s.Nodes = append(s.Nodes, cluster.Node{Name: "w1", Role: cluster.WitnessRole})
 	}
 	w.settings = s
-	w.params = runParams{limits: detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout},
+	w.params = runParams{limits: detect.HealthCheckLimits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout},
 		portProbeTimeout: 200 * ms, hasPeerLinks: true,
 		maxApplyTime: 5 * ms, maxLinkDelay: ms, truncateOnCrash: true}
 	w.buildCluster()

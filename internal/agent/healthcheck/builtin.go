@@ -39,7 +39,7 @@ var errNoValue = errors.New("the health check has no value yet")
 type measurementRound struct {
 	*checker
 	health     config.Health
-	disk       *detect.Disk            // state of the data directory's disk; nil if not known yet
+	disk       *detect.DiskState       // state of the data directory's disk; nil if not known yet
 	serverLoad func() (db.Load, error) // queries the server at most once per round
 }
 

@@ -27,7 +27,7 @@ import (
 type Host interface {
 	IsPrimary() bool
 	// Disk returns the latest state of the data directory's disk, or nil if it is not known yet.
-	Disk() *detect.Disk
+	Disk() *detect.DiskState
 	// LastWriteDuration returns how long the last write probe took, or 0 if none has succeeded in
 	// this epoch.
 	LastWriteDuration() time.Duration
@@ -108,7 +108,7 @@ func (c *checker) runAllChecks(ctx context.Context, h config.Health, isPrimary b
 
 	var breaches []cluster.CheckBreach
 	for _, name := range slices.Sorted(maps.Keys(c.gauges)) {
-		if b := c.gauges[name].Breach(detect.Threshold{Name: name}); b != nil {
+		if b := c.gauges[name].CurrentBreach(detect.Threshold{Name: name}); b != nil {
 			breaches = append(breaches, *b)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // fakeHost returns fixed measurements.
 type fakeHost struct {
-	disk          *detect.Disk
+	disk          *detect.DiskState
 	writeDuration time.Duration
 	load          db.Load
 	loadErr       error
@@ -28,7 +28,7 @@ type fakeHost struct {
 }
 
 func (h *fakeHost) IsPrimary() bool                  { return true }
-func (h *fakeHost) Disk() *detect.Disk               { return h.disk }
+func (h *fakeHost) Disk() *detect.DiskState          { return h.disk }
 func (h *fakeHost) LastWriteDuration() time.Duration { return h.writeDuration }
 
 func (h *fakeHost) ServerLoad(context.Context) (db.Load, error) {
@@ -81,7 +81,7 @@ func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 
 	defer prometheus.Close()
 	host := &fakeHost{load: db.Load{Connections: 196, MaxConnections: 200, LockWaiters: 60},
-		disk: &detect.Disk{Dir: "/d", Free: 5, Size: 100}, writeDuration: 3 * time.Second}
+		disk: &detect.DiskState{Dir: "/d", Free: 5, Size: 100}, writeDuration: 3 * time.Second}
 	s := newChecker("db1", host)
 	s.readDiskStats = func(string) (hoststat.DiskStats, error) { return hoststat.DiskStats{}, nil }
 	settings := config.Health{
@@ -132,7 +132,7 @@ func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 func TestResourceChecks_MeasureDiskLatency(t *testing.T) {
 	var now hoststat.DiskStats
 	var readErr error
-	s := newChecker("db1", &fakeHost{disk: &detect.Disk{Dir: "/d", Free: 50, Size: 100}})
+	s := newChecker("db1", &fakeHost{disk: &detect.DiskState{Dir: "/d", Free: 50, Size: 100}})
 	s.readDiskStats = func(string) (hoststat.DiskStats, error) { return now, readErr }
 	settings := config.Health{DiskLatency: config.ResourceCheck{Above: 500}}
 	expect := func(what, want, unknown string) {

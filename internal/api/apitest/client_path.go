@@ -42,7 +42,7 @@ func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 	}
 	return api.ClientPath{
 		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "call db3 (surroundings): context deadline exceeded"}, w1},
-		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
+		Limits: detect.HealthCheckLimits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
 		ConnectTimeout: 200 * time.Millisecond, Tickle: true, SlowestCheck: slowest,
 		Timing: config.NetworkTiming{Profile: config.FastProfile, Lease: 750 * time.Millisecond, MaxRoundTrip: 20 * time.Millisecond, LimitedBy: "store.heartbeat"},

@@ -63,7 +63,7 @@ type ProbeResult struct {
 // observer was paused. Evaluate may be called at any time.
 type HealthTracker struct {
 	probeKind ProbeKind
-	limits    Limits
+	limits    HealthCheckLimits
 
 	state           cluster.HealthState
 	evidence        string
@@ -92,8 +92,8 @@ type HealthTracker struct {
 
 // NewHealthTracker returns a tracker in the unknown state. The limits must be valid; zero fields
 // get their defaults.
-func NewHealthTracker(layer ProbeKind, limits Limits) HealthTracker {
-	return HealthTracker{probeKind: layer, limits: limits.withDefaults()}
+func NewHealthTracker(kind ProbeKind, limits HealthCheckLimits) HealthTracker {
+	return HealthTracker{probeKind: kind, limits: limits.withDefaults()}
 }
 
 // Tick records that the caller is running, not paused, at now. It detects a hang if a probe is in
@@ -103,13 +103,13 @@ func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advanc
 // ProbeStarted records that a probe starts at now. nextCallWithin is the longest expected time
 // until the caller's next call. Pass the probe's timeout if the caller blocks during the probe, or
 // 0 if it calls Tick meanwhile.
-func (t HealthTracker) ProbeStarted(now cluster.Instant, away time.Duration) HealthTracker {
+func (t HealthTracker) ProbeStarted(now cluster.Instant, nextCallWithin time.Duration) HealthTracker {
 	t = t.advanceAndDetectHang(now)
 	if t.probesInFlight == 0 {
 		t.inFlightSince = t.lastCallAt
 	}
 	t.probesInFlight++
-	t.nextCallBy = t.lastCallAt.Add(away)
+	t.nextCallBy = t.lastCallAt.Add(nextCallWithin)
 	return t.markAwaitingResponse(t.lastCallAt)
 }
 

@@ -19,7 +19,7 @@ const (
 )
 
 // testLimits are the limits of the profile fast. The observer's loop runs every 100 ms.
-var testLimits = Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: time.Second,
+var testLimits = HealthCheckLimits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: time.Second,
 	SlowAfter: 250 * ms, MaxObserverDelay: 150 * ms}
 
 // scenarioStep is one step of a scenario: its time, its action, and the expected state afterwards.
@@ -247,19 +247,19 @@ func TestHealthTracker_ReportsCauseOfFailure(t *testing.T) {
 	}
 }
 
-func TestLimits_DefaultsAndValidation(t *testing.T) {
-	want := Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, Failures: 3, RecoverAfter: 2,
+func TestHealthCheckLimits_AppliesDefaultsAndRejectsInvalidValues(t *testing.T) {
+	want := HealthCheckLimits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, Failures: 3, RecoverAfter: 2,
 		HangTimeout: 3 * time.Second, SlowAfter: 250 * ms, MaxObserverDelay: 750 * ms}
-	if got := (Limits{}).withDefaults(); got != want {
+	if got := (HealthCheckLimits{}).withDefaults(); got != want {
 		t.Errorf("the defaults are %+v", got)
 	}
-	for _, l := range []Limits{{}, testLimits, {Normal: 50 * ms}, {HangTimeout: 100 * ms}, {Failures: 2, RecoverAfter: 1}} {
+	for _, l := range []HealthCheckLimits{{}, testLimits, {Normal: 50 * ms}, {HangTimeout: 100 * ms}, {Failures: 2, RecoverAfter: 1}} {
 		if err := l.Validate(); err != nil {
 			t.Errorf("%+v: %v", l, err)
 		}
 	}
 
-	for want, l := range map[string]Limits{
+	for want, l := range map[string]HealthCheckLimits{
 		"normal:":   {Normal: -1, Suspect: -2, Critical: -3},
 		"suspect:":  {Suspect: 2 * time.Second},
 		"critical:": {Critical: 400 * ms},
@@ -274,7 +274,7 @@ func TestLimits_DefaultsAndValidation(t *testing.T) {
 		}
 	}
 
-	if err := (Limits{Failures: 1, RecoverAfter: -1}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 1 {
+	if err := (HealthCheckLimits{Failures: 1, RecoverAfter: -1}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 1 {
 		t.Errorf("want both findings at once: %v", err)
 	}
 }

@@ -80,9 +80,9 @@ func (g ThresholdTracker) Observe(v float64, now cluster.Instant, t Threshold) T
 	return g
 }
 
-// Breach returns the current breach of the threshold, or nil if there is none. The detail text
+// CurrentBreach returns the current breach of the threshold, or nil if there is none. The detail text
 // stays the same while the breach lasts.
-func (g ThresholdTracker) Breach(t Threshold) *cluster.CheckBreach {
+func (g ThresholdTracker) CurrentBreach(t Threshold) *cluster.CheckBreach {
 	if !g.breached {
 		return nil
 	}

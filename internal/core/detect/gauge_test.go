@@ -45,7 +45,7 @@ func TestThresholdTracker_AppliesHysteresis(t *testing.T) {
 				g = g.Observe(l.value, cluster.Instant(time.Hour+time.Duration(l.at)*time.Second), tt.threshold)
 			}
 			got := ""
-			if s := g.Breach(tt.threshold); s != nil {
+			if s := g.CurrentBreach(tt.threshold); s != nil {
 				got = s.Detail
 			}
 			if got != tt.want {

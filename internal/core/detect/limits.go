@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Limits holds the intervals and thresholds of a health check. A zero field means its default.
-type Limits struct {
+// HealthCheckLimits holds the intervals and thresholds of a health check. A zero field means its default.
+type HealthCheckLimits struct {
 	// Normal, Suspect and Critical are the probe intervals. Normal (default 1s) applies while the
 	// check passes. Suspect (default 250ms) applies after the first failure. Critical (default
 	// 100ms) applies after the second failure, while the state is down, and during recovery.
@@ -41,27 +41,27 @@ const (
 	defaultRecoverAfter     = 2
 )
 
-func (l Limits) withDefaults() Limits {
-	setDefault(&l.Normal, defaultNormalInterval)
-	setDefault(&l.Suspect, min(l.Normal, defaultSuspectInterval))
-	setDefault(&l.Critical, min(l.Suspect, defaultCriticalInterval))
-	setDefault(&l.HangTimeout, defaultHangTimeout)
-	setDefault(&l.SlowAfter, min(l.Suspect, l.HangTimeout))
-	setDefault(&l.MaxObserverDelay, l.HangTimeout/4)
-	setDefault(&l.Failures, defaultFailures)
-	setDefault(&l.RecoverAfter, defaultRecoverAfter)
+func (l HealthCheckLimits) withDefaults() HealthCheckLimits {
+	setDefaultIfZero(&l.Normal, defaultNormalInterval)
+	setDefaultIfZero(&l.Suspect, min(l.Normal, defaultSuspectInterval))
+	setDefaultIfZero(&l.Critical, min(l.Suspect, defaultCriticalInterval))
+	setDefaultIfZero(&l.HangTimeout, defaultHangTimeout)
+	setDefaultIfZero(&l.SlowAfter, min(l.Suspect, l.HangTimeout))
+	setDefaultIfZero(&l.MaxObserverDelay, l.HangTimeout/4)
+	setDefaultIfZero(&l.Failures, defaultFailures)
+	setDefaultIfZero(&l.RecoverAfter, defaultRecoverAfter)
 	return l
 }
 
-func setDefault[T time.Duration | int](v *T, otherwise T) {
+func setDefaultIfZero[T time.Duration | int](v *T, defaultValue T) {
 	if *v == 0 {
-		*v = otherwise
+		*v = defaultValue
 	}
 }
 
 // Validate returns an error that names every invalid field and its valid range. Zero fields are
 // validated with their defaults.
-func (l Limits) Validate() error {
+func (l HealthCheckLimits) Validate() error {
 	var errs []error
 	check := func(bad bool, format string, args ...any) {
 		if bad {

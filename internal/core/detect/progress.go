@@ -106,52 +106,52 @@ type ProgressTracker struct {
 }
 
 // Observe records one more sample of the server's activity, and returns the updated tracker.
-func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressTracker {
+func (p ProgressTracker) Observe(sample ActivitySample, hangTimeout time.Duration) ProgressTracker {
 	last := p.lastSample
-	p.lastSample = s
+	p.lastSample = sample
 	if p.startedAt == 0 {
-		p.startedAt = s.At
+		p.startedAt = sample.At
 		return p
 	}
-	if s.LogWritten {
-		p.binlogWrite = ProgressEvidence{s.At, "writing the binary log"}
+	if sample.LogWritten {
+		p.binlogWrite = ProgressEvidence{sample.At, "writing the binary log"}
 	}
-	if s.LogSent {
-		p.binlogSend = ProgressEvidence{s.At, "sending the binary log to a replica"}
+	if sample.LogSent {
+		p.binlogSend = ProgressEvidence{sample.At, "sending the binary log to a replica"}
 	}
 
 	var activity, cleanup string
-	if s.ServesOtherClients {
+	if sample.ServesOtherClients {
 		activity = "answering other clients"
 	}
-	if last.InnoDBSample.At != 0 && s.InnoDBSample.At > last.InnoDBSample.At {
-		if s.InnoDBSample.hasRolledBackSince(last.InnoDBSample) {
-			p.rollback = ProgressEvidence{s.At, "rolling back a transaction"}
+	if last.InnoDBSample.At != 0 && sample.InnoDBSample.At > last.InnoDBSample.At {
+		if sample.InnoDBSample.hasRolledBackSince(last.InnoDBSample) {
+			p.rollback = ProgressEvidence{sample.At, "rolling back a transaction"}
 		}
-		if s.InnoDBSample.hasFreedSpaceSince(last.InnoDBSample) {
+		if sample.InnoDBSample.hasFlushedToFreeSpaceSince(last.InnoDBSample) {
 			activity = "flushing pages to make room for writes"
 		}
 	}
 	for id, was := range last.Threads {
-		switch is, exists := s.Threads[id]; {
+		switch is, exists := sample.Threads[id]; {
 		case !exists:
 		case was.Task == SyncLog && is.ContextSwitches > was.ContextSwitches:
 			// A thread in fsync wakes up only when a disk request completes, so a context switch
 			// shows progress.
-			p.binlogSync = ProgressEvidence{s.At, "syncing the binary log"}
+			p.binlogSync = ProgressEvidence{sample.At, "syncing the binary log"}
 		case was.Task == EndSession:
-			cleanup = cmp.Or(is.activitySince(was, s.At.Sub(last.At)), cleanup)
+			cleanup = cmp.Or(is.describeActivitySince(was, sample.At.Sub(last.At)), cleanup)
 		default:
-			activity = cmp.Or(is.activitySince(was, s.At.Sub(last.At)), activity)
+			activity = cmp.Or(is.describeActivitySince(was, sample.At.Sub(last.At)), activity)
 		}
 	}
 
-	unproven := s.At.Sub(max(p.startedAt, p.binlogWrite.At, p.binlogSync.At, p.rollback.At))
-	if activity != "" && unproven <= maxActivityHangFactor*hang {
-		p.otherActivity = ProgressEvidence{s.At, activity}
+	unproven := sample.At.Sub(max(p.startedAt, p.binlogWrite.At, p.binlogSync.At, p.rollback.At))
+	if activity != "" && unproven <= maxActivityHangFactor*hangTimeout {
+		p.otherActivity = ProgressEvidence{sample.At, activity}
 	}
 	if cleanup != "" && unproven <= cleanupLimit {
-		p.sessionCleanup = ProgressEvidence{s.At, cleanup}
+		p.sessionCleanup = ProgressEvidence{sample.At, cleanup}
 	}
 	return p
 }
@@ -165,26 +165,26 @@ func (e InnoDBSample) hasRolledBackSince(before InnoDBSample) bool {
 	return false
 }
 
-func (e InnoDBSample) hasFreedSpaceSince(before InnoDBSample) bool {
+func (e InnoDBSample) hasFlushedToFreeSpaceSince(before InnoDBSample) bool {
 	return e.Flushed > before.Flushed && (e.RedoFull || e.FreeWaits > before.FreeWaits)
 }
 
-// activitySince describes the work that a thread has done on its task since an earlier sample. It
+// describeActivitySince describes the work that a thread has done on its task since an earlier sample. It
 // returns "" if there was none.
-func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) string {
-	if t.Task == NoTask || was.Task == NoTask {
+func (t ThreadSample) describeActivitySince(earlier ThreadSample, elapsed time.Duration) string {
+	if t.Task == NoTask || earlier.Task == NoTask {
 		return ""
 	}
-	blocked := t.Blocked && was.Blocked
-	if blocked && t.ContextSwitches == was.ContextSwitches {
-		if was.DiskWritten != 0 && float64(t.DiskWritten) >= float64(was.DiskWritten)+minimumDiskRate*elapsed.Seconds() {
+	blocked := t.Blocked && earlier.Blocked
+	if blocked && t.ContextSwitches == earlier.ContextSwitches {
+		if earlier.DiskWritten != 0 && float64(t.DiskWritten) >= float64(earlier.DiskWritten)+minimumDiskRate*elapsed.Seconds() {
 			return "waiting for a busy disk"
 		}
 		return ""
 	}
-	works := t.CPU-was.CPU >= minimumCPU || t.Runnable && was.Runnable || blocked && t.Task != WriteLog
+	works := t.CPU-earlier.CPU >= minimumCPU || t.Runnable && earlier.Runnable || blocked && t.Task != WriteLog
 	switch {
-	case !works || t.Task == WriteLog && was.Task == WriteLog: // redo log writes prove nothing: they also happen in the background
+	case !works || t.Task == WriteLog && earlier.Task == WriteLog: // redo log writes prove nothing: they also happen in the background
 		return ""
 	case t.Task == RemoveFile:
 		return "removing a large file"
@@ -200,16 +200,16 @@ func (p ProgressTracker) ProgressExplainingSlowCommit() ProgressEvidence {
 	return newestProgressEvidence(p.binlogWrite, p.binlogSync, p.otherActivity)
 }
 
-// ProgressExplainingSlowStatus returns the latest evidence that a server that does not answer a
+// ProgressExplainingSlowStatusQuery returns the latest evidence that a server that does not answer a
 // status query is busy rather than hung. The query can be queued behind a commit that waits for a
 // semi-sync acknowledgement.
-func (p ProgressTracker) ProgressExplainingSlowStatus() ProgressEvidence {
+func (p ProgressTracker) ProgressExplainingSlowStatusQuery() ProgressEvidence {
 	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.binlogSend)
 }
 
-// ProgressExplainingSlowFence returns the latest evidence that a server that is slow to become
+// ProgressExplainingSlowFencing returns the latest evidence that a server that is slow to become
 // read-only is busy rather than hung.
-func (p ProgressTracker) ProgressExplainingSlowFence() ProgressEvidence {
+func (p ProgressTracker) ProgressExplainingSlowFencing() ProgressEvidence {
 	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.rollback, p.sessionCleanup)
 }
 

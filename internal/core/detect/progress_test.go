@@ -61,7 +61,7 @@ func TestProgressTracker_DistinguishesBusyFromHungServer(t *testing.T) {
 				p = p.Observe(s, hang)
 			}
 			until := func(e ProgressEvidence) time.Duration { return max(e.At, began).Sub(began) }
-			if commits, fence := until(p.ProgressExplainingSlowCommit()), until(p.ProgressExplainingSlowFence()); commits != tt.commits || fence != tt.fence {
+			if commits, fence := until(p.ProgressExplainingSlowCommit()), until(p.ProgressExplainingSlowFencing()); commits != tt.commits || fence != tt.fence {
 				t.Errorf("got progress for %s for commits and %s for a fence, want %s and %s", commits, fence, tt.commits, tt.fence)
 			}
 		})

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Disk is the state of the file system that a server writes to.
-type Disk struct {
+// DiskState is the state of the file system that a server writes to.
+type DiskState struct {
 	Dir        string
 	Free, Size uint64 // free and total space in bytes
 	ReadOnly   bool
@@ -26,21 +26,21 @@ const (
 	minFreeToStart = 16 << 20
 )
 
-// WriteProblem returns why a server cannot write to the disk. It returns "" if the server can
+// WhyServerCannotWrite returns why a server cannot write to the disk. It returns "" if the server can
 // write, or if the disk's state is unknown.
-func (d Disk) WriteProblem() string { return d.describeProblem(minFreeToWrite) }
+func (d DiskState) WhyServerCannotWrite() string { return d.describeProblem(minFreeToWrite) }
 
 // WhyServerCannotStart returns the disk problem that forbids starting the server, or "" if there is
 // none.
-func (d Disk) WhyServerCannotStart() string { return d.describeProblem(minFreeToStart) }
+func (d DiskState) WhyServerCannotStart() string { return d.describeProblem(minFreeToStart) }
 
-func (d Disk) describeProblem(room uint64) string {
+func (d DiskState) describeProblem(minFreeBytes uint64) string {
 	switch {
 	case d.Dir == "":
 		return ""
 	case d.ReadOnly:
 		return "the file system of " + d.Dir + " is read-only"
-	case d.Free < min(room, d.Size/20+1):
+	case d.Free < min(minFreeBytes, d.Size/20+1):
 		return "no space is left on the file system of " + d.Dir
 	}
 	return ""
@@ -80,9 +80,9 @@ const (
 type WriteAttempt struct {
 	StartedAt, EndedAt cluster.Instant
 	Outcome            WriteOutcome
-	Message            string // text for operators: the server's error, or where the write is stuck
-	Disk               Disk   // state of the data disk; zero if it was not checked
-	BlockedThreads     []int  // the server's threads that wait for a disk
+	Message            string    // text for operators: the server's error, or where the write is stuck
+	Disk               DiskState // state of the data disk; zero if it was not checked
+	BlockedThreads     []int     // the server's threads that wait for a disk
 }
 
 // WriteProbeTracker evaluates a series of write probes. It is a value type: Observe returns the updated
@@ -118,7 +118,7 @@ func (w WriteProbeTracker) Observe(a WriteAttempt) WriteProbeTracker {
 		return WriteProbeTracker{HasSucceeded: w.HasSucceeded, refusalMessage: a.Message}
 	case a.Outcome == WriteNoConnection:
 		return w
-	case a.Outcome == WriteDone, a.Outcome == WriteExpectedError, a.Outcome == WriteAwaitsAck, a.Outcome == WriteLocked && a.Disk.WriteProblem() == "":
+	case a.Outcome == WriteDone, a.Outcome == WriteExpectedError, a.Outcome == WriteAwaitsAck, a.Outcome == WriteLocked && a.Disk.WhyServerCannotWrite() == "":
 		return WriteProbeTracker{HasSucceeded: w.HasSucceeded || a.Outcome == WriteDone, lockedSince: w.lockedSince}
 	case w.failingSince == 0:
 		w.failingSince, w.blockedThreads = a.StartedAt, a.BlockedThreads
@@ -145,9 +145,9 @@ func (w WriteProbeTracker) LastFailure() (message string, failing bool) {
 	return w.lastAttempt.Message, w.failingSince != 0
 }
 
-// LastRefusal returns the server's error message if the server refused the last probe, and
+// LastRefusalMessage returns the server's error message if the server refused the last probe, and
 // otherwise "".
-func (w WriteProbeTracker) LastRefusal() string { return w.refusalMessage }
+func (w WriteProbeTracker) LastRefusalMessage() string { return w.refusalMessage }
 
 // LastProbeTimedOut reports whether the last probe failed without any response. If so, any
 // statement that has to wait for commits would hang too.
@@ -155,22 +155,22 @@ func (w WriteProbeTracker) LastProbeTimedOut() bool {
 	return w.failingSince != 0 && w.lastAttempt.Outcome == WriteTimedOut
 }
 
-// NextTimeout returns the timeout for a write probe that starts now. It is limit minus the time for
+// NextProbeTimeout returns the timeout for a write probe that starts now. It is limit minus the time for
 // which writes have already been failing, but at least a fifth of limit.
-func (w WriteProbeTracker) NextTimeout(now cluster.Instant, limit time.Duration) time.Duration {
+func (w WriteProbeTracker) NextProbeTimeout(now cluster.Instant, limit time.Duration) time.Duration {
 	if w.failingSince == 0 {
 		return limit
 	}
 	return min(limit, max(w.failingSince.Add(limit).Sub(now), limit/5))
 }
 
-// FailureReason returns the reason and detail if writes have been failing for at least minDuration.
+// PersistentFailureReason returns the reason and detail if writes have been failing for at least minDuration.
 // Otherwise the reason is cluster.NoReason.
-func (w WriteProbeTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
-	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < limit {
+func (w WriteProbeTracker) PersistentFailureReason(minDuration time.Duration) (cluster.Reason, string) {
+	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < minDuration {
 		return cluster.NoReason, ""
 	}
-	wrong := w.lastAttempt.Disk.WriteProblem()
+	wrong := w.lastAttempt.Disk.WhyServerCannotWrite()
 	switch {
 	case w.lastAttempt.Disk.ReadOnly || w.lastAttempt.Outcome == WriteDiskReadOnly:
 		return cluster.PrimaryDiskReadOnly, w.messageWithEvidence(wrong)

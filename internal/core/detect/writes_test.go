@@ -8,12 +8,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestWriteProbeTracker_ReportsReasonOfLastingFailure(t *testing.T) {
+func TestWriteProbeTracker_ReportsReasonOfPersistentFailure(t *testing.T) {
 	const limit = time.Second
 	at := func(ms int, how WriteOutcome, change ...func(*WriteAttempt)) WriteAttempt {
 		asked := cluster.Instant(time.Duration(ms) * time.Millisecond)
 		w := WriteAttempt{StartedAt: asked, EndedAt: asked.Add(100 * time.Millisecond), Outcome: how, Message: "detail",
-			Disk: Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 31}}
+			Disk: DiskState{Dir: "/d", Free: 1 << 30, Size: 1 << 31}}
 		for _, c := range change {
 			c(&w)
 		}
@@ -22,7 +22,7 @@ func TestWriteProbeTracker_ReportsReasonOfLastingFailure(t *testing.T) {
 
 	full := func(w *WriteAttempt) { w.Disk.Free = 4096 }
 	readOnly := func(w *WriteAttempt) { w.Disk.ReadOnly = true }
-	unseen := func(w *WriteAttempt) { w.Disk = Disk{} }
+	unseen := func(w *WriteAttempt) { w.Disk = DiskState{} }
 	waits := func(threads ...int) func(*WriteAttempt) { return func(w *WriteAttempt) { w.BlockedThreads = threads } }
 	for name, tt := range map[string]struct {
 		writes []WriteAttempt
@@ -71,7 +71,7 @@ func TestWriteProbeTracker_ReportsReasonOfLastingFailure(t *testing.T) {
 			for _, a := range tt.writes {
 				w = w.Observe(a)
 			}
-			if why, detail := w.FailureReason(limit); why != tt.want || !strings.Contains(detail, tt.detail) {
+			if why, detail := w.PersistentFailureReason(limit); why != tt.want || !strings.Contains(detail, tt.detail) {
 				t.Errorf("got %s %q, want %s %q", why, detail, tt.want, tt.detail)
 			}
 		})
@@ -93,23 +93,23 @@ func TestWriteProbeTracker_ComputesNextProbeTimeout(t *testing.T) {
 		"the timeout has a minimum": {failed(950 * time.Millisecond), 200 * time.Millisecond},
 		"over":                      {failed(5 * time.Second), 200 * time.Millisecond},
 	} {
-		if got := tt.w.NextTimeout(now, limit); got != tt.want {
+		if got := tt.w.NextProbeTimeout(now, limit); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}
 }
 
-func TestWriteTracker_ReportsRefusalUntilSuccess(t *testing.T) {
+func TestWriteProbeTracker_ReportsRefusedWriteUntilWriteSucceeds(t *testing.T) {
 	w := WriteProbeTracker{}.Observe(WriteAttempt{Outcome: WriteDone}).Observe(WriteAttempt{Outcome: WriteRefused, Message: "the password has expired"})
-	if w.LastRefusal() != "the password has expired" || !w.HasSucceeded {
+	if w.LastRefusalMessage() != "the password has expired" || !w.HasSucceeded {
 		t.Errorf("%+v", w)
 	}
-	if w = w.Observe(WriteAttempt{Outcome: WriteDone}); w.LastRefusal() != "" {
-		t.Errorf("got refusal %q after a successful write", w.LastRefusal())
+	if w = w.Observe(WriteAttempt{Outcome: WriteDone}); w.LastRefusalMessage() != "" {
+		t.Errorf("got refusal %q after a successful write", w.LastRefusalMessage())
 	}
 }
 
-func TestWriteTracker_MeasuresHowLongWritesAreLocked(t *testing.T) {
+func TestWriteProbeTracker_MeasuresHowLongLockBlocksWrites(t *testing.T) {
 	at := func(s int, how WriteOutcome) WriteAttempt {
 		return WriteAttempt{StartedAt: cluster.Instant(time.Duration(s) * time.Second),
 			EndedAt: cluster.Instant(time.Duration(s) * time.Second), Outcome: how}
@@ -123,20 +123,20 @@ func TestWriteTracker_MeasuresHowLongWritesAreLocked(t *testing.T) {
 	}
 }
 
-func TestDisk_ReportsWhyServerCannotWriteOrStart(t *testing.T) {
+func TestDiskState_ReportsWhyServerCannotWriteOrStart(t *testing.T) {
 	for name, tt := range map[string]struct {
-		d            Disk
+		d            DiskState
 		wrong, unfit bool
 	}{
-		"not known":                      {Disk{}, false, false},
-		"plenty of space":                {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40}, false, false},
-		"too little space to start":      {Disk{Dir: "/d", Free: 8 << 20, Size: 1 << 40}, false, true},
-		"full":                           {Disk{Dir: "/d", Free: 1 << 10, Size: 1 << 40}, true, true},
-		"read-only":                      {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40, ReadOnly: true}, true, true},
-		"a small disk with enough space": {Disk{Dir: "/d", Free: 4 << 20, Size: 8 << 20}, false, false},
+		"not known":                      {DiskState{}, false, false},
+		"plenty of space":                {DiskState{Dir: "/d", Free: 1 << 30, Size: 1 << 40}, false, false},
+		"too little space to start":      {DiskState{Dir: "/d", Free: 8 << 20, Size: 1 << 40}, false, true},
+		"full":                           {DiskState{Dir: "/d", Free: 1 << 10, Size: 1 << 40}, true, true},
+		"read-only":                      {DiskState{Dir: "/d", Free: 1 << 30, Size: 1 << 40, ReadOnly: true}, true, true},
+		"a small disk with enough space": {DiskState{Dir: "/d", Free: 4 << 20, Size: 8 << 20}, false, false},
 	} {
-		if (tt.d.WriteProblem() != "") != tt.wrong || (tt.d.WhyServerCannotStart() != "") != tt.unfit {
-			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.WriteProblem(), tt.d.WhyServerCannotStart())
+		if (tt.d.WhyServerCannotWrite() != "") != tt.wrong || (tt.d.WhyServerCannotStart() != "") != tt.unfit {
+			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.WhyServerCannotWrite(), tt.d.WhyServerCannotStart())
 		}
 	}
 }

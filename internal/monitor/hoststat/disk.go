@@ -23,23 +23,23 @@ import (
 
 // ReadDisk returns the size, free space and read-only state of the file system that contains dir.
 // See statfs(2) and proc_pid_mountinfo(5).
-func ReadDisk(dir string) (detect.Disk, error) {
+func ReadDisk(dir string) (detect.DiskState, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return detect.Disk{}, fmt.Errorf("read the free space of %s: %w", dir, err)
+		return detect.DiskState{}, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
-		return detect.Disk{}, fmt.Errorf("stat %s: %w", dir, err)
+		return detect.DiskState{}, fmt.Errorf("stat %s: %w", dir, err)
 	}
-	d := detect.Disk{Dir: dir, Free: fs.Bavail * uint64(fs.Bsize), Size: fs.Blocks * uint64(fs.Bsize),
+	d := detect.DiskState{Dir: dir, Free: fs.Bavail * uint64(fs.Bsize), Size: fs.Blocks * uint64(fs.Bsize),
 		ReadOnly: fs.Flags&unix.ST_RDONLY != 0}
 
 	// Newer kernels do not set ST_RDONLY on a file system that became read-only after an error.
 	// Only its mount options show that state.
 	mountinfo, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return detect.Disk{}, fmt.Errorf("read the mount options of %s: %w", dir, err)
+		return detect.DiskState{}, fmt.Errorf("read the mount options of %s: %w", dir, err)
 	}
 	d.ReadOnly = d.ReadOnly || isReadOnlyFileSystem(mountinfo, unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev)))
 	return d, nil
