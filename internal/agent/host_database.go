@@ -299,7 +299,7 @@ func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact,
 		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
-	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {
+	if no, refused := errors.AsType[*flavor.UnsupportedServerError](err); refused && !h.observeOnly {
 		// The server is not supported. After a host boot, the agent starts before the server, so
 		// the startup checks could not detect this. The agent exits, because it would otherwise
 		// treat the server as hung and kill it.

@@ -25,7 +25,7 @@ func TestAgentInActiveMode_ExitsIfServerIsUnsupported(t *testing.T) {
 		h := &databaseHost{hostComponents: &hostComponents{observeOnly: observes, stopAgent: end}, database: unsupportedServer{},
 			steps: &stepRunner{gtidHistory: errant.OpenGTIDHistoryWatcher(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
 		_, _, _ = h.readServerState(ctx)
-		_, refused := errors.AsType[*flavor.UnsupportedError](context.Cause(ctx))
+		_, refused := errors.AsType[*flavor.UnsupportedServerError](context.Cause(ctx))
 		if refused != ends {
 			t.Errorf("observe mode %v: agent stopped = %v, want %v", observes, refused, ends)
 		}

@@ -91,7 +91,7 @@ type ServerInfo struct {
 	Version string
 	// Unsupported explains why Baton cannot manage the server. If it is set, all other fields are
 	// unknown.
-	Unsupported *flavor.UnsupportedError
+	Unsupported *flavor.UnsupportedServerError
 	ID          uint32 // the server_id variable
 
 	BinLog            bool

@@ -96,7 +96,7 @@ func extraPortRemedy(server ServerInfo) string {
 // showReplicaStatusSQL returns the statement that shows the status of all replication channels.
 func showReplicaStatusSQL(server ServerInfo) string {
 	if server.Flavor == flavor.MySQL {
-		return flavor.NamesOfVersion(server.Version).Translate("SHOW REPLICA STATUS")
+		return flavor.TranslatorForVersion(server.Version).Translate("SHOW REPLICA STATUS")
 	}
 	return "SHOW ALL SLAVES STATUS"
 }
@@ -104,7 +104,7 @@ func showReplicaStatusSQL(server ServerInfo) string {
 // removeDelaySQL returns the statements that turn off delayed replication.
 func removeDelaySQL(server ServerInfo) string {
 	if server.Flavor == flavor.MySQL {
-		return flavor.NamesOfVersion(server.Version).Translate("STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD")
+		return flavor.TranslatorForVersion(server.Version).Translate("STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD")
 	}
 	return "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE"
 }

@@ -16,7 +16,7 @@ func variableNameForServer(server ServerInfo, name string) string {
 	if server.Flavor != flavor.MySQL || onMySQL == "" {
 		return name
 	}
-	return flavor.NamesOfVersion(server.Version).Translate(onMySQL)
+	return flavor.TranslatorForVersion(server.Version).Translate(onMySQL)
 }
 
 // selectVariableSQL returns the statement that shows the value of a server variable.
@@ -163,7 +163,7 @@ func (c *checker) checkLocalServer(n Node, configured Server, observed ServerInf
 	if !observed.SemiSync && c.cfg.Durability.Mode == cluster.Lossless {
 		remedy := "use durability.mode: async, or a server that supports it"
 		if observed.Flavor == flavor.MySQL && configured.Flavor == flavor.MySQL {
-			remedy = "load both plugins in its option file: plugin_load_add = " + flavor.NamesOf(observed.Settings).Translate("semisync_source.so and semisync_replica.so")
+			remedy = "load both plugins in its option file: plugin_load_add = " + flavor.TranslatorForServer(observed.Settings).Translate("semisync_source.so and semisync_replica.so")
 		}
 		c.addFinding(Error, about, "it does not support semi-synchronous replication, which durability.mode lossless requires",
 			"SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", remedy)

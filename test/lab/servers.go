@@ -52,7 +52,7 @@ func (s *Servers) commonOptions(node string) string {
 		text += strings.ReplaceAll(w.settings, "_port=3307", fmt.Sprintf("_port=%d", s.serverPort()+1)) + "report_host=" + s.address(node) + "\n"
 	}
 	if slices.Contains(s.OldPlugins, node) {
-		text = flavor.Names{}.WithOldPlugins().Translate(text)
+		text = flavor.NameTranslator{}.WithOldSemiSyncPlugins().Translate(text)
 	}
 	if s.HostNames {
 		text = strings.ReplaceAll(text, "skip_name_resolve=ON\n", "") // MySQL ignores a later OFF

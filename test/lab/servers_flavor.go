@@ -29,7 +29,7 @@ type flavorDialect struct {
 // dialect returns the flavorDialect of the lab's servers.
 func (l *Layout) dialect() flavorDialect {
 	if l.Flavor == flavor.MySQL {
-		names, settings := flavor.NamesOfVersion(l.Version), mysqlSettings
+		names, settings := flavor.TranslatorForVersion(l.Version), mysqlSettings
 		changeSource := "CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', " +
 			"SOURCE_AUTO_POSITION=1, SOURCE_CONNECT_RETRY=1, SOURCE_HEARTBEAT_PERIOD=0.5"
 		source, replica := "master", "slave"

@@ -114,7 +114,7 @@ func OptionsForRunningServer(variables map[string]string, address netip.Addr) []
 		// log_slave_updates.
 		all = slices.DeleteFunc(all, func(o Option) bool { return o.Name == "replicate_same_server_id" || o.Value == "mysql_clone.so" })
 	}
-	names := flavor.NamesOf(variables)
+	names := flavor.TranslatorForServer(variables)
 	for i := range all {
 		o := &all[i]
 		o.Name, o.Value, o.Variable, o.Plugin = names.Translate(o.Name), names.Translate(o.Value), names.Translate(o.Variable), names.Translate(o.Plugin)

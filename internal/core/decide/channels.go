@@ -17,7 +17,7 @@ func (w World) describeBlockingChannels(n cluster.NodeName) string {
 	for _, c := range srv.Channels {
 		if c.PreventsBecomingReplica() {
 			channels = append(channels, c.String())
-			statements = append(statements, flavor.NamesOfVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor)))
+			statements = append(statements, flavor.TranslatorForVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor)))
 		}
 	}
 	if len(channels) == 0 {

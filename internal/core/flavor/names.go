@@ -7,27 +7,27 @@ import (
 	"unicode"
 )
 
-// renamedIn identifies a group of names that MySQL replaced together, in one release or in one
+// renamingGroup identifies a group of names that MySQL replaced together, in one release or in one
 // plugin.
-type renamedIn int
+type renamingGroup int
 
 const (
-	mysql80       renamedIn = iota // MySQL 5.7 has only the old name
-	mysql8026                      // MySQL before 8.0.26 has the old name, and may lack the current one
-	sourcePlugin                   // the plugin rpl_semi_sync_master has only the old name
-	replicaPlugin                  // the plugin rpl_semi_sync_slave has only the old name
+	mysql80       renamingGroup = iota // MySQL 5.7 has only the old name
+	mysql8026                          // MySQL before 8.0.26 has the old name, and may lack the current one
+	sourcePlugin                       // the plugin rpl_semi_sync_master has only the old name
+	replicaPlugin                      // the plugin rpl_semi_sync_slave has only the old name
 )
 
-type renaming struct {
-	in           renamedIn
+type renamedTerm struct {
+	in           renamingGroup
 	current, old string
 }
 
-// renamings returns the table of the keywords and names that MySQL has renamed. Baton's code uses
+// renamedTerms returns the table of the keywords and names that MySQL has renamed. Baton's code uses
 // the current names, and the type Names translates them for older servers. An entry matches at the
 // start of a word, and the first matching entry wins.
-func renamings() []renaming {
-	return []renaming{
+func renamedTerms() []renamedTerm {
+	return []renamedTerm{
 		{sourcePlugin, "rpl_semi_sync_source_wait_for_replica_count", "rpl_semi_sync_master_wait_for_slave_count"},
 		{sourcePlugin, "rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_master_wait_no_slave"},
 		{sourcePlugin, "rpl_semi_sync_source", "rpl_semi_sync_master"},
@@ -67,52 +67,52 @@ func renamings() []renaming {
 	}
 }
 
-// Names translates MySQL's current keywords and variable names (such as REPLICA) into the ones that
+// NameTranslator translates MySQL's current keywords and variable names (such as REPLICA) into the ones that
 // a given server accepts (such as SLAVE). The zero value changes nothing.
-type Names struct {
+type NameTranslator struct {
 	usesOld [replicaPlugin + 1]bool
 }
 
-// NamesOfVersion returns the translator for a server of the given version. It assumes the semi-sync
+// TranslatorForVersion returns the translator for a server of the given version. It assumes the semi-sync
 // plugins that this version would install.
-func NamesOfVersion(version string) Names {
+func TranslatorForVersion(version string) NameTranslator {
 	old := IsMySQLBefore8026(version)
-	return Names{[...]bool{mysql80: IsMySQL57(version), mysql8026: old, sourcePlugin: old, replicaPlugin: old}}
+	return NameTranslator{[...]bool{mysql80: IsMySQL57(version), mysql8026: old, sourcePlugin: old, replicaPlugin: old}}
 }
 
-// NamesOf returns the translator for a running MySQL server. variables must contain the server's
+// TranslatorForServer returns the translator for a running MySQL server. variables must contain the server's
 // version and the variables that enable semi-sync. If only one semi-sync plugin is installed and it
 // is an old one, the missing plugin is assumed to be old too.
-func NamesOf(variables map[string]string) Names {
+func TranslatorForServer(variables map[string]string) NameTranslator {
 	has := func(role string) bool {
 		_, exists := variables["rpl_semi_sync_"+role+"_enabled"]
 		return exists
 	}
-	n := NamesOfVersion(variables["version"])
+	n := TranslatorForVersion(variables["version"])
 	if has("master") || has("slave") {
 		n.usesOld[sourcePlugin], n.usesOld[replicaPlugin] = !has("source"), !has("replica")
 	}
 	return n
 }
 
-// WithOldPlugins returns a copy of the translator that uses the names of the old semi-sync plugins
+// WithOldSemiSyncPlugins returns a copy of the translator that uses the names of the old semi-sync plugins
 // (master and slave).
-func (n Names) WithOldPlugins() Names {
+func (n NameTranslator) WithOldSemiSyncPlugins() NameTranslator {
 	n.usesOld[sourcePlugin], n.usesOld[replicaPlugin] = true, true
 	return n
 }
 
 // Translate returns text with MySQL's current names replaced by the names that the server accepts.
 // text is a statement or a single name. Quoted text, such as a password, is not changed.
-func (n Names) Translate(text string) string {
-	if n == (Names{}) {
+func (n NameTranslator) Translate(text string) string {
+	if n == (NameTranslator{}) {
 		return text
 	}
 	var translated strings.Builder
-	table := renamings()
+	table := renamedTerms()
 	for text != "" {
 		length := tokenLength(text)
-		if i := slices.IndexFunc(table, func(r renaming) bool { return strings.HasPrefix(text, r.current) }); i >= 0 && n.usesOld[table[i].in] {
+		if i := slices.IndexFunc(table, func(r renamedTerm) bool { return strings.HasPrefix(text, r.current) }); i >= 0 && n.usesOld[table[i].in] {
 			translated.WriteString(table[i].old)
 			text = text[len(table[i].current):]
 			length = wordLength(text) // keep the rest of the word, such as HOST in SOURCE_HOST
@@ -146,11 +146,11 @@ func wordLength(text string) int {
 	return len(text) - len(rest)
 }
 
-// WithCurrentNames returns a copy of values in which each value with an old MySQL name is also
+// AddCurrentNameAliases returns a copy of values in which each value with an old MySQL name is also
 // listed under its current name. values holds a server's variables, or a row of its replication
 // status.
-func WithCurrentNames(values map[string]string) map[string]string {
-	all, table := maps.Clone(values), renamings()
+func AddCurrentNameAliases(values map[string]string) map[string]string {
+	all, table := maps.Clone(values), renamedTerms()
 	for name, value := range values {
 		for _, r := range table {
 			if rest, isOld := strings.CutPrefix(name, r.old); isOld {

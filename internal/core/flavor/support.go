@@ -26,38 +26,38 @@ const (
 const IdentifyQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'gtid_strict_mode',
 	'wsrep_on', 'wsrep_provider', 'group_replication_group_name', 'binlog_storage_engine')`
 
-// UnsupportedError reports a server that Baton does not support.
-type UnsupportedError struct {
+// UnsupportedServerError reports a server that Baton does not support.
+type UnsupportedServerError struct {
 	Server         string // the product and version, for example "MySQL 5.6.51"
 	Why            string // the reason, for example "Baton needs 5.7.20 or later"
 	CheckStatement string // an SQL statement that shows the problem
 	Remedy         string
 }
 
-func (e *UnsupportedError) Error() string { return e.Server + " is not supported: " + e.Why }
+func (e *UnsupportedServerError) Error() string { return e.Server + " is not supported: " + e.Why }
 
 // serverVersion is a three-part version number, such as 10.5.9.
 type serverVersion [3]int
 
 func (r serverVersion) String() string { return fmt.Sprintf("%d.%d.%d", r[0], r[1], r[2]) }
 
-// minimumVersion is the oldest release of a flavor that has the features Baton needs.
-type minimumVersion struct {
+// versionRequirement is the oldest release of a flavor that has the features Baton needs.
+type versionRequirement struct {
 	name    string
 	version serverVersion
 	why     string
 }
 
-func minimumVersionOf(flavor string) minimumVersion {
+func versionRequirementOf(flavor string) versionRequirement {
 	if flavor == MariaDB {
-		return minimumVersion{"MariaDB", serverVersion{10, 5, 9}, "the privilege `SLAVE MONITOR`"}
+		return versionRequirement{"MariaDB", serverVersion{10, 5, 9}, "the privilege `SLAVE MONITOR`"}
 	}
-	return minimumVersion{"MySQL", serverVersion{5, 7, 20}, "lossless semi-sync replication (before 5.7) or later fixes to replication"}
+	return versionRequirement{"MySQL", serverVersion{5, 7, 20}, "lossless semi-sync replication (before 5.7) or later fixes to replication"}
 }
 
-// firstSupportedMySQL8 returns the oldest MySQL 8 release on which Baton is tested. The privileges,
+// oldestSupportedMySQL8 returns the oldest MySQL 8 release on which Baton is tested. The privileges,
 // options and clone plugin that Baton uses on 8.0 were added between 8.0.14 and 8.0.17.
-func firstSupportedMySQL8() serverVersion { return serverVersion{8, 0, 19} }
+func oldestSupportedMySQL8() serverVersion { return serverVersion{8, 0, 19} }
 
 // incompatibleProducts returns the products that use the MySQL protocol and report a MySQL version,
 // but use their own replication mechanism.
@@ -81,35 +81,35 @@ func FlavorOf(variables map[string]string) string {
 // CheckSupported returns an *UnsupportedError if Baton cannot manage the server, and otherwise nil.
 func CheckSupported(variables map[string]string) error {
 	version := variables["version"]
-	f := minimumVersionOf(FlavorOf(variables))
+	f := versionRequirementOf(FlavorOf(variables))
 	for _, l := range incompatibleProducts() {
 		if strings.Contains(strings.ToLower(version), l.versionMarker) {
-			return &UnsupportedError{Server: l.name + " (" + version + ")", Why: "it uses its own replication mechanism",
+			return &UnsupportedServerError{Server: l.name + " (" + version + ")", Why: "it uses its own replication mechanism",
 				CheckStatement: "SELECT VERSION()", Remedy: "use MariaDB or MySQL"}
 		}
 	}
 
 	actual := parseVersion(version)
-	if f.name == "MySQL" && !isOlder(actual, serverVersion{5, 8}) {
-		f.version = firstSupportedMySQL8()
+	if f.name == "MySQL" && !isOlderVersion(actual, serverVersion{5, 8}) {
+		f.version = oldestSupportedMySQL8()
 	}
 	server := f.name + " " + actual.String()
 	switch {
-	case isOlder(actual, f.version):
-		return &UnsupportedError{Server: server, Why: "Baton needs " + f.version.String() + " or later",
+	case isOlderVersion(actual, f.version):
+		return &UnsupportedServerError{Server: server, Why: "Baton needs " + f.version.String() + " or later",
 			CheckStatement: "SELECT VERSION()", Remedy: "upgrade it first"}
 	case strings.EqualFold(variables["wsrep_on"], "ON") && variables["wsrep_provider"] != "" &&
 		variables["wsrep_provider"] != "none":
-		return &UnsupportedError{Server: server + " with Galera", Why: "Galera decides by itself which servers take writes",
+		return &UnsupportedServerError{Server: server + " with Galera", Why: "Galera decides by itself which servers take writes",
 			CheckStatement: "SELECT @@global.wsrep_on, @@global.wsrep_provider",
 			Remedy:         "use asynchronous or semi-synchronous replication: set wsrep_on = OFF in its option file and restart it"}
 
 	case strings.EqualFold(variables["binlog_storage_engine"], "innodb"):
-		return &UnsupportedError{Server: server + " with its binary log in InnoDB",
+		return &UnsupportedServerError{Server: server + " with its binary log in InnoDB",
 			Why: "commits would not wait for replicas before others see them", CheckStatement: "SELECT @@global.binlog_storage_engine",
 			Remedy: "remove binlog_storage_engine from its option file and restart it"}
 	case variables["group_replication_group_name"] != "":
-		return &UnsupportedError{Server: server + " with Group Replication", Why: "the group elects its primary by itself",
+		return &UnsupportedServerError{Server: server + " with Group Replication", Why: "the group elects its primary by itself",
 			CheckStatement: "SELECT @@global.group_replication_group_name",
 			Remedy:         "use asynchronous or semi-synchronous replication: STOP GROUP_REPLICATION, UNINSTALL PLUGIN group_replication, and remove its settings from the option file"}
 	}
@@ -144,13 +144,13 @@ func NeedsInitRplRole(flavor, version string) bool {
 	actual := parseVersion(version)
 	for _, since := range []serverVersion{{10, 6, 19}, {10, 11, 9}, {11, 1, 6}, {11, 2, 5}, {11, 4, 3}} {
 		if actual[0] == since[0] && actual[1] == since[1] {
-			return !isOlder(actual, since)
+			return !isOlderVersion(actual, since)
 		}
 	}
-	return !isOlder(actual, serverVersion{11, 4, 3})
+	return !isOlderVersion(actual, serverVersion{11, 4, 3})
 }
 
-func isOlder(a, b serverVersion) bool {
+func isOlderVersion(a, b serverVersion) bool {
 	for i := range a {
 		if a[i] != b[i] {
 			return a[i] < b[i]

@@ -39,7 +39,7 @@ func TestCheckSupported_AcceptsOnlySupportedServerVersions(t *testing.T) {
 	}
 }
 
-func TestCheckSupported_RejectsClusterPlugins(t *testing.T) {
+func TestCheckSupported_RejectsGaleraGroupReplicationAndBinlogInInnoDB(t *testing.T) {
 	for name, tt := range map[string]struct {
 		answer map[string]string
 		want   string
@@ -80,7 +80,7 @@ func TestNeedsInitRplRole_DependsOnMariaDBVersion(t *testing.T) {
 	}
 }
 
-func TestInstallDoc_ContainsSupportTable(t *testing.T) {
+func TestInstallDoc_ContainsTableOfSupportedServers(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/install.md")
 	if err != nil {
 		t.Fatal(err)

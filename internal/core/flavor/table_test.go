@@ -7,7 +7,7 @@ import (
 
 // supportTable returns the Markdown table of supported servers for docs/install.md.
 func supportTable() string {
-	mariadb, mysql := minimumVersionOf(MariaDB), minimumVersionOf(MySQL)
+	mariadb, mysql := versionRequirementOf(MariaDB), versionRequirementOf(MySQL)
 	var b strings.Builder
 	b.WriteString("| server | support |\n|---|---|\n")
 	for _, row := range [][2]string{
@@ -16,7 +16,7 @@ func supportTable() string {
 			", Percona Server", "should work; not tested"},
 		{"MariaDB before " + mariadb.version.String(), "refused: it lacks " + mariadb.why},
 		{"MySQL before " + mysql.version.String(), "refused: it lacks " + mysql.why},
-		{"MySQL 8.0 before " + firstSupportedMySQL8().String(), "refused: not tested, and before 8.0.17 it lacks the clone plugin"},
+		{"MySQL 8.0 before " + oldestSupportedMySQL8().String(), "refused: not tested, and before 8.0.17 it lacks the clone plugin"},
 		{"Galera, Percona XtraDB Cluster, Group Replication, InnoDB Cluster",
 			"refused: these products manage their own failover"},
 		{"MariaDB with `binlog_storage_engine = innodb`",

@@ -5,7 +5,7 @@ import "strings"
 // IsVersionAtLeast reports whether a server's version, such as 11.8.3-MariaDB-log, is equal to or
 // newer than minimum. Missing parts of minimum count as 0, so 11.4 means 11.4.0.
 func IsVersionAtLeast(version, minimum string) bool {
-	return !isOlder(parseVersion(version), parseVersion(minimum))
+	return !isOlderVersion(parseVersion(version), parseVersion(minimum))
 }
 
 // IsMySQL57 reports whether version is a MySQL 5.7 release.
@@ -13,10 +13,12 @@ func IsMySQL57(version string) bool { return strings.HasPrefix(version, "5.7.") 
 
 // IsMySQLBefore8026 reports whether version is a MySQL 5.7 release, or a MySQL 8.0 release before
 // 8.0.26.
-func IsMySQLBefore8026(version string) bool { return IsMySQL57(version) || IsEarlyMySQL80(version) }
+func IsMySQLBefore8026(version string) bool {
+	return IsMySQL57(version) || IsMySQL80Before8026(version)
+}
 
-// IsEarlyMySQL80 reports whether version is a MySQL 8.0 release before 8.0.26.
-func IsEarlyMySQL80(version string) bool {
+// IsMySQL80Before8026 reports whether version is a MySQL 8.0 release before 8.0.26.
+func IsMySQL80Before8026(version string) bool {
 	return strings.HasPrefix(version, "8.0.") && !IsVersionAtLeast(version, "8.0.26")
 }
 

@@ -49,14 +49,14 @@ func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 		if c.Name == "" {
 			effect = fmt.Sprintf("keeps this server from replicating from %s; note its settings first", primary)
 		}
-		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, flavor.NamesOfVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor))))
+		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, flavor.TranslatorForVersion(srv.Version).Translate(c.StatementsToAllowReplicaRole(srv.Flavor))))
 	}
 
 	// The primary reports the external replication channels that remain on other nodes, because
 	// those nodes may be down.
 	for _, m := range n.Settings.DataNodesExcept(n.Self) {
 		other := n.Cache.Facts[m].Value.Server
-		names := flavor.NamesOfVersion(other.Version)
+		names := flavor.TranslatorForVersion(other.Version)
 		for _, c := range other.Channels {
 			if serving && !slices.ContainsFunc(srv.Channels, func(own cluster.Channel) bool {
 				return own.Running && (own.Source == c.Source || own.Name != "" && own.Name == c.Name)

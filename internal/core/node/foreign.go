@@ -35,7 +35,7 @@ func (n *Node) updateUnmanagedAckConditions(srv cluster.ServerFact, serving bool
 func (n *Node) describeUnmanagedReplicas(srv cluster.ServerFact, effect string) string {
 	statements := "SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD"
 	if srv.Flavor == "mysql" {
-		statements = flavor.NamesOfVersion(srv.Version).Translate("SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD")
+		statements = flavor.TranslatorForVersion(srv.Version).Translate("SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD")
 	}
 	who := "a replica outside the cluster acknowledges"
 	if count := n.UnmanagedReplicas.Acks.Count; count > 1 {

@@ -17,7 +17,7 @@ import (
 
 // flavorSpec contains the flavor-specific details that the suite cannot get from the driver.
 type flavorSpec struct {
-	names    flavor.Names
+	names    flavor.NameTranslator
 	settings string
 	// initDataDir initializes a data directory with the given server binary.
 	initDataDir func(mysqld, dir string) error
@@ -62,7 +62,7 @@ func mariadbSpec() flavorSpec {
 
 func mysqlSpec(version string) flavorSpec {
 	spec := flavorSpec{
-		names: flavor.NamesOfVersion(version), settings: mysqlSettings, initDataDir: installMySQL,
+		names: flavor.TranslatorForVersion(version), settings: mysqlSettings, initDataDir: installMySQL,
 		stopApplierSQL: "STOP REPLICA SQL_THREAD", stopReplicaSQL: "STOP REPLICA",
 		showReplicaSQL: "SHOW REPLICA STATUS", filePositionColumn: [2]string{"Auto_Position", "0"},
 		writableStartArgs: []string{"--skip-super-read-only"}, setReadOnlySQL: "SET GLOBAL super_read_only = 1",

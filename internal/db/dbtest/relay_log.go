@@ -292,7 +292,7 @@ func simulateRelayLogLoss(t *testing.T, n *testNode) {
 // during ResendAck.
 func applyOutOfOrder(t *testing.T, source, replica *testNode) {
 	t.Helper()
-	s := flavor.WithCurrentNames(replica.queryRows(replica.spec.showReplicaSQL)[0])
+	s := flavor.AddCurrentNameAliases(replica.queryRows(replica.spec.showReplicaSQL)[0])
 	for _, statement := range []string{"STOP REPLICA", "SET GLOBAL super_read_only = OFF", "SET GLOBAL replica_parallel_workers = 4",
 		"SET GLOBAL replica_preserve_commit_order = OFF", "SET GLOBAL replica_checkpoint_period = 3600000",
 		"CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = '" + s["Relay_Source_Log_File"] +

@@ -40,7 +40,7 @@ func testReplication(t *testing.T, d Driver) {
 		db1.waitForVerdict("write behind the waiting commit", db.VerdictAckWait)
 		db2.runStep(func(ctx context.Context, s db.Session) error { return s.SetReplicaSemiSync(ctx, true) })
 
-		if flavor.IsEarlyMySQL80(db1.observe().Server.Version) {
+		if flavor.IsMySQL80Before8026(db1.observe().Server.Version) {
 			// This source counts a transaction that it skips, because the replica has it, as
 			// acknowledged. No commit may complete without an acknowledgement.
 			const status = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = ?"

@@ -78,7 +78,7 @@ func Start(t testing.TB, o Options) *Server {
 	s := &Server{ID: o.ID, Dir: dir, Socket: filepath.Join(dir, "s.sock"), Host: o.Bind, Port: o.Port, options: o,
 		spec: specFor(o.Flavor, version), mysqld: mysqld}
 	if o.OldPlugins {
-		s.spec.names = s.spec.names.WithOldPlugins()
+		s.spec.names = s.spec.names.WithOldSemiSyncPlugins()
 	}
 	if s.ID == 0 {
 		s.ID = 1

@@ -20,7 +20,7 @@ func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity
 	if err != nil {
 		return db.Identity{}, err
 	}
-	v := flavor.WithCurrentNames(sqlbase.VariablesByName(got))
+	v := flavor.AddCurrentNameAliases(sqlbase.VariablesByName(got))
 	_, source := v["rpl_semi_sync_source_enabled"]
 	_, replica := v["rpl_semi_sync_replica_enabled"]
 	id := db.Identity{

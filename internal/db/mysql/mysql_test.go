@@ -194,7 +194,7 @@ func TestAdminPort_UsedAtConnectionLimit(t *testing.T) {
 // An event that is due while super_read_only is on stops the event scheduler. That happens on a
 // restarted primary, and during a switchover before the agent disables the events.
 func TestEnableEvents_RestartsSchedulerStoppedBySuperReadOnly(t *testing.T) {
-	if _, version := dbtest.RequireServer(t, flavor.MySQL); !flavor.IsEarlyMySQL80(serverbin.VersionNumber(version)) {
+	if _, version := dbtest.RequireServer(t, flavor.MySQL); !flavor.IsMySQL80Before8026(serverbin.VersionNumber(version)) {
 		t.Skip("only MySQL 8.0 before 8.0.26 leaves the event scheduler stopped")
 	}
 	t.Parallel()

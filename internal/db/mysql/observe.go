@@ -47,7 +47,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	r, v, reported := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2], results[3])
-	semi := flavor.WithCurrentNames(reported)
+	semi := flavor.AddCurrentNameAliases(reported)
 	s.mu.Lock()
 	readOnly := sqlbase.IsOn(v["read_only"]) && began.After(s.cache.readOnlyUnreliableUntil)
 	executed, err := s.cache.executedSet(v["executed"], v["owned"], r.Configured)

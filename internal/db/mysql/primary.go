@@ -97,7 +97,7 @@ func (s *Server) trustReadOnlyAgainWithin(d time.Duration) {
 // keeps running.
 func (s *session) EnableEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	enabled, unknown, err = s.Session.EnableEvents(ctx)
-	if err != nil || !flavor.IsEarlyMySQL80(s.Conn.Version) {
+	if err != nil || !flavor.IsMySQL80Before8026(s.Conn.Version) {
 		return enabled, unknown, err
 	}
 	return enabled, unknown, s.RunStep(ctx, "restart the event scheduler", func() error {
@@ -180,7 +180,7 @@ func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
 	if err != nil {
 		return err
 	}
-	return s.withNames(func(n flavor.Names) error {
+	return s.withNames(func(n flavor.NameTranslator) error {
 		_, err := sqlbase.VerifySemiSync(ctx, s.Conn, k, strings.Fields(n.Translate(`rpl_semi_sync_source_enabled rpl_semi_sync_source_timeout
 			rpl_semi_sync_source_wait_point rpl_semi_sync_source_wait_no_replica rpl_semi_sync_source_wait_for_replica_count`))...)
 		return err

@@ -32,7 +32,7 @@ const showReplicaStatusSQL = "SHOW REPLICA STATUS"
 
 func parseReplicaStatus(status []map[string]string) replicaStatus {
 	for i, row := range status {
-		status[i] = flavor.WithCurrentNames(row)
+		status[i] = flavor.AddCurrentNameAliases(row)
 	}
 	common, row := sqlbase.ParseReplica(status, sqlbase.ReplicaColumns{Channel: "Channel_Name", Source: "Source", Replica: "Replica"})
 	r := replicaStatus{Replica: common}

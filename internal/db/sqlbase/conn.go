@@ -35,7 +35,7 @@ func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.C
 // Translate replaces the keywords and variable names in a statement with those that the server's
 // version accepts.
 func (l *Connection) Translate(statement string) string {
-	return flavor.NamesOfVersion(l.Version).Translate(statement)
+	return flavor.TranslatorForVersion(l.Version).Translate(statement)
 }
 
 // dialFunc opens a connection. ctx limits the connection attempt.

@@ -22,7 +22,7 @@ func addReplicationFiltersAndDelay(ctx context.Context, server config.Server, a 
 	defer pool.Close()
 	status, connection, logged := "SHOW ALL SLAVES STATUS", "Connection_name", "SHOW MASTER STATUS"
 	if seen.Flavor == flavor.MySQL {
-		status, connection, logged = flavor.NamesOfVersion(seen.Version).Translate("SHOW REPLICA STATUS"), "Channel_Name", "SHOW BINARY LOG STATUS"
+		status, connection, logged = flavor.TranslatorForVersion(seen.Version).Translate("SHOW REPLICA STATUS"), "Channel_Name", "SHOW BINARY LOG STATUS"
 	}
 	sources, err := queryRows(ctx, pool, status)
 	if err != nil {

@@ -146,7 +146,7 @@ func TestCheckStart_RejectsUnsupportedServers(t *testing.T) {
 			}
 			defer driver.Close()
 			_, err = driver.Observe(t.Context())
-			if _, refused := errors.AsType[*flavor.UnsupportedError](err); !refused {
+			if _, refused := errors.AsType[*flavor.UnsupportedServerError](err); !refused {
 				t.Errorf("the agent's driver returned %v, want a flavor error", err)
 			}
 		})

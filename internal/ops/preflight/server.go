@@ -245,7 +245,7 @@ func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Ac
 		}
 	}
 
-	if no, refused := errors.AsType[*flavor.UnsupportedError](flavor.CheckSupported(v)); refused {
+	if no, refused := errors.AsType[*flavor.UnsupportedServerError](flavor.CheckSupported(v)); refused {
 		return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"], Unsupported: no}, nil
 	}
 	if err != nil {

@@ -86,7 +86,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 // checkServerCompatible refuses a server that is unsupported, or whose flavor or port differs from
 // the configuration.
 func checkServerCompatible(about string, own config.Server, s serverState) (found config.Findings) {
-	if no, refused := errors.AsType[*flavor.UnsupportedError](flavor.CheckSupported(s.variables)); refused {
+	if no, refused := errors.AsType[*flavor.UnsupportedServerError](flavor.CheckSupported(s.variables)); refused {
 		return config.Findings{errorFinding(about, no.Error(), no.Remedy)}
 	}
 	if is := flavor.FlavorOf(s.variables); is != own.Flavor {

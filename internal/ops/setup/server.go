@@ -53,7 +53,7 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%%')`
-	names := flavor.NamesOfVersion(s.version)
+	names := flavor.TranslatorForVersion(s.version)
 	status, host := "SHOW ALL SLAVES STATUS", 3
 	if flavorName == flavor.MySQL {
 		status, host = names.Translate("SHOW REPLICA STATUS"), 1
