@@ -124,7 +124,7 @@ func (f *candidatePool) rejectNodesFromOldEpochs() {
 	if members, epoch := f.latestAckSetNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
 		reaches = func(r, m *evaluatedReplica) bool {
-			return r.availableGTIDs.Contains(m.availableGTIDs.WithoutUnknownOrigin())
+			return r.availableGTIDs.Contains(m.availableGTIDs.WithoutWildcardRanges())
 		}
 	}
 	for _, r := range f.contenders {
@@ -136,7 +136,7 @@ func (f *candidatePool) rejectNodesFromOldEpochs() {
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.availableGTIDs.WithoutUnknownOrigin()) // skip wildcard ranges such as 0-*-100, which may include the old primary's writes
+			known = known.Union(m.availableGTIDs.WithoutWildcardRanges()) // skip wildcard ranges such as 0-*-100, which may include the old primary's writes
 		}
 		if !known.Contains(f.ackedButUnappliedGTIDs(r)) {
 			continue // keep the node: writes made directly on a replica make the node's epoch uncertain
@@ -200,7 +200,7 @@ func (r *evaluatedReplica) hasReceivedAllAppliedBy(m *evaluatedReplica) bool {
 	if own.Contains(r.availableGTIDs) || !m.appliedTransactions().Contains(own) {
 		return false
 	}
-	filled := r.availableGTIDs.WithUnknownOriginUpTo(own)
+	filled := r.availableGTIDs.WithWildcardRangesUpTo(own)
 	if !filled.Contains(m.appliedTransactions()) {
 		return false
 	}

@@ -96,7 +96,7 @@ func TestChoosePrimary_KeepsAcknowledgedWritesDespiteErrantWrites(t *testing.T) 
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, _ := ChoosePrimary(e); !got.Required.WithoutUnknownOrigin().Contains(last) {
+			if got, _ := ChoosePrimary(e); !got.Required.WithoutWildcardRanges().Contains(last) {
 				t.Errorf("%s, source %q: %q is chosen and needs %s (%s)", name, source, got.Winner, got.Required, got.DescribeRejections())
 			}
 		}

@@ -333,7 +333,7 @@ func (r Record) RecloneReason(s ServerFact) string {
 		return ""
 	case s.Replica.Purged && s.Replica.Source == r.Primary:
 		return fmt.Sprintf("%s has purged binary logs that this server needs", r.Primary)
-	case s.Flavor != "mysql" && !s.Executed.WithoutUnknownOrigin().Contains(r.PrimaryOnly):
+	case s.Flavor != "mysql" && !s.Executed.WithoutWildcardRanges().Contains(r.PrimaryOnly):
 		return fmt.Sprintf("the primary was elected with the errant transactions %s, and this server lacks some of them",
 			r.PrimaryOnly)
 	}

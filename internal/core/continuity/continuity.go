@@ -140,7 +140,7 @@ func wasBinlogReset(last, now GTIDStateSample) bool {
 		return false
 	}
 	// A MariaDB replica keeps gtid_slave_pos and continues to replicate from that position.
-	return last.Writable || now.Writable || !now.Base.WithUnknownOriginUpTo(now.Base).Contains(last.Logged)
+	return last.Writable || now.Writable || !now.Base.WithWildcardRangesUpTo(now.Base).Contains(last.Logged)
 }
 
 // wasOldestBinlogReplaced reports whether the oldest binary log file was replaced by a file whose number is

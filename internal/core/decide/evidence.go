@@ -20,7 +20,7 @@ func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 	s := w.fact(primary).Server
 	missing := errant.FilterByServerID(s.ID).Union(errant.FilterByServerUUID(s.UUID))
 	if w.Record.HasPrimary() {
-		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.WithoutUnknownOrigin())))
+		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.WithoutWildcardRanges())))
 	}
 	return missing
 }

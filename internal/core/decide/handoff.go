@@ -138,7 +138,7 @@ func recordForPromotingWinner(w World, choice candidate.Choice, now cluster.Inst
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
 		// PrimaryOnly may hold errant transactions of an earlier election winner that never served.
 		// Remove those that the new winner lacks.
-		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutUnknownOrigin())
+		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutWildcardRanges())
 		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, choice.Winner, w.initialAckSet(choice.Winner, now))

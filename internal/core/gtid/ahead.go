@@ -14,15 +14,15 @@ const SequenceGap = 1_000_000_000
 //   - Any other missing range counts in full.
 //   - Each number counts only once.
 //   - Skipped numbers (see SequenceGap) do not count.
-func (s Set) CountMissingFrom(o Set) uint64 {
+func (s Set) CountMissingFrom(other Set) uint64 {
 	var n uint64
 	beyond := map[uint32]seqRanges{}
-	for _, e := range s.Subtract(o).entries {
+	for _, e := range s.Subtract(other).entries {
 		if e.from.flavorKind != kindMariaDB {
 			n += Set{[]sourceEntry{e}}.Count()
 			continue
 		}
-		reached := o.highestSequence(e.from.domain)
+		reached := other.highestSequence(e.from.domain)
 		for _, r := range e.ranges {
 			if r.last > reached {
 				r.first = max(r.first, reached+1)

@@ -2,23 +2,23 @@ package gtid
 
 import "testing"
 
-func TestSet_AddsAndRemovesRangesWithUnknownServerID(t *testing.T) {
+func TestSet_AddsAndRemovesWildcardRanges(t *testing.T) {
 	held, err := MustParse("0-1-49,0-2-373").ExtendToReceivedPosition("0-2-450")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := held.WithoutUnknownOrigin().String(); got != "0-1-49,0-2-450" {
+	if got := held.WithoutWildcardRanges().String(); got != "0-1-49,0-2-450" {
 		t.Errorf("got named transactions %s", got)
 	}
-	if tail := MustParse("0-1-400"); held.WithoutUnknownOrigin().Contains(tail) || held.Contains(tail) {
+	if tail := MustParse("0-1-400"); held.WithoutWildcardRanges().Contains(tail) || held.Contains(tail) {
 		t.Errorf("%s contains %s, of which 50..373 are another server's", held, tail)
 	}
-	if got := held.WithUnknownOriginUpTo(MustParse("0-1-49,0-2-373")); !got.Contains(MustParse("0-1-400")) ||
+	if got := held.WithWildcardRangesUpTo(MustParse("0-1-49,0-2-373")); !got.Contains(MustParse("0-1-400")) ||
 		got.Contains(MustParse("0-3-451")) {
 		t.Errorf("%s should cover up to 450 and no more", got)
 	}
 	mysql := MustParse("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5")
-	if !mysql.WithoutUnknownOrigin().Equal(mysql) || !mysql.WithUnknownOriginUpTo(mysql).Equal(mysql) {
+	if !mysql.WithoutWildcardRanges().Equal(mysql) || !mysql.WithWildcardRangesUpTo(mysql).Equal(mysql) {
 		t.Error("a set of MySQL names everything and covers nothing")
 	}
 }
@@ -43,7 +43,7 @@ func TestGTIDSet_DetectsTransactionsOfUnknownOrigin(t *testing.T) {
 		"empty sets":                            {Set{}, Set{}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := tt.set.HasUnknownOriginBeyond(tt.by); got != tt.want {
+			if got := tt.set.HasWildcardRangeBeyond(tt.by); got != tt.want {
 				t.Errorf("%s beyond %s: %t", tt.set, tt.by, got)
 			}
 		})

@@ -11,7 +11,7 @@ const (
 	uuidB = "4e11fa47-71ca-11e1-9e33-c80aa9429562"
 )
 
-func TestParse_CanonicalString(t *testing.T) {
+func TestParse_ResultIsFormattedInCanonicalForm(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
 		"empty text is the empty set":                   {"", ""},
 		"white space is the empty set":                  {" \n\t", ""},
@@ -60,7 +60,7 @@ func TestParse_CanonicalString(t *testing.T) {
 	}
 }
 
-func TestParse_SyntaxErrorDetails(t *testing.T) {
+func TestParse_SyntaxErrorDescribesInvalidPart(t *testing.T) {
 	const number = "a transaction number or an interval such as 1-5, from 1 to 9223372036854775806"
 	for name, tt := range map[string]struct {
 		text   string

@@ -55,9 +55,9 @@ func (s Set) ExtendToReceivedPosition(position string) (Set, error) {
 	return s.Union(received), nil
 }
 
-// WithoutUnknownOrigin returns only the transactions that s lists explicitly, without wildcard ranges
+// WithoutWildcardRanges returns only the transactions that s lists explicitly, without wildcard ranges
 // such as 0-*-100.
-func (s Set) WithoutUnknownOrigin() Set {
+func (s Set) WithoutWildcardRanges() Set {
 	var named []sourceEntry
 	for _, e := range s.entries {
 		if !e.from.matchesAnyServer() {
@@ -76,12 +76,12 @@ func (s Set) HasSameLastGTIDs(o Set) bool {
 	})
 }
 
-// HasUnknownOriginBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the
+// HasWildcardRangeBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the
 // highest sequence number that other has in the same domain. The transactions above that number
 // exist, but the server that wrote them is not known yet.
-func (s Set) HasUnknownOriginBeyond(by Set) bool {
+func (s Set) HasWildcardRangeBeyond(other Set) bool {
 	for _, e := range s.entries {
-		if e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last > by.highestSequence(e.from.domain) {
+		if e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last > other.highestSequence(e.from.domain) {
 			return true
 		}
 	}
@@ -92,20 +92,20 @@ func (s Set) HasUnknownOriginBeyond(by Set) bool {
 // missing transactions. That is the case if the position has already passed the last missing
 // transaction of some server ID. A source sends only transactions that come after the replica's
 // position.
-func (s Set) HasSkippedAnyOf(lacks Set) bool {
-	return slices.ContainsFunc(lacks.entries, func(e sourceEntry) bool {
+func (s Set) HasSkippedAnyOf(missing Set) bool {
+	return slices.ContainsFunc(missing.entries, func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && !e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last <= s.highestSequence(e.from.domain)
 	})
 }
 
-// WithUnknownOriginUpTo returns s plus one wildcard range, such as 0-*-100, for each MariaDB domain
+// WithWildcardRangesUpTo returns s plus one wildcard range, such as 0-*-100, for each MariaDB domain
 // in history. Each range ends at the highest sequence number that history has in that domain. The
 // caller must know that history contains no errant transactions.
-func (s Set) WithUnknownOriginUpTo(past Set) Set {
+func (s Set) WithWildcardRangesUpTo(history Set) Set {
 	b := setBuilder{}
-	for _, e := range past.entries {
+	for _, e := range history.entries {
 		if e.from.flavorKind == kindMariaDB {
-			b.add(anyServerSource(e.from.domain), seqRange{1, past.highestSequence(e.from.domain)})
+			b.add(anyServerSource(e.from.domain), seqRange{1, history.highestSequence(e.from.domain)})
 		}
 	}
 	return s.Union(b.build())
@@ -115,7 +115,7 @@ func (s Set) WithUnknownOriginUpTo(past Set) Set {
 // MariaDB, it adds a wildcard range for the sequence numbers above those in s. As in a binary log
 // state, a GTID in the position includes all earlier transactions of the same server.
 func (s Set) parseReceiverPosition(position string) (Set, error) {
-	if !isMariaDB(position) {
+	if !isMariaDBFormat(position) {
 		return Parse(position)
 	}
 	reached, err := parsePosition(position)
@@ -149,7 +149,7 @@ func (s Set) highestSequence(domain uint32) uint64 {
 func ParseTransaction(text string) (Set, error) {
 	at, id := trimWithOffset(0, text)
 	b := setBuilder{text: text}
-	if !isMariaDB(id) {
+	if !isMariaDBFormat(id) {
 		s, err := Parse(text)
 		if err == nil && s.Count() != 1 {
 			err = b.syntaxError(at, id, "one transaction such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:5 or 0-1-100")
@@ -200,13 +200,15 @@ func parsePosition(text string) (map[uint32]mariadbGTID, error) {
 	return reached, nil
 }
 
-// isMariaDB reports whether text has the MariaDB format, such as 0-1-100, and not the MySQL format.
-func isMariaDB(text string) bool { return !strings.Contains(text, ":") && strings.Contains(text, "-") }
+// isMariaDBFormat reports whether text has the MariaDB format, such as 0-1-100, and not the MySQL format.
+func isMariaDBFormat(text string) bool {
+	return !strings.Contains(text, ":") && strings.Contains(text, "-")
+}
 
 // parseMariaDBElement parses one element of a MariaDB set: 0-1-100 or, in this package's notation,
 // 0-1-101..105 or 0-*-100. The caller has checked that the element has two hyphens.
-func (b *setBuilder) parseMariaDBElement(at int, s string) error {
-	fields := strings.Split(s, "-")
+func (b *setBuilder) parseMariaDBElement(offset int, element string) error {
+	fields := strings.Split(element, "-")
 	everyone := fields[1] == "*"
 	if everyone {
 		fields[1] = "0"
@@ -217,7 +219,7 @@ func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 	}
 	g, want := parseGTIDFields(fields)
 	if want != "" {
-		return b.syntaxError(at, s, want)
+		return b.syntaxError(offset, element, want)
 	}
 	if everyone {
 		g.from = anyServerSource(g.from.domain)
@@ -226,7 +228,7 @@ func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 	if isRange {
 		var ok bool
 		if first, ok = parseNumber(lo, g.seq); !ok || first == 0 {
-			return b.syntaxError(at, s, "a range such as 0-1-101..105 that begins at 1 or later and does not end before it begins")
+			return b.syntaxError(offset, element, "a range such as 0-1-101..105 that begins at 1 or later and does not end before it begins")
 		}
 	}
 
@@ -237,17 +239,17 @@ func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 }
 
 // parseGTID parses a GTID in MariaDB's own format, such as 0-1-100.
-func (b *setBuilder) parseGTID(at int, s string) (mariadbGTID, error) {
-	g, want := parseGTIDFields(strings.Split(s, "-"))
+func (b *setBuilder) parseGTID(offset int, text string) (mariadbGTID, error) {
+	g, want := parseGTIDFields(strings.Split(text, "-"))
 	if want != "" {
-		return mariadbGTID{}, b.syntaxError(at, s, want)
+		return mariadbGTID{}, b.syntaxError(offset, text, want)
 	}
 	return g, nil
 }
 
 // parseGTIDFields parses the domain, server ID and sequence number of a MariaDB GTID. On failure,
 // expectedInput describes what a valid field looks like.
-func parseGTIDFields(fields []string) (g mariadbGTID, want string) {
+func parseGTIDFields(fields []string) (g mariadbGTID, expectedInput string) {
 	if len(fields) != 3 {
 		return g, "a MariaDB GTID such as 0-1-100 (domain, server, sequence number)"
 	}

@@ -100,7 +100,7 @@ func TestParseExecuted_ErrorNamesInvalidInput(t *testing.T) {
 	}
 }
 
-func TestExtendToReceivedPosition_AddsOnlyGTIDsAfterExecutedSet(t *testing.T) {
+func TestExtendToReceivedPosition_AddsOnlyGTIDsNewerThanExecutedSet(t *testing.T) {
 	for name, tt := range map[string]struct{ executed, io, want string }{
 		"the range between executed and received is covered": {"0-1-60", "0-1-120", "0-*-61..120,0-1-120"},
 		"the position is from another server":                {"0-1-60", "0-2-120", "0-*-61..120,0-1-60,0-2-120"},

@@ -76,9 +76,9 @@ func splitElements(text string) func(yield func(int, string) bool) {
 
 // trimWithOffset trims white space from s, which starts at the given offset in a longer text. It
 // returns the new offset and the trimmed string.
-func trimWithOffset(at int, s string) (int, string) {
+func trimWithOffset(offset int, s string) (int, string) {
 	left := strings.TrimLeft(s, " \t\r\n")
-	return at + len(s) - len(left), strings.TrimRight(left, " \t\r\n")
+	return offset + len(s) - len(left), strings.TrimRight(left, " \t\r\n")
 }
 
 // setBuilder builds a Set from ranges of sequence numbers in any order.
@@ -113,37 +113,37 @@ func (b *setBuilder) build() Set {
 	return Set{b.entries}
 }
 
-func (b *setBuilder) syntaxError(at int, part, want string) error {
-	return &SyntaxError{Text: b.text, Offset: at, Part: part, Want: want}
+func (b *setBuilder) syntaxError(offset int, part, expectedInput string) error {
+	return &SyntaxError{Text: b.text, Offset: offset, Part: part, Want: expectedInput}
 }
 
 // parseElement parses one comma-separated element of a set.
-func (b *setBuilder) parseElement(at int, s string) error {
-	head, _, colon := strings.Cut(s, ":")
+func (b *setBuilder) parseElement(offset int, element string) error {
+	head, _, colon := strings.Cut(element, ":")
 	switch strings.Count(head, "-") {
 	case 2:
 		if !colon {
-			return b.parseMariaDBElement(at, s)
+			return b.parseMariaDBElement(offset, element)
 		}
 	case 4:
-		return b.parseMySQLElement(at, s)
+		return b.parseMySQLElement(offset, element)
 	}
-	return b.syntaxError(at, s, "a MySQL set such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5 or a MariaDB GTID such as 0-1-100")
+	return b.syntaxError(offset, element, "a MySQL set such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5 or a MariaDB GTID such as 0-1-100")
 }
 
-func (b *setBuilder) parseMySQLElement(at int, s string) error {
-	head, rest, colon := strings.Cut(s, ":")
-	_, id := trimWithOffset(at, head)
+func (b *setBuilder) parseMySQLElement(offset int, element string) error {
+	head, rest, colon := strings.Cut(element, ":")
+	_, id := trimWithOffset(offset, head)
 	uuid, ok := parseUUID(id)
 	if !ok {
-		return b.syntaxError(at, head, "a UUID such as 3e11fa47-71ca-11e1-9e33-c80aa9429562")
+		return b.syntaxError(offset, head, "a UUID such as 3e11fa47-71ca-11e1-9e33-c80aa9429562")
 	}
 	if !colon {
-		return b.syntaxError(at, s, "an interval after the UUID, such as "+id+":1-5")
+		return b.syntaxError(offset, element, "an interval after the UUID, such as "+id+":1-5")
 	}
 	from := source{flavorKind: kindMySQL, uuid: uuid}
 	bare := false // true if the last GTID tag is not yet followed by an interval
-	for pos := at + len(head) + 1; ; {
+	for pos := offset + len(head) + 1; ; {
 		part, after, more := strings.Cut(rest, ":")
 		start, word := trimWithOffset(pos, part)
 		if tag, isTag := parseTag(word); isTag && more && !bare {
@@ -165,13 +165,13 @@ func (b *setBuilder) parseMySQLElement(at int, s string) error {
 }
 
 // parseInterval parses a number or an interval, such as 7 or 1-5.
-func (b *setBuilder) parseInterval(at int, s string) (seqRange, error) {
+func (b *setBuilder) parseInterval(offset int, text string) (seqRange, error) {
 	const want = "a transaction number or an interval such as 1-5, from 1 to 9223372036854775806"
-	lo, hi, isRange := strings.Cut(s, "-")
+	lo, hi, isRange := strings.Cut(text, "-")
 	_, lo = trimWithOffset(0, lo)
 	first, ok := parseNumber(lo, maxMySQLSequence)
 	if !ok || first == 0 {
-		return seqRange{}, b.syntaxError(at, s, want)
+		return seqRange{}, b.syntaxError(offset, text, want)
 	}
 	if !isRange {
 		return seqRange{first, first}, nil
@@ -179,10 +179,10 @@ func (b *setBuilder) parseInterval(at int, s string) (seqRange, error) {
 	_, hi = trimWithOffset(0, hi)
 	last, ok := parseNumber(hi, maxMySQLSequence)
 	if !ok {
-		return seqRange{}, b.syntaxError(at, s, want)
+		return seqRange{}, b.syntaxError(offset, text, want)
 	}
 	if last < first {
-		return seqRange{}, b.syntaxError(at, s, "an interval that does not end before it begins")
+		return seqRange{}, b.syntaxError(offset, text, "an interval that does not end before it begins")
 	}
 	return seqRange{first, last}, nil
 }

@@ -131,7 +131,7 @@ func TestSet_MatchesReferenceModel(t *testing.T) {
 	})
 }
 
-func TestSet_AlgebraicLaws(t *testing.T) {
+func TestSet_OperationsObeyLawsOfSetAlgebra(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b, c := drawSet(t, "a").set, drawSet(t, "b").set, drawSet(t, "c").set
 		holds := func(law string, ok bool) {
@@ -289,7 +289,7 @@ func BenchmarkLargeMySQLSets(b *testing.B) {
 	}
 }
 
-func TestParse_SortsManySources(t *testing.T) {
+func TestParse_SortsEntriesOfLargeSetBySource(t *testing.T) {
 	var parts []string
 	for server := range 300 {
 		parts = append(parts, fmt.Sprintf("%d-%d-%d", server%7, (server*37)%300, server+1))

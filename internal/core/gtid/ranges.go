@@ -61,7 +61,7 @@ func (a seqRanges) subtract(b seqRanges) seqRanges {
 	}
 	var out seqRanges
 	for _, r := range a {
-		b = b[searchRanges(b, r.first):]
+		b = b[firstRangeReaching(b, r.first):]
 		rest, some := r, true
 		for _, cut := range b {
 			if cut.first > rest.last {
@@ -84,10 +84,10 @@ func (a seqRanges) subtract(b seqRanges) seqRanges {
 	return out
 }
 
-// searchRanges returns the index of the first range that ends at or after n. It uses exponential
+// firstRangeReaching returns the index of the first range that ends at or after n. It uses exponential
 // search for two reasons: the result is usually near the start, but subtracting a large set from a
 // small one may have to skip most ranges.
-func searchRanges(a seqRanges, n uint64) int {
+func firstRangeReaching(a seqRanges, n uint64) int {
 	near := 1
 	for near < len(a) && a[near-1].last < n {
 		near *= 2

@@ -14,16 +14,16 @@ import (
 // For each server ID, the result takes the sequence number from stateAfterCopy. If that number is
 // beyond the position, it takes the number from stateBeforeCopy instead. The position's own server
 // ID is listed last in its domain, as MariaDB requires.
-func BinlogStateAt(before, after, position string) (string, error) {
+func BinlogStateAt(stateBeforeCopy, stateAfterCopy, position string) (string, error) {
 	point, err := parsePosition(position)
 	if err != nil {
 		return "", fmt.Errorf("parse the GTID position: %w", err)
 	}
-	stateBefore, _, err := parseBinlogState(before)
+	stateBefore, _, err := parseBinlogState(stateBeforeCopy)
 	if err != nil {
 		return "", fmt.Errorf("parse the GTID state from before the copy: %w", err)
 	}
-	stateAfter, order, err := parseBinlogState(after)
+	stateAfter, order, err := parseBinlogState(stateAfterCopy)
 	if err != nil {
 		return "", fmt.Errorf("parse the GTID state from after the copy: %w", err)
 	}

@@ -2,7 +2,7 @@ package gtid
 
 import "testing"
 
-func TestBinlogStateAt_ReconstructsStateOfCopy(t *testing.T) {
+func TestBinlogStateAt_ReconstructsBinlogStateForCopiedServer(t *testing.T) {
 	for name, tt := range map[string]struct{ before, after, position, want string }{
 		"no writes during the copy":                          {"0-1-10", "0-1-10", "0-1-10", "0-1-10"},
 		"the primary kept writing after the copy":            {"0-1-10", "0-1-30", "0-1-20", "0-1-20"},

@@ -68,7 +68,7 @@ func (s Set) String() string {
 		if i > 0 && s.entries[i-1].from.flavorKind == kindMySQL && s.entries[i-1].from.uuid == e.from.uuid {
 			b = append(b, ':')
 		} else {
-			b = appendComma(b)
+			b = appendCommaIfNotEmpty(b)
 			b = append(appendUUID(b, e.from.uuid), ':')
 		}
 		b = appendMySQLFormat(b, e)
@@ -76,7 +76,7 @@ func (s Set) String() string {
 	return string(b)
 }
 
-func appendComma(b []byte) []byte {
+func appendCommaIfNotEmpty(b []byte) []byte {
 	if len(b) > 0 {
 		b = append(b, ',')
 	}
@@ -111,7 +111,7 @@ func appendMySQLFormat(b []byte, e sourceEntry) []byte {
 
 func appendMariaDBFormat(b []byte, e sourceEntry) []byte {
 	for _, r := range e.ranges {
-		b = appendComma(b)
+		b = appendCommaIfNotEmpty(b)
 		b = append(strconv.AppendUint(b, uint64(e.from.domain), 10), '-')
 		if e.from.anyServer {
 			b = append(b, '*')

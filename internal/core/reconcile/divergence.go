@@ -47,7 +47,7 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 		return DivergenceDetector{}
 	}
 	if srv.State == cluster.ServerUp && d.incarnation != srv.Incarnation {
-		lost := d.Errant.Subtract(srv.Executed.WithoutUnknownOrigin())
+		lost := d.Errant.Subtract(srv.Executed.WithoutWildcardRanges())
 		d = DivergenceDetector{incarnation: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||

@@ -116,7 +116,7 @@ func planPromotion(in Input, plan *Plan) bool {
 			// and then lost. Without semi-sync, a replica skips such transactions. A range with an
 			// unknown server ID in Record.Required may also contain them. Enabling semi-sync is
 			// harmless, because the source's commits do not wait for acknowledgements now.
-			own := !srv.LostOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
+			own := !srv.LostOwnTransactions(r.Required).IsZero() || !r.Required.WithoutWildcardRanges().Equal(r.Required)
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
 		}

@@ -238,7 +238,7 @@ func TestReconcile_PlansStepsForEachHostState(t *testing.T) {
 		}), "probe-addresses? follow db3", 0},
 		"the candidate acknowledges if a covered range may hold its own transactions": {
 			candidate(func(in *Input) {
-				in.Record.Required, in.Record.Source = mustParseGTID("0-1-100").WithUnknownOriginUpTo(
+				in.Record.Required, in.Record.Source = mustParseGTID("0-1-100").WithWildcardRangesUpTo(
 					mustParseGTID("0-1-100,0-3-105")).Union(mustParseGTID("0-3-105")), "db3"
 			}), "probe-addresses? follow db3 on", 0},
 		"a candidate that is connecting is not repointed again": {candidate(func(in *Input) {

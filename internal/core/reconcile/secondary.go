@@ -316,7 +316,7 @@ func planReplication(in Input, plan *Plan) {
 			// log can be reported and undone.
 			plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 		}
-	case !acknowledge && r.Required.Union(p.Transactions()).HasUnknownOriginBeyond(p.Executed):
+	case !acknowledge && r.Required.Union(p.Transactions()).HasWildcardRangeBeyond(p.Executed):
 		// The primary's unapplied transactions may include some that this server wrote and then
 		// lost. This server would skip those without semi-sync, so wait.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)
