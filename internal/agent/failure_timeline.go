@@ -36,7 +36,7 @@ func (a *lastResponseTimes) get(n cluster.NodeName) cluster.Instant {
 // clients began to wait.
 func (l *mainLoop) recordMissedLeaseRenewals() {
 	r, lease := l.Cache.Record, l.Cache.Lease
-	seen := l.voter.currentVote().LastContact(lease)
+	seen := l.voter.currentVote().LastContactWithHolder(lease)
 	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
 	if len(r.Voters) > 0 && !late {
 		l.clearSuspectedPrimaryFailure()
@@ -67,7 +67,7 @@ func (l *mainLoop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Re
 	if primary == l.Self || !missed && !unreachable {
 		return
 	}
-	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContact(l.Cache.Lease)) {
+	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContactWithHolder(l.Cache.Lease)) {
 		l.timeline.BeginStepAt(timeline.StepDetectFailure, at, l.Settings.Terminology().Sprintf("the server of %s had answered until then", primary)).End(
 			timeline.OutcomeOK, "")
 	}

@@ -20,7 +20,7 @@ func (l *mainLoop) buildAPISnapshot(w decide.World, ownState cluster.Fact, now c
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wallClock(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
 		Lease: api.ValueWithAge[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
-			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContact(l.Cache.Lease))},
+			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContactWithHolder(l.Cache.Lease))},
 		Facts: map[cluster.NodeName]api.ValueWithAge[cluster.Fact]{}, Views: map[cluster.NodeName]api.ValueWithAge[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.previewSwitchover(w, now), LastSwitch: l.lastPrimaryChange, History: l.history, ObservePlan: l.observeMode.plan,

@@ -21,7 +21,7 @@ import (
 func forceFailoverWithoutVoterQuorum(w World, now cluster.Instant) (o Outcome, applies bool) {
 	r := w.Record
 	unreachable := slices.DeleteFunc(w.UnreachablePeers(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })
-	if !r.Force || !w.ExternalStore || w.Lease.Rev == 0 || !slices.Contains(r.Voters, w.Self) || len(unreachable) < lease.ExpiryQuorum(r.Voters) {
+	if !r.Force || !w.ExternalStore || w.Lease.Rev == 0 || !slices.Contains(r.Voters, w.Self) || len(unreachable) < lease.VotersNeededForExpiry(r.Voters) {
 		return Outcome{}, false
 	}
 	if w.Lease.IsolationLimit == 0 {

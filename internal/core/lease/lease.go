@@ -59,8 +59,8 @@ func (h Lease) Revoke(epoch cluster.Epoch) Lease {
 	return h
 }
 
-// IsLost reports whether the holder had the lease for epoch, and it has expired or was revoked.
-func (h Lease) IsLost(epoch cluster.Epoch, now cluster.Instant) bool {
+// IsExpiredOrRevoked reports whether the holder had the lease for epoch, and it has expired or was revoked.
+func (h Lease) IsExpiredOrRevoked(epoch cluster.Epoch, now cluster.Instant) bool {
 	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.ExpiresAt)
 }
 
@@ -94,10 +94,10 @@ type Observation struct {
 	Votes ExpiryVotes
 }
 
-// AdjustedForClusterRecord returns the observation with PreviousLength cleared if the cluster
+// WithoutEndedEarlierLeases returns the observation with PreviousLength cleared if the cluster
 // record r shows that the holder's epoch is in the steady phase. By then a majority has granted the
 // new lease, so all earlier leases have ended.
-func (w Observation) AdjustedForClusterRecord(r cluster.Record) Observation {
+func (w Observation) WithoutEndedEarlierLeases(r cluster.Record) Observation {
 	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
 		w.PreviousLength = 0
 	}

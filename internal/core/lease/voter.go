@@ -59,30 +59,30 @@ type Voter struct {
 //
 // In the phases steady and handoff, the primary has had a majority of the voters more recently than
 // any earlier holder. So only the primary's lease can still be valid.
-func NewVoter(started cluster.Instant, r cluster.Record, key Observation, s cluster.Settings) Voter {
+func NewVoter(started cluster.Instant, r cluster.Record, leaseKey Observation, s cluster.Settings) Voter {
 	v := Voter{initialized: true}
-	if key.Rev == 0 {
-		return v.ObserveStore(r, key) // no node has ever held a lease
+	if leaseKey.Rev == 0 {
+		return v.ObserveStore(r, leaseKey) // no node has ever held a lease
 	}
-	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, key.LongestLeaseDuration()), s))
-	if (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff) && r.Primary == key.Holder {
-		v.GrantedTo, v.GrantedToken = key.Holder, key.Rev
+	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, leaseKey.LongestLeaseDuration()), s))
+	if (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff) && r.Primary == leaseKey.Holder {
+		v.GrantedTo, v.GrantedToken = leaseKey.Holder, leaseKey.Rev
 	}
-	return v.ObserveStore(r, key)
+	return v.ObserveStore(r, leaseKey)
 }
 
 // ObserveStore updates the voter from the stored cluster record and lease key.
-func (v Voter) ObserveStore(r cluster.Record, key Observation) Voter {
+func (v Voter) ObserveStore(r cluster.Record, leaseKey Observation) Voter {
 	v.Epoch = max(v.Epoch, r.Epoch)
 	if len(r.Voters) > 0 {
-		v.Token = max(v.Token, key.Rev)
+		v.Token = max(v.Token, leaseKey.Rev)
 	}
 	return v.cancelGrantIfLeaseReleased(r.Released)
 }
 
 // cancelGrantIfLeaseReleased cancels the voter's grant if that lease has been released.
-func (v Voter) cancelGrantIfLeaseReleased(over *cluster.ReleasedLease) Voter {
-	if over != nil && over.Node == v.GrantedTo && v.GrantedToken <= over.Token {
+func (v Voter) cancelGrantIfLeaseReleased(released *cluster.ReleasedLease) Voter {
+	if released != nil && released.Node == v.GrantedTo && v.GrantedToken <= released.Token {
 		v.GrantedUntil = 0
 	}
 	return v
@@ -107,7 +107,7 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 
 	switch {
 	case now < v.GrantedUntil && v.GrantedTo != q.Holder:
-		return v, VoteResponse{Why: fmt.Sprintf("%s may hold a lease for another %s", holderName(v.GrantedTo), v.GrantedUntil.Sub(now))}
+		return v, VoteResponse{Why: fmt.Sprintf("%s may hold a lease for another %s", describeHolder(v.GrantedTo), v.GrantedUntil.Sub(now))}
 	case storeAvailable && q.StoreOutage > MaxTimeWithoutStore(s):
 		return v, VoteResponse{Why: s.Terminology().Sprintf("the store responds to this voter, but has not responded to the primary for %s",
 			q.StoreOutage.Round(time.Second))}
@@ -118,16 +118,16 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 	return v, VoteResponse{Granted: true}
 }
 
-func holderName(n cluster.NodeName) string {
+func describeHolder(n cluster.NodeName) string {
 	if n == "" {
 		return "another node"
 	}
 	return string(n)
 }
 
-// GrantedToOtherUntil returns the time until which this voter has granted the lease to a node other
+// EndOfGrantToOtherNode returns the time until which this voter has granted the lease to a node other
 // than self, or 0 if there is no such grant.
-func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
+func (v Voter) EndOfGrantToOtherNode(self cluster.NodeName) cluster.Instant {
 	if v.GrantedTo == self {
 		return 0
 	}
@@ -138,24 +138,24 @@ func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
 // the lease again before then. It also works if the holder has not sent a vote request yet. The
 // voter may have had to refuse the holder, for example after a restart during a promotion. In that
 // case the result includes time for the holder to send another request.
-func (v Voter) LeaseExpiresAt(key Observation, s cluster.Settings) cluster.Instant {
-	if v.GrantedTo == key.Holder && v.GrantedToken >= key.Rev {
+func (v Voter) LeaseExpiresAt(leaseKey Observation, s cluster.Settings) cluster.Instant {
+	if v.GrantedTo == leaseKey.Holder && v.GrantedToken >= leaseKey.Rev {
 		return v.GrantedUntil
 	}
 
-	ends := key.SeenAt.Add(SafeExpiryWait(max(s.Lease, key.Length), s))
-	if v.GrantedToOtherUntil(key.Holder) != 0 {
+	ends := leaseKey.SeenAt.Add(SafeExpiryWait(max(s.Lease, leaseKey.Length), s))
+	if v.EndOfGrantToOtherNode(leaseKey.Holder) != 0 {
 		return max(ends, v.GrantedUntil.Add(s.RenewInterval))
 	}
 	return ends
 }
 
-// LastContact returns when this voter last had evidence that the lease holder is alive.
-func (v Voter) LastContact(key Observation) cluster.Instant {
-	if v.GrantedTo == key.Holder {
-		return max(v.GrantedAt, key.SeenAt)
+// LastContactWithHolder returns when this voter last had evidence that the lease holder is alive.
+func (v Voter) LastContactWithHolder(leaseKey Observation) cluster.Instant {
+	if v.GrantedTo == leaseKey.Holder {
+		return max(v.GrantedAt, leaseKey.SeenAt)
 	}
-	return key.SeenAt
+	return leaseKey.SeenAt
 }
 
 // ExpiryVotes counts the voters that consider a lease expired.
@@ -168,16 +168,16 @@ type ExpiryVotes struct {
 // Majority returns the smallest number of voters that is more than half of them.
 func Majority(voters []cluster.NodeName) int { return len(voters)/2 + 1 }
 
-// ExpiryQuorum returns how many voters must consider a lease expired, so that the remaining voters
+// VotersNeededForExpiry returns how many voters must consider a lease expired, so that the remaining voters
 // cannot form a majority.
-func ExpiryQuorum(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
+func VotersNeededForExpiry(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
 
-// MajorityGrantedUntil returns the time until which a majority of the voters has granted the lease,
+// EndOfMajorityGrant returns the time until which a majority of the voters has granted the lease,
 // given the end of each voter's grant.
-func MajorityGrantedUntil(voters []cluster.NodeName, granted map[cluster.NodeName]cluster.Instant) cluster.Instant {
+func EndOfMajorityGrant(voters []cluster.NodeName, grantEnds map[cluster.NodeName]cluster.Instant) cluster.Instant {
 	all := make([]cluster.Instant, 0, len(voters))
 	for _, n := range voters {
-		all = append(all, granted[n])
+		all = append(all, grantEnds[n])
 	}
 	slices.Sort(all)
 	return all[len(all)-Majority(voters)]

@@ -54,7 +54,7 @@ func TestVoter_GrantsLeaseToOneHostAtATime(t *testing.T) {
 	}
 }
 
-func TestVoter_RefusesOlderTokenOrEpoch(t *testing.T) {
+func TestVoter_RefusesRequestWithOlderLeaseRevisionOrEpoch(t *testing.T) {
 	v, _ := newSteadyVoter().HandleRequest(newVoteRequest("a", 7, 70), 5000*ms, true, testSettings)
 	v, refused := v.HandleRequest(newVoteRequest("b", 8, 80), 5500*ms, true, testSettings)
 	if refused.Granted {
@@ -70,7 +70,7 @@ func TestVoter_RefusesOlderTokenOrEpoch(t *testing.T) {
 }
 
 // A new agent does not know the grants of the previous agent, so it must assume that they exist.
-func TestNewVoter_HonorsGrantsOfPreviousAgent(t *testing.T) {
+func TestNewVoter_HonorsLeaseGrantedBeforeAgentRestart(t *testing.T) {
 	steady := cluster.Record{Epoch: 7, Phase: cluster.PhaseSteady, Primary: "a", Voters: threeVoters}
 	promoting := cluster.Record{Epoch: 7, Phase: cluster.PhasePromoting, Primary: "a", Voters: threeVoters}
 	key := Observation{Rev: 70, Holder: "a", Epoch: 7}
@@ -136,10 +136,10 @@ func TestLeaseExpiry_IsLatestTimeGrantedByMajority(t *testing.T) {
 		{[]cluster.NodeName{"a", "b", "c", "d"}, 0, 2},
 		{[]cluster.NodeName{"a", "b", "c", "d", "e"}, 0, 3},
 	} {
-		if got := MajorityGrantedUntil(tt.voters, granted); got != tt.want {
+		if got := EndOfMajorityGrant(tt.voters, granted); got != tt.want {
 			t.Errorf("%v: until %d, want %d", tt.voters, got, tt.want)
 		}
-		if got := ExpiryQuorum(tt.voters); got != tt.lost {
+		if got := VotersNeededForExpiry(tt.voters); got != tt.lost {
 			t.Errorf("%v: got expiry quorum %d, want %d", tt.voters, got, tt.lost)
 		}
 	}

@@ -86,7 +86,7 @@ func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now 
 		b.InitialRecord = InitialRecord{&r, rev}
 	}
 	b.Record, b.RecordRev, b.NewestEpoch = r, rev, r.Epoch
-	b.Lease = b.Lease.AdjustedForClusterRecord(r)
+	b.Lease = b.Lease.WithoutEndedEarlierLeases(r)
 	delete(b.DecodeErrors, RecordKey)
 	b.StoreRollback = ""
 	return true
@@ -99,7 +99,7 @@ func (b *ClusterCache) UpdateLease(l cluster.Lease, rev cluster.Revision, now cl
 	}
 	heard := b.Lease.StoreRecoveredAt
 	b.Lease = lease.Observation{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.AdjustedForClusterRecord(b.Record)
+		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.WithoutEndedEarlierLeases(b.Record)
 	return true
 }
 

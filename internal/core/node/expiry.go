@@ -34,7 +34,7 @@ func (n *Node) countLeaseExpiryVotes(v lease.Voter, now cluster.Instant) lease.E
 		return lease.ExpiryVotes{}
 	}
 	ends := v.LeaseExpiresAt(key, n.Settings)
-	votes := lease.ExpiryVotes{Needed: lease.ExpiryQuorum(voters), NextCheck: ends}
+	votes := lease.ExpiryVotes{Needed: lease.VotersNeededForExpiry(voters), NextCheck: ends}
 	if now >= ends {
 		votes.NextCheck = now.Add(n.Settings.HeartbeatInterval)
 	}
@@ -76,5 +76,5 @@ func (n *Node) voteGrantedUntil(s TickInput) cluster.Instant {
 	if len(n.Cache.Record.Voters) == 0 {
 		return 0
 	}
-	return s.Vote.GrantedToOtherUntil(n.Self)
+	return s.Vote.EndOfGrantToOtherNode(n.Self)
 }

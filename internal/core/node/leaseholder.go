@@ -67,7 +67,7 @@ func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, record cluster.Revisi
 
 // IsRenewing reports whether a lease is wanted and has been neither revoked nor lost.
 func (k *LeaseHolder) IsRenewing(now cluster.Instant) bool {
-	return k.epoch > k.Current.RevokedEpoch && !k.Current.IsLost(k.epoch, now)
+	return k.epoch > k.Current.RevokedEpoch && !k.Current.IsExpiredOrRevoked(k.epoch, now)
 }
 
 // Revoke permanently gives up the lease for all epochs up to epoch.
@@ -294,7 +294,7 @@ func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 	if len(voters) == 0 {
 		return k.storeGrantUntil
 	}
-	return lease.MajorityGrantedUntil(voters, k.votes.grantedUntil)
+	return lease.EndOfMajorityGrant(voters, k.votes.grantedUntil)
 }
 
 // ExtendTo extends the lease to the time until, and reports whether the lease was still held at

@@ -18,7 +18,7 @@ func planPrimary(in Input, plan *Plan) {
 		plan.WaitReason = "the agent is being stopped"
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
-	case in.Lease.IsLost(r.Epoch, in.Now):
+	case in.Lease.IsExpiredOrRevoked(r.Epoch, in.Now):
 		plan.WaitReason = "the lease has expired"
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
