@@ -209,7 +209,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 		refuseRequest: a.store.saveRefusedRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onRecordSwapResult}
 	l.factPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordClockSyncPoint(rev, true)
-		a.postEvent(func(l *mainLoop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
+		a.postEvent(func(l *mainLoop) { l.Cache.UpdateNodeFact(f.Node, f, rev, clock.Now()) })
 	})
 	l.viewPublisher = newStoreValuePublisher(2*a.settings.StoreTimeout, a.store.PutProbeResults, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {

@@ -57,7 +57,7 @@ func TestMainLoop_RunsEveryStageOnceInOrder(t *testing.T) {
 	l.liveState = &server.LiveState{}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.factPublisher, l.viewPublisher = &storeValuePublisher[cluster.Fact]{}, &storeValuePublisher[cluster.View]{}
-	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.LeaseExpiryQuery) {}
 	var ran []loopStage
 	for s := range stageCount {
 		l.components[s] = []loopComponent{fakeComponent{func() {

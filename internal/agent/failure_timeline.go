@@ -78,7 +78,7 @@ func (l *mainLoop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Re
 // renewLease writes the lease to the store and records the time of the write in the timeline,
 // without waiting for the timeline. If this node is later partitioned, the timeline uses that time
 // to align this node's clock with the other nodes' clocks.
-func (a *Agent) renewLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
+func (a *Agent) renewLease(ctx context.Context, r node.LeaseRenewal) (cluster.Revision, error) {
 	rev, err := a.store.writeLease(ctx, r)
 	if err == nil {
 		go a.recorder.RecordClockSyncPoint(rev, true)

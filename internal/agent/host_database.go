@@ -141,7 +141,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 			a.postEvent(func(l *mainLoop) { l.onServerState(s, began) })
 		},
 		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
-		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
+		monitor: node.ServerMonitor{ReceiveTimeout: node.ReplicaReceiveTimeout(a.settings)}}
 
 	h.commitDelay = loadCommitDelay(server, c.StateDir(), a.Log)
 	e := h.executor

@@ -36,7 +36,7 @@ func TestStatusCache_ShowsLeaseWithoutLocking(t *testing.T) {
 	k.extendInKernel, k.onRenewed, k.log = func(context.Context, cluster.Instant) error { return nil },
 		func(cluster.Instant) {}, slog.New(slog.DiscardHandler)
 	k.leaseChanged, k.renewNow = make(chan struct{}, 1), make(chan struct{}, 1)
-	k.renew = func(context.Context, node.Renewal) (cluster.Revision, error) { return 60, nil }
+	k.renew = func(context.Context, node.LeaseRenewal) (cluster.Revision, error) { return 60, nil }
 	w := &statusCache{}
 	if w.LeaseState() != (public.LeaseState{}) {
 		t.Error("a lease is shown before the renewer exists")

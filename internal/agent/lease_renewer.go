@@ -25,7 +25,7 @@ import (
 // while the firewall gate's timeout is extended. Revoking the lease waits for that lock, so a late
 // renewal cannot let clients reach a server that has just been fenced.
 type leaseRenewer struct {
-	renew          func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
+	renew          func(ctx context.Context, r node.LeaseRenewal) (cluster.Revision, error)
 	extendInKernel func(ctx context.Context, until cluster.Instant) error // extends the timeouts of the firewall gate and the VIPs
 	requestVote    func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse))
 	storeDowntime  func(now cluster.Instant) time.Duration // how long the store has not responded
@@ -83,7 +83,7 @@ func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error 
 	if !k.holder.Current.IsValid(epoch, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
-	if err := k.extendInKernel(ctx, k.holder.GateDeadline()); err != nil {
+	if err := k.extendInKernel(ctx, k.holder.FirewallGateCloseTime()); err != nil {
 		return err
 	}
 	k.holder.GateOpen = true
@@ -156,10 +156,10 @@ func (k *leaseRenewer) run(ctx context.Context) {
 func (k *leaseRenewer) timeUntilRenewal() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.holder.TimeToNextWrite(clock.Now())
+	return k.holder.TimeToNextLeaseWrite(clock.Now())
 }
 
-func (k *leaseRenewer) nextRenewal() node.Renewal {
+func (k *leaseRenewer) nextRenewal() node.LeaseRenewal {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.holder.NextRenewal(clock.Now())
@@ -167,7 +167,7 @@ func (k *leaseRenewer) nextRenewal() node.Renewal {
 
 // renewOnce sends one lease renewal to the store. The new lease period starts just before the
 // request is sent, not when the response arrives.
-func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
+func (k *leaseRenewer) renewOnce(ctx context.Context, r node.LeaseRenewal) {
 	sent := clock.Now()
 	call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
 	rev, err := k.renew(call, r)
@@ -187,7 +187,7 @@ func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
 }
 
 // applyRenewResult acts on the response to a lease renewal. The caller must hold the lock.
-func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, result node.RenewResult) {
+func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, result node.LeaseRenewalResult) {
 	if result.LateInterval > 0 {
 		k.log.Warn("lease renewal was late", "epoch", epoch, "after", result.LateInterval, "lease", result.LeaseLength)
 		go k.onLateRenewal(fmt.Sprintf("%s after the previous renewal, with a lease of %s",
@@ -195,7 +195,7 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 	}
 
 	if result.ExtendGate {
-		if err := k.extendInKernel(ctx, k.holder.GateDeadline()); err != nil {
+		if err := k.extendInKernel(ctx, k.holder.FirewallGateCloseTime()); err != nil {
 			k.log.Error("failed to extend the timeouts of the firewall gate and the VIPs after a lease renewal", "epoch", epoch, "err", err)
 		}
 	}
@@ -218,7 +218,7 @@ func (k *leaseRenewer) prepareVoterChange(newVoters []cluster.NodeName, record c
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := clock.Now()
-	value, ok = k.holder.PrepareVoterChange(newVoters, record, now)
+	value, ok = k.holder.PrepareLeaseVoterChange(newVoters, record, now)
 	if !ok && (k.votesWantedAt == 0 || now.Sub(k.votesWantedAt) >= k.holder.VoteRequestInterval(now)) {
 		k.votesWantedAt = now
 		notifyNonBlocking(k.requestVotesNow)
@@ -233,9 +233,9 @@ func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoc
 	defer k.publishStateAndUnlock()
 	switch {
 	case err == nil:
-		k.applyRenewResult(ctx, epoch, k.holder.CommitVoterChange(rev, sent, clock.Now()))
+		k.applyRenewResult(ctx, epoch, k.holder.RecordLeaseVoterChangeApplied(rev, sent, clock.Now()))
 	case errors.Is(err, store.ErrConflict), errors.Is(err, store.ErrNoSpace):
-		k.holder.RecordVoterChangeRefused()
+		k.holder.RecordLeaseVoterChangeRefused()
 	}
 }
 

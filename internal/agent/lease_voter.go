@@ -76,9 +76,9 @@ func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
 
 // peerMessage is a message that agents send to each other directly.
 type peerMessage struct {
-	Heartbeat   *node.Heartbeat    `json:"beat,omitempty"`
-	VoteRequest *lease.VoteRequest `json:"ask,omitempty"`
-	ExpiryQuery *node.ExpiryQuery  `json:"inquiry,omitempty"`
+	Heartbeat   *node.Heartbeat        `json:"beat,omitempty"`
+	VoteRequest *lease.VoteRequest     `json:"ask,omitempty"`
+	ExpiryQuery *node.LeaseExpiryQuery `json:"inquiry,omitempty"`
 }
 
 type peerReply struct {
@@ -165,12 +165,12 @@ func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerRep
 }
 
 // queryLeaseExpiry asks all other nodes whether they also consider the primary's lease expired.
-func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
+func (a *Agent) queryLeaseExpiry(q node.LeaseExpiryQuery) {
 	for n := range a.peerConns.conns {
 		a.peerConns.send(n, peerMessage{ExpiryQuery: &q}, func(r peerReply) {
 			if r.Expired {
 				now := clock.Now()
-				a.tryPostEvent(func(l *mainLoop) { l.RecordLeaseExpiry(n, q.Token, now) })
+				a.tryPostEvent(func(l *mainLoop) { l.RecordLeaseExpiryReport(n, q.Token, now) })
 			}
 		})
 	}
@@ -191,7 +191,7 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 		}
 		heartbeat := a.heartbeat.Load()
 		if heartbeat != nil {
-			heartbeat = new(heartbeat.SentAt(clock.Now()))
+			heartbeat = new(heartbeat.WithPositionAge(clock.Now()))
 		}
 		for n := range a.peerConns.conns {
 			sent := clock.Now()

@@ -40,7 +40,7 @@ type mainLoop struct {
 	factPublisher    *storeValuePublisher[cluster.Fact]
 	viewPublisher    *storeValuePublisher[cluster.View]
 	observeNow       func() // triggers an immediate observation of the server
-	queryLeaseExpiry func(node.ExpiryQuery)
+	queryLeaseExpiry func(node.LeaseExpiryQuery)
 	setHeartbeat     func(*node.Heartbeat)
 	pollStore        func()
 	components       [stageCount][]loopComponent
@@ -161,7 +161,7 @@ func (l *mainLoop) tick(ctx context.Context) time.Duration {
 	}
 
 	l.runComponents(ctx, afterSteps, result)
-	l.MarkRecordApplied(l.stepQueues.AreRunningStepsStillPlanned(result.Plan.Steps))
+	l.MarkClusterRecordApplied(l.stepQueues.AreRunningStepsStillPlanned(result.Plan.Steps))
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
@@ -320,4 +320,6 @@ func (s *sharedClusterState) get() (cluster.Record, map[cluster.NodeName]cluster
 }
 
 // onGateState handles the state of the firewall gate as read from the kernel.
-func (l *mainLoop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.BlockedReplicas, s.Blocked) }
+func (l *mainLoop) onGateState(s node.GateState) {
+	l.UpdateFirewallGateState(s.Mode, s.BlockedReplicas, s.Blocked)
+}

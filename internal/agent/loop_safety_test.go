@@ -173,12 +173,12 @@ func TestSemiSyncReplicaSet_KeepsReplicaWhileItIsBeingUnblocked(t *testing.T) {
 	l.PositionAfterBlock, l.BlockedReplicas = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
 	own := l.LocalFact()
 	own.ServingEpoch = 5
-	l.Cache.UpdateFact("db1", own, 60, now)
-	l.Cache.UpdateFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
+	l.Cache.UpdateNodeFact("db1", own, 60, now)
+	l.Cache.UpdateNodeFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Why != cluster.AckSetLeft || out.Next == nil {
 		t.Fatalf("want db3 to leave the ack set while it is cut off; got %s %q", out.Why, out.Detail)
 	}
-	l.WithdrawReplicationBlocks(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUnblockReplication, Nodes: []cluster.NodeName{"db3"}}}})
+	l.StopReportingBlocksBeingRemoved(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUnblockReplication, Nodes: []cluster.NodeName{"db3"}}}})
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Next != nil {
 		t.Errorf("db3 leaves the ack set while the gate lets it replicate: %s", out.Detail)
 	}

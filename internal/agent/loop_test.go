@@ -20,7 +20,7 @@ func TestMainLoop_StepSeesLatestClusterRecord(t *testing.T) {
 	l.Mode, l.liveState, l.observeNow = cluster.ModeActive, &server.LiveState{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.factPublisher, l.viewPublisher = &storeValuePublisher[cluster.Fact]{}, &storeValuePublisher[cluster.View]{}
-	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &clusterRecordWriter{isBusy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &clusterRecordWriter{isBusy: true}, func(*node.Heartbeat) {}, func(node.LeaseExpiryQuery) {}
 	l.clusterState.set(l.Cache.Record, nil)
 
 	seen := make(chan cluster.Record, 1)

@@ -199,7 +199,7 @@ func probeLoginRefusalReason(kind detect.ProbeKind, r probe.Result) string {
 // onProbeResult saves the result of probing another node. The main loop then publishes it with
 // this node's other probe results.
 func (l *mainLoop) onProbeResult(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
-	l.UpdateView(n, func(view *cluster.NodeView) {
+	l.UpdateProbeResultsFor(n, func(view *cluster.NodeView) {
 		switch kind {
 		case detect.HostProbe:
 			view.Host = v

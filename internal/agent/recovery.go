@@ -103,7 +103,7 @@ func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 	// This node may already have read the recovered cluster's record from an external store, so
 	// lower the newest known epoch again.
 	l.Cache.NewestEpoch = min(l.Cache.NewestEpoch, g.StartEpoch())
-	l.Supersede(g, clock.Now())
+	l.FenceAsSuperseded(g, clock.Now())
 	l.onSuperseded(before)
 }
 
@@ -112,7 +112,7 @@ func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 func (a *Agent) onNewerEpochInEndpoint(endpoint string, epoch cluster.Epoch) {
 	a.postEvent(func(l *mainLoop) {
 		before := l.Cache.Record
-		if l.ObserveEndpointEpoch(epoch, clock.Now()) {
+		if l.FenceIfEndpointShowsRecovery(epoch, clock.Now()) {
 			l.onSuperseded(before)
 			a.startGoroutine(func() { a.recovery.Supersede(epoch.Generation(), "endpoint "+endpoint) })
 		}

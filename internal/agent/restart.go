@@ -168,7 +168,7 @@ func (k *leaseRenewer) isRenewing(now cluster.Instant) bool {
 func (k *leaseRenewer) requestLeaseUntil(minExpiry cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.holder.RequireLeaseUntil(minExpiry)
+	k.holder.RequireLeaseToLastUntil(minExpiry)
 	notifyNonBlocking(k.renewNow)
 	return k.holder.UsesVoters()
 }
@@ -223,11 +223,11 @@ func (k *leaseRenewer) extendLeaseInStore(ctx context.Context, record cluster.Re
 func (k *leaseRenewer) applyExtendedLease(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
 	defer k.publishStateAndUnlock()
-	if !k.holder.ExtendTo(epoch, until, clock.Now()) {
+	if !k.holder.ExtendLeaseTo(epoch, until, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
 	if !k.holder.GateOpen {
 		return nil
 	}
-	return k.extendInKernel(ctx, k.holder.GateDeadline())
+	return k.extendInKernel(ctx, k.holder.FirewallGateCloseTime())
 }

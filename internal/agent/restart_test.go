@@ -107,7 +107,7 @@ func TestAgentRestart_ExtendsLeaseBeforehand(t *testing.T) {
 	s := cluster.Settings{Lease: restartLeaseDuration * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
 	var rev atomic.Int64
 	k := &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
-		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
+		renew: func(context.Context, node.LeaseRenewal) (cluster.Revision, error) {
 			return cluster.Revision(rev.Add(1)), nil
 		},
 		requestVote: func(_ cluster.NodeName, _ lease.VoteRequest, onResponse func(lease.VoteResponse)) {

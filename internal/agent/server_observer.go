@@ -63,7 +63,7 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	if ctx.Err() != nil {
 		return cluster.ServerFact{}, ctx.Err()
 	}
-	call, cancel := context.WithTimeout(ctx, o.monitor.NextReadTimeout(clock.Now(), o.hangTimeout()))
+	call, cancel := context.WithTimeout(ctx, o.monitor.NextStatusQueryTimeout(clock.Now(), o.hangTimeout()))
 	defer cancel()
 	began := clock.Now()
 	fact, tick, err := o.readStateAndMonitorProgress(call)

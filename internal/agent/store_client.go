@@ -187,7 +187,7 @@ func (s *storeClient) compareAndSwapRecord(ctx context.Context, w recordSwapRequ
 
 // writeLease writes the lease to the store. If the voting nodes grant the renewals, the write only
 // acquires the lease; otherwise it renews the lease.
-func (s *storeClient) writeLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
+func (s *storeClient) writeLease(ctx context.Context, r node.LeaseRenewal) (cluster.Revision, error) {
 	if r.RewriteRecord != nil {
 		return s.SwapRecordAndLease(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)
 	}

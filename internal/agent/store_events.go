@@ -41,13 +41,13 @@ func (l *mainLoop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 	}
 	for n, e := range s.Facts {
 		if e.Err == nil {
-			l.Cache.UpdateFact(n, e.Value, e.Rev, now)
+			l.Cache.UpdateNodeFact(n, e.Value, e.Rev, now)
 		}
 	}
 
 	for n, e := range s.Views {
 		if e.Err == nil {
-			l.Cache.UpdateView(n, e.Value, e.Rev, now)
+			l.Cache.UpdateProbeResults(n, e.Value, e.Rev, now)
 		}
 	}
 
@@ -103,9 +103,9 @@ func (l *mainLoop) onStoreChange(c store.Change, now cluster.Instant) {
 		l.onLeaseUpdate(c.Lease, c.Rev, now)
 	case c.Kind == store.KindNodeFact:
 		l.timeline.RecordClockSyncPoint(c.Rev, false)
-		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
+		l.Cache.UpdateNodeFact(name, c.Fact, c.Rev, now)
 	case c.Kind == store.KindProbeView:
-		l.Cache.UpdateView(name, c.View, c.Rev, now)
+		l.Cache.UpdateProbeResults(name, c.View, c.Rev, now)
 	case c.Kind == store.KindRequest:
 		l.Cache.UpdateRequest(c.Request, c.Rev, now)
 	}

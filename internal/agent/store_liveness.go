@@ -49,7 +49,7 @@ func (h *storeLiveness) state(now cluster.Instant) (unreachable bool, recoveredA
 func (h *storeLiveness) responseOverdueBy(now cluster.Instant) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.tracker.Overdue(now)
+	return h.tracker.ResponseOverdueBy(now)
 }
 
 func (h *storeLiveness) sinceLastResponse(now cluster.Instant) time.Duration {

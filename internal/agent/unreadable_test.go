@@ -120,9 +120,9 @@ func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*mainLoop, []stri
 	l.onClusterRecord(good["record"].(cluster.Record), 50)
 	l.onLeaseUpdate(good["lease"].(cluster.Lease), 90, now)
 	for _, n := range []string{"db1", "db3"} {
-		l.Cache.UpdateFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
+		l.Cache.UpdateNodeFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
 	}
-	l.Cache.UpdateView("db3", good["views/db3"].(cluster.View), 81, now)
+	l.Cache.UpdateProbeResults("db3", good["views/db3"].(cluster.View), 81, now)
 	l.Cache.UpdateRequest(good["requests/r"].(cluster.Request), 82, now)
 	return l, cachedState(l)
 }

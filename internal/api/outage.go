@@ -253,7 +253,7 @@ func failedHealthCheckScenario(check HealthCheckTiming, past []timeline.Switch, 
 func probeDetectionPhase(set cluster.Settings, clientPath ClientPath) OutagePhase {
 	probes := maxProbeTime(clientPath.Limits, clientPath.ConnectTimeout)
 	l := clientPath.Limits
-	return OutagePhase{Name: "confirm the failure by probes", Duration: new(timeline.Millis(max(probes, node.ReceiveTimeoutFor(set)))),
+	return OutagePhase{Name: "confirm the failure by probes", Duration: new(timeline.Millis(max(probes, node.ReplicaReceiveTimeout(set)))),
 		Source: fmt.Sprintf("at most: detection.normal %s, suspect %s, critical %s, %d failures of %s each", l.Normal,
 			l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout)}
 }

@@ -70,7 +70,7 @@ func (h *host) startAgent() {
 		return
 	}
 	h.agentStarts++
-	a := &agent{w: w, h: h, runningSteps: map[reconcile.Lane]*simContext{}, serverMonitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(s)}}
+	a := &agent{w: w, h: h, runningSteps: map[reconcile.Lane]*simContext{}, serverMonitor: node.ServerMonitor{ReceiveTimeout: node.ReplicaReceiveTimeout(s)}}
 	name := fmt.Sprintf("%s#%d", h.name, h.agentStarts)
 	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, ConfigHash: configVersion, Cache: node.NewClusterCache(),
 		Conditions: node.Conditions{}}
@@ -188,7 +188,7 @@ func (a *agent) tick() {
 	for _, s := range turn.Start {
 		a.startStep(s)
 	}
-	a.n.MarkRecordApplied(a.lanes.AreRunningStepsStillPlanned(tickResult.Plan.Steps))
+	a.n.MarkClusterRecordApplied(a.lanes.AreRunningStepsStillPlanned(tickResult.Plan.Steps))
 	a.peers = tickResult.Input.Peers
 	at := tickResult.WakeAt
 	if turn.WakeAt != 0 {
@@ -257,7 +257,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
-		value, may := a.leaseHolder.PrepareVoterChange(next.Voters, tickResult.World.RecordRev, sent)
+		value, may := a.leaseHolder.PrepareLeaseVoterChange(next.Voters, tickResult.World.RecordRev, sent)
 		if !may {
 			a.runAfter(time.Millisecond, func() { a.swapping = false; a.requestLease() })
 			return
@@ -271,9 +271,9 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 			case err == nil:
 				a.w.trace(string(a.h.name), "record updated: %s, %s", out.Why, out.Detail)
 				if key != nil {
-					kept := a.leaseHolder.CommitVoterChange(rev, sent, a.h.clock())
+					kept := a.leaseHolder.RecordLeaseVoterChangeApplied(rev, sent, a.h.clock())
 					if kept.ExtendGate {
-						a.h.extendLease(a.leaseHolder.GateDeadline())
+						a.h.extendLease(a.leaseHolder.FirewallGateCloseTime())
 					}
 					if kept.RenewNow {
 						a.scheduleRenewal(0)
@@ -281,7 +281,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 				}
 				a.handleRecord(next, rev)
 			case key != nil && errors.Is(err, errRevisionConflict):
-				a.leaseHolder.RecordVoterChangeRefused()
+				a.leaseHolder.RecordLeaseVoterChangeRefused()
 			}
 			a.tick()
 		})
@@ -296,7 +296,7 @@ func (a *agent) writeFact() {
 	a.h.store.call(a, opPutFact, 2*a.w.settings.StoreTimeout, a.h.store.putFact(f), func(rev cluster.Revision, err error) {
 		a.facts.busy = false
 		if err == nil {
-			a.n.Cache.UpdateFact(f.Node, f, rev, a.h.clock())
+			a.n.Cache.UpdateNodeFact(f.Node, f, rev, a.h.clock())
 			a.writeFact()
 			a.tick()
 			return
@@ -336,7 +336,7 @@ func (a *agent) scheduleRenewal(d time.Duration) {
 		if turn != a.renewTimerID {
 			return
 		}
-		if wait := a.leaseHolder.TimeToNextWrite(a.h.clock()); d > 0 && wait > 0 {
+		if wait := a.leaseHolder.TimeToNextLeaseWrite(a.h.clock()); d > 0 && wait > 0 {
 			a.scheduleRenewal(wait)
 			return
 		}
@@ -363,7 +363,7 @@ func (a *agent) renewLease() {
 			a.storeLiveness.RecordResponse(now)
 			kept := a.leaseHolder.RecordRenewal(r.Epoch, sent, now, rev)
 			if kept.ExtendGate {
-				a.h.extendLease(a.leaseHolder.GateDeadline())
+				a.h.extendLease(a.leaseHolder.FirewallGateCloseTime())
 			}
 			if kept.Changed {
 				a.tick()
@@ -423,20 +423,20 @@ func (a *agent) handleWatchEvent(n watchEvent) {
 		a.vote = a.vote.ObserveStore(b.Record, b.Lease)
 	}
 	if n.fact != nil {
-		b.UpdateFact(n.fact.value.Node, n.fact.value, n.fact.rev, now)
+		b.UpdateNodeFact(n.fact.value.Node, n.fact.value, n.fact.rev, now)
 	}
 	if n.view != nil {
-		b.UpdateView(n.view.value.Observer, n.view.value, n.view.rev, now)
+		b.UpdateProbeResults(n.view.value.Observer, n.view.value, n.view.rev, now)
 	}
 	if n.request != nil {
 		b.UpdateRequest(n.request.value, n.request.rev, now)
 	}
 	if n.snapshot {
 		for name, e := range n.facts {
-			b.UpdateFact(name, e.value, e.rev, now)
+			b.UpdateNodeFact(name, e.value, e.rev, now)
 		}
 		for name, e := range n.views {
-			b.UpdateView(name, e.value, e.rev, now)
+			b.UpdateProbeResults(name, e.value, e.rev, now)
 		}
 		b.Requests = map[string]decide.ObservedValue[cluster.Request]{}
 		for _, e := range n.requests {
@@ -470,7 +470,7 @@ func (a *agent) observeKernel() {
 
 func (a *agent) readGate() {
 	g := &a.h.gate
-	a.n.UpdateGate(a.h.gateMode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
+	a.n.UpdateFirewallGateState(a.h.gateMode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
 }
 
 func (a *agent) readVIPs() { a.n.UpdateBoundVIPs(a.h.boundVIPs(), a.h.vip.muted) }
@@ -509,7 +509,7 @@ func (a *agent) observeServer(done func(cluster.ServerFact, error)) {
 		})
 		return
 	}
-	patience := a.serverMonitor.NextReadTimeout(a.h.clock(), s.HangTimeout)
+	patience := a.serverMonitor.NextStatusQueryTimeout(a.h.clock(), s.HangTimeout)
 	a.w.scheduleAfter(a.w.randomDuration(200*time.Microsecond, 2*time.Millisecond), func() {
 		if !srv.isResponsive() {
 			a.runAfter(patience, func() {
@@ -579,7 +579,7 @@ func (a *agent) startProbe(t *peerWatcher, track *detect.HealthTracker, timeout 
 				*track = track.Observe(now, detect.ProbeResult{Sent: sent, ProbeOutcome: o, Latency: now.Sub(sent), Error: why})
 				if v := track.Evaluate(now); v.State != lastView.State || v.Evidence != lastView.Evidence {
 					lastView = v
-					a.n.UpdateView(t.target.name, func(nv *cluster.NodeView) { put(nv, v) })
+					a.n.UpdateProbeResultsFor(t.target.name, func(nv *cluster.NodeView) { put(nv, v) })
 					a.tick()
 				}
 				a.runAfter(track.NextInterval(), sendProbe)

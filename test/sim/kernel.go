@@ -99,7 +99,7 @@ func (l leaseAdapter) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 	if _, valid := l.LeaseExpiry(epoch); !valid {
 		return executor.ErrLeaseExpired
 	}
-	l.a.h.extendLease(l.a.leaseHolder.GateDeadline())
+	l.a.h.extendLease(l.a.leaseHolder.FirewallGateCloseTime())
 	l.a.leaseHolder.GateOpen = true
 	l.a.w.runWithLatency(0, time.Millisecond, func() {})
 	return nil

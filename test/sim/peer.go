@@ -81,7 +81,7 @@ func (a *agent) handleLeaseRequest(by *agent, q lease.VoteRequest, sent cluster.
 			if !w.store.isAvailable() {
 				w.result.RenewalsWithoutStore++
 			}
-			p.h.extendLease(p.leaseHolder.GateDeadline())
+			p.h.extendLease(p.leaseHolder.FirewallGateCloseTime())
 		}
 		if kept.Changed {
 			p.tick()
@@ -90,7 +90,7 @@ func (a *agent) handleLeaseRequest(by *agent, q lease.VoteRequest, sent cluster.
 }
 
 // confirmLeaseExpiry asks the other voters whether they also consider a lease expired.
-func (a *agent) confirmLeaseExpiry(q node.ExpiryQuery) {
+func (a *agent) confirmLeaseExpiry(q node.LeaseExpiryQuery) {
 	for _, o := range a.w.nodes {
 		if o == a.h {
 			continue
@@ -100,7 +100,7 @@ func (a *agent) confirmLeaseExpiry(q node.ExpiryQuery) {
 				return
 			}
 			v.sendToPeer(a.h, func(by *agent) {
-				by.n.RecordLeaseExpiry(v.h.name, q.Token, by.h.clock())
+				by.n.RecordLeaseExpiryReport(v.h.name, q.Token, by.h.clock())
 				by.tick()
 			})
 		})
@@ -110,7 +110,7 @@ func (a *agent) confirmLeaseExpiry(q node.ExpiryQuery) {
 // sendHeartbeats sends a heartbeat to every other node. The responses show which nodes this agent
 // can reach.
 func (a *agent) sendHeartbeats() {
-	heartbeat := a.heartbeat.SentAt(a.h.clock())
+	heartbeat := a.heartbeat.WithPositionAge(a.h.clock())
 	for _, o := range a.w.nodes {
 		if o != a.h {
 			a.sendToPeer(o, func(v *agent) {

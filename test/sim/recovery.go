@@ -95,7 +95,7 @@ func (w *world) readmit(h *host) {
 // with the shared endpoint.
 func (a *agent) watchGenerations() {
 	if g := a.h.supersededBy; g != 0 {
-		a.n.Supersede(g, a.h.clock())
+		a.n.FenceAsSuperseded(g, a.h.clock())
 		a.onSuperseded()
 	}
 	a.runEvery(a.n.Settings.HeartbeatInterval, a.notifyLostNodes)
@@ -109,7 +109,7 @@ func (a *agent) notifyLostNodes() {
 	for _, h := range w.nodes {
 		if to := h.agent; g != 0 && to != nil && (h.store != a.h.store || a.n.SupersededBy != 0) && w.net.isConnected(a.h.i, h.i) {
 			to.runAfter(w.net.delay(a.h.i, h.i), func() {
-				if to.n.ReceiveGeneration(g, h.clock()) {
+				if to.n.HandleRecoveryWithoutThisNode(g, h.clock()) {
 					to.onSuperseded()
 				}
 			})
@@ -123,7 +123,7 @@ func (a *agent) reconcileEndpoint() {
 	if record.Primary != a.h.name || r.endpointCutOff && slices.Contains(r.majority, a.h) {
 		return
 	}
-	if a.n.ObserveEndpointEpoch(r.endpointEpoch, a.h.clock()) {
+	if a.n.FenceIfEndpointShowsRecovery(r.endpointEpoch, a.h.clock()) {
 		a.onSuperseded()
 	}
 	r.endpointEpoch = max(r.endpointEpoch, record.Epoch)

@@ -198,7 +198,7 @@ func (a *agent) probeActiveService(of *host) {
 		}
 		if seen.State != last {
 			last = seen.State
-			a.n.UpdateView(of.name, func(v *cluster.NodeView) { v.Port = seen })
+			a.n.UpdateProbeResultsFor(of.name, func(v *cluster.NodeView) { v.Port = seen })
 			a.tick()
 		}
 	})

@@ -276,7 +276,7 @@ func (s *store) commitDelay() time.Duration {
 
 func (s *store) nextRevision() cluster.Revision { s.rev++; return s.rev }
 
-func (s *store) renewLease(h *host, r node.Renewal, sent cluster.Instant) func() (cluster.Revision, error) {
+func (s *store) renewLease(h *host, r node.LeaseRenewal, sent cluster.Instant) func() (cluster.Revision, error) {
 	return func() (cluster.Revision, error) {
 		if s.record.rev != r.Record || r.Key != nil && s.lease.rev != *r.Key {
 			return 0, errRevisionConflict

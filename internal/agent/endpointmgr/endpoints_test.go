@@ -72,7 +72,7 @@ func TestOnTick_SetsTargetsOfSharedAndHostLocalEndpoints(t *testing.T) {
 		}, "", "", nil},
 		"a serving primary is used before the steady phase": {cluster.PhasePromoting, "db2", func(r *fixture, in *reconcile.Input) {
 			in.Lease = lease.Lease{}
-			r.Cache.UpdateFact("db2", serves, 60, in.Now)
+			r.Cache.UpdateNodeFact("db2", serves, 60, in.Now)
 		}, "", "db2", own("db2")},
 		"a new primary is used as soon as it announces itself": {cluster.PhasePromoting, "db2",
 			func(r *fixture, in *reconcile.Input) {

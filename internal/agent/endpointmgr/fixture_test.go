@@ -148,7 +148,7 @@ func (r *fixture) servingInput() (reconcile.Input, node.TickInput) {
 
 // becomePrimary makes this node serve, so that the endpoints are pointed to it.
 func (r *fixture) becomePrimary() {
-	r.Cache.UpdateFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
+	r.Cache.UpdateNodeFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
 	in, s := r.servingInput()
 	r.OnTick(context.Background(), &r.Node, node.TickResult{Input: in, World: r.DecisionInput(s)})
 }

@@ -90,14 +90,14 @@ func (h *Host) verifyVIPs(ctx context.Context) (node.StepResult, error) {
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("read the bound VIPs: %w", err)
 	}
-	return node.StepResult{Addresses: &node.AddressState{Bound: bound, ARPSilenced: muted}}, nil
+	return node.StepResult{Addresses: &node.VIPState{Bound: bound, ARPSilenced: muted}}, nil
 }
 
 // ObserveVIPs reads from the kernel which VIPs are bound on this host.
-func (h *Host) ObserveVIPs(ctx context.Context) node.AddressState {
+func (h *Host) ObserveVIPs(ctx context.Context) node.VIPState {
 	bound, muted, err := h.Addresses.Observe(ctx)
 	if err != nil && !errors.Is(err, context.Canceled) {
 		h.Log.Warn("failed to read the bound VIPs", "err", err)
 	}
-	return node.AddressState{Bound: bound, ARPSilenced: muted}
+	return node.VIPState{Bound: bound, ARPSilenced: muted}
 }

@@ -120,7 +120,7 @@ service: {ports: [80]}
 	var rev cluster.Revision
 	report := func(version int) {
 		rev++
-		agent.state.Cache.UpdateFact("lb1", cluster.Fact{Node: "lb1", Seq: uint64(rev), SettingsVersion: version,
+		agent.state.Cache.UpdateNodeFact("lb1", cluster.Fact{Node: "lb1", Seq: uint64(rev), SettingsVersion: version,
 			Server: cluster.ServerFact{State: cluster.ServerUp}}, rev, clock.Now())
 	}
 

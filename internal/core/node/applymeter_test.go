@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestApplyMeter_MeasuresApplyRates(t *testing.T) {
+func TestApplyRateMeter_MeasuresReplicaApplyRates(t *testing.T) {
 	var j ServerMonitor
 	at := testNow
 	for _, step := range []struct {

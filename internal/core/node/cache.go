@@ -23,7 +23,7 @@ type ClusterCache struct {
 	RecordRev      cluster.Revision
 	PhaseStartedAt cluster.Instant
 	NewestEpoch    cluster.Epoch // the highest epoch ever seen; persisted across restarts
-	InitialRecord  InitialRecord
+	InitialRecord  FirstSeenRecord
 
 	Lease    lease.Observation
 	Facts    map[cluster.NodeName]decide.ObservedValue[cluster.Fact]
@@ -47,9 +47,9 @@ type ClusterCache struct {
 	DecodeErrors map[string]error
 }
 
-// InitialRecord is the first version of the cluster record that an agent process saw after it
+// FirstSeenRecord is the first version of the cluster record that an agent process saw after it
 // started. Earlier agent processes on the same host cannot have seen a newer version.
-type InitialRecord struct {
+type FirstSeenRecord struct {
 	Record *cluster.Record
 	Rev    cluster.Revision
 }
@@ -67,9 +67,9 @@ func NewClusterCache() ClusterCache {
 
 // SetPrimaryAnnouncement stores the direct message in which a primary reports that it accepts
 // clients. The message is ignored if the cache has one with the same or a newer epoch.
-func (b *ClusterCache) SetPrimaryAnnouncement(w decide.PrimaryAnnouncement) {
-	if w.Epoch > b.Announcement.Epoch {
-		b.Announcement = w
+func (b *ClusterCache) SetPrimaryAnnouncement(announcement decide.PrimaryAnnouncement) {
+	if announcement.Epoch > b.Announcement.Epoch {
+		b.Announcement = announcement
 	}
 }
 
@@ -83,7 +83,7 @@ func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now 
 		b.PhaseStartedAt = now
 	}
 	if b.InitialRecord.Record == nil {
-		b.InitialRecord = InitialRecord{&r, rev}
+		b.InitialRecord = FirstSeenRecord{&r, rev}
 	}
 	b.Record, b.RecordRev, b.NewestEpoch = r, rev, r.Epoch
 	b.Lease = b.Lease.WithoutEndedEarlierLeases(r)
@@ -121,17 +121,17 @@ func (b *ClusterCache) leaseSchemaError() error {
 	return nil
 }
 
-// UpdateFact stores a version of the state that node n published.
-func (b *ClusterCache) UpdateFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
+// UpdateNodeFact stores a version of the state that node n published.
+func (b *ClusterCache) UpdateNodeFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
 	if rev <= before.Rev || known && f.Agent == before.Value.Agent && f.Seq < before.Value.Seq {
 		return // an older version arrived out of order
 	}
-	b.replaceFact(n, f, rev, now)
+	b.replaceNodeFact(n, f, rev, now)
 }
 
-// replaceFact replaces the cached state of node n and updates its timestamps.
-func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
+// replaceNodeFact replaces the cached state of node n and updates its timestamps.
+func (b *ClusterCache) replaceNodeFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
 	seen := decide.ObservedValue[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
 	if !known || before.Value.Progress != f.Progress || before.Value.Epoch != f.Epoch || before.Value.Agent != f.Agent {
@@ -143,8 +143,8 @@ func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev clust
 	}
 }
 
-// UpdateView stores a version of the probe results that node n published.
-func (b *ClusterCache) UpdateView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
+// UpdateProbeResults stores a version of the probe results that node n published.
+func (b *ClusterCache) UpdateProbeResults(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Views[n].Rev {
 		b.Views[n] = decide.ObservedValue[cluster.View]{Value: v, Rev: rev, At: now}
 	}
@@ -169,8 +169,8 @@ func (b *ClusterCache) SortedRequests() []decide.ObservedValue[cluster.Request] 
 	return all
 }
 
-// LatestFacts returns the newest published state of every node.
-func (b *ClusterCache) LatestFacts() map[cluster.NodeName]cluster.Fact {
+// LatestNodeFacts returns the newest published state of every node.
+func (b *ClusterCache) LatestNodeFacts() map[cluster.NodeName]cluster.Fact {
 	facts := make(map[cluster.NodeName]cluster.Fact, len(b.Facts))
 	for n, seen := range b.Facts {
 		facts[n] = seen.Value

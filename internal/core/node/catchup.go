@@ -6,9 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// trackCatchUp checks whether a requested switchover is waiting for its candidate to catch up, and
+// trackSwitchoverCatchUp checks whether a requested switchover is waiting for its candidate to catch up, and
 // records the answer in the input for package reconcile.
-func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
+func (n *Node) trackSwitchoverCatchUp(w decide.World, in *reconcile.Input) {
 	awaited, ok := decide.FindSwitchoverAwaitingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
 		n.CatchUp, n.Progress = awaited, ""
@@ -17,18 +17,18 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
-// finishCatchUp records whether the candidate of a switchover has caught up. It ignores the result
+// recordCatchUpResult records whether the candidate of a switchover has caught up. It ignores the result
 // if a different switchover is pending by now.
-func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
-	if c := &n.CatchUp; c.Request == s.RequestID && c.Candidate == s.Node {
+func (n *Node) recordCatchUpResult(step reconcile.Step, refusal string) {
+	if c := &n.CatchUp; c.Request == step.RequestID && c.Candidate == step.Node {
 		c.Done, c.Refusal = true, refusal
 	}
 }
 
-// catchUpProgress returns the progress of a switchover candidate that is catching up with the
+// switchoverCatchUpProgress returns the progress of a switchover candidate that is catching up with the
 // primary. It returns nil if the candidate catches up immediately, which saves a write to the
 // store.
-func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
+func (n *Node) switchoverCatchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {
 		return nil
 	}
@@ -38,9 +38,9 @@ func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 // MayDelayCommits reports whether a switchover is in progress that is allowed to slow down commits
 // on this primary (--slow-writers). Whenever the result is false, the agent restores the server's
 // original group commit delay.
-func (n *Node) MayDelayCommits(storeSilent bool) bool {
+func (n *Node) MayDelayCommits(storeUnavailable bool) bool {
 	c, r := n.CatchUp, n.Cache.Record
-	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeSilent {
+	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeUnavailable {
 		return false
 	}
 	if r.Phase == cluster.PhaseHandoff {

@@ -18,11 +18,11 @@ func (n *Node) RecordStoreContact(in reconcile.Input, w decide.World, sinceConta
 }
 
 // latestFactOf returns the latest published state of a node, and when this node received it.
-func (n *Node) latestFactOf(of cluster.NodeName, in reconcile.Input) (f cluster.Fact, at cluster.Instant, ok bool) {
-	if of == in.Self {
+func (n *Node) latestFactOf(name cluster.NodeName, in reconcile.Input) (f cluster.Fact, receivedAt cluster.Instant, ok bool) {
+	if name == in.Self {
 		return in.LocalFact, in.Now, true
 	}
-	seen, ok := n.Cache.Facts[of]
+	seen, ok := n.Cache.Facts[name]
 	return seen.Value, seen.At, ok
 }
 
@@ -50,14 +50,14 @@ const maxMissedHeartbeatsForReads = 4
 // CanServeReads reports whether reads may be routed to a node, and returns its replication lag. A
 // replica that currently receives no transactions still qualifies while its lag is within maxLag.
 // Otherwise a failure of the primary would disqualify all replicas.
-func (n *Node) CanServeReads(of cluster.NodeName, in reconcile.Input, maxLag time.Duration) (behind time.Duration, ok bool) {
-	f, at, ok := n.latestFactOf(of, in)
+func (n *Node) CanServeReads(name cluster.NodeName, in reconcile.Input, maxLag time.Duration) (lag time.Duration, ok bool) {
+	f, at, ok := n.latestFactOf(name, in)
 	if !ok || n.StoreContactAt.Sub(at) > maxMissedHeartbeatsForReads*n.Settings.HeartbeatInterval ||
-		reconcile.WhyNotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
+		reconcile.WhyNotReadable(name, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}
 	// This node knows the primary's GTID position only up to its last contact with the store. So it
 	// does not measure the lag for any time after that contact.
-	behind, known := n.LagForReadRouting(of, f.Server.Executed, min(at, n.StoreContactAt))
-	return behind, known && behind <= maxLag
+	lag, known := n.LagForReadRouting(name, f.Server.Executed, min(at, n.StoreContactAt))
+	return lag, known && lag <= maxLag
 }

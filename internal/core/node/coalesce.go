@@ -15,9 +15,9 @@ import (
 // state. It is counted from the start of a phase, such as the election.
 const coalesceWindow = 75 * time.Millisecond
 
-// publishDelayDeadline returns the time until which this node delays publishing non-critical
+// delayPublishingUntil returns the time until which this node delays publishing non-critical
 // changes of its state, or 0 if it does not delay them.
-func (n *Node) publishDelayDeadline(now cluster.Instant) cluster.Instant {
+func (n *Node) delayPublishingUntil(now cluster.Instant) cluster.Instant {
 	r, end := n.Cache.Record, n.Cache.PhaseStartedAt.Add(min(coalesceWindow, n.Settings.PollInterval()))
 	waiting := r.Phase == cluster.PhaseElecting ||
 		r.Phase == cluster.PhasePromoting && n.Cache.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
@@ -30,12 +30,12 @@ func (n *Node) publishDelayDeadline(now cluster.Instant) cluster.Instant {
 	return end
 }
 
-// failoverCriticalFields returns f with only the fields that a normal failover or switchover waits
+// onlyFieldsCriticalForFailover returns f with only the fields that a normal failover or switchover waits
 // for.
 //
 // The old primary releases its clients once the new primary both serves and has the VIPs. The VIPs
 // are bound a moment after serving starts, so both changes are published in one write.
-func (n *Node) failoverCriticalFields(f cluster.Fact) cluster.Fact {
+func (n *Node) onlyFieldsCriticalForFailover(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0
 		if n.Settings.Service {

@@ -15,11 +15,11 @@ func newPublishedNode(phase cluster.Phase) (*Node, cluster.Fact) {
 	n.Cache.UpdateRecord(cluster.Record{Epoch: 2, Phase: phase, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Members: []cluster.NodeName{"db2"}}}}, 1, cluster.Instant(time.Hour))
 	f := *n.factToPublish(n.LocalFact(), n.Cache.PhaseStartedAt)
-	n.Cache.UpdateFact(n.Self, f, 2, n.Cache.PhaseStartedAt)
+	n.Cache.UpdateNodeFact(n.Self, f, 2, n.Cache.PhaseStartedAt)
 	return n, f
 }
 
-func TestPublish_DelaysNonCriticalChangesInFailover(t *testing.T) {
+func TestPublish_DelaysNonCriticalChangesDuringFailover(t *testing.T) {
 	gate := func(f *cluster.Fact) { f.Gate = "closed" }
 	for name, tt := range map[string]struct {
 		phase   cluster.Phase
@@ -58,9 +58,9 @@ func TestPublish_ReportsServingStateAndVIPsInOneStoreWrite(t *testing.T) {
 }
 
 // A heartbeat confirms only the exact fact that its agent has written.
-func TestPublish_RewritesLostNodeFactAtNextHeartbeat(t *testing.T) {
+func TestPublish_RewritesOwnStateIfStoreHasLostIt(t *testing.T) {
 	for name, lose := range map[string]func(*ClusterCache){
-		"an earlier agent's fact arrived late": func(b *ClusterCache) { b.UpdateFact("db2", cluster.Fact{Agent: "z"}, 3, b.PhaseStartedAt) },
+		"an earlier agent's fact arrived late": func(b *ClusterCache) { b.UpdateNodeFact("db2", cluster.Fact{Agent: "z"}, 3, b.PhaseStartedAt) },
 		"the fact was deleted":                 func(b *ClusterCache) { delete(b.Facts, "db2") },
 		"the fact was overwritten":             func(b *ClusterCache) { b.SetDecodeError("fact/db2", errors.New("no JSON"), 3, b.PhaseStartedAt) },
 	} {

@@ -59,19 +59,19 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	setIf(cluster.DiskUnfit, n.Host.DiskUnfit != "", "%s", n.Host.DiskUnfit)
 	broken := srv.Replica.Error
 	if why := r.RecloneReason(srv); why != "" && r.Primary != n.Self {
-		broken = fmt.Sprintf("%s: baton rejoin %s reclones it%s", why, n.Self, withCause(broken))
+		broken = fmt.Sprintf("%s: baton rejoin %s reclones it%s", why, n.Self, formatCauseSuffix(broken))
 	}
 	setIf(cluster.ReplicaBroken, up && broken != "", "%s", broken)
 	setIf(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
 	setIf(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
 	wait := reconcile.CommitsNeedAck(r, n.Settings)
 	setIf(cluster.SemiSyncOff, serving && wait && !(srv.SemiSyncSource.IsEnforced() && srv.SemiSyncSource.Active),
-		"commits do not wait although %s must acknowledge%s", cluster.JoinNames(r.CurrentAckQuorum().Members), withCause(srv.SemiSyncSource.WeakSetting))
+		"commits do not wait although %s must acknowledge%s", cluster.JoinNames(r.CurrentAckQuorum().Members), formatCauseSuffix(srv.SemiSyncSource.WeakSetting))
 	setIf(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,
 		"no replica acknowledges commits: if this host fails, its unreplicated transactions are lost")
 	setIf(cluster.NoRemoteAck, serving && n.Settings.IsStrictAcrossSites() && n.RemoteAcks.Unavailable,
 		"commits wait, because no replica at another site acknowledges: if that site is down, run `baton config set durability.across_sites=true --without NODE`")
-	near := n.sameSiteAckMembersIfEnough()
+	near := n.localAckMembersIfSufficient()
 	setIf(cluster.AcksFromOneSite, serving && len(near) > 0,
 		"writes may exist only at this site, acknowledged by %s: if the site is lost, the newest writes are lost", cluster.JoinNames(near))
 	if n.Mode == cluster.ModeObserve {
@@ -84,14 +84,14 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 		return
 	}
 
-	n.updateUnmanagedAckConditions(srv, serving)
-	n.updateChannelConditions(srv, serving)
+	n.updateUnexpectedAckReplicaConditions(srv, serving)
+	n.updateExternalChannelConditions(srv, serving)
 }
 
-// sameSiteAckMembersIfEnough returns the semi-sync replicas at this primary's site if their
+// localAckMembersIfSufficient returns the semi-sync replicas at this primary's site if their
 // acknowledgements alone are enough for a commit. It returns nil if every commit also needs an
 // acknowledgement from another site.
-func (n *Node) sameSiteAckMembersIfEnough() []cluster.NodeName {
+func (n *Node) localAckMembersIfSufficient() []cluster.NodeName {
 	q := n.Cache.Record.CurrentAckQuorum()
 	near := slices.DeleteFunc(slices.Clone(q.Members),
 		func(m cluster.NodeName) bool { return !n.Settings.IsAtPrimarySite(n.Self, m) })
@@ -101,8 +101,8 @@ func (n *Node) sameSiteAckMembersIfEnough() []cluster.NodeName {
 	return near
 }
 
-// withCause formats a cause as a suffix for a message. It returns "" if there is no cause.
-func withCause(why string) string {
+// formatCauseSuffix formats a cause as a suffix for a message. It returns "" if there is no cause.
+func formatCauseSuffix(why string) string {
 	if why == "" {
 		return ""
 	}
@@ -113,11 +113,11 @@ func withCause(why string) string {
 // endpoints that do not point to the primary, and endpoints whose target could not be read for a
 // long time. A serving primary reports on all endpoints. Any other node reports only on the
 // endpoints on its own host.
-func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
+func (n *Node) endpointProblems(serving bool) (wrongTargets, unobservable string) {
 	var wrong, unseen []string
 	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.ARPSilenced) {
 		wrong = append(wrong, n.Settings.Terminology().Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
-			n.Host.AddressCount, withCause(n.BindError)))
+			n.Host.AddressCount, formatCauseSuffix(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {
 		first := l.TargetUnknown && l.Because == "" // not a problem yet: the first endpoint update is still running, and has a timeout
@@ -158,9 +158,9 @@ func (n *Node) whyMisconfigured(srv cluster.ServerFact) string {
 	return ""
 }
 
-// expectedAckCount returns the number of replicas that may acknowledge to this primary: the members
+// expectedAckReplicaCount returns the number of replicas that may acknowledge to this primary: the members
 // of the ack set and a joining replica.
-func (n *Node) expectedAckCount() int {
+func (n *Node) expectedAckReplicaCount() int {
 	members := len(n.Cache.Record.CurrentAckQuorum().Members)
 	if n.Cache.Record.Joining != "" {
 		members++

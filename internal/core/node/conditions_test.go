@@ -112,7 +112,7 @@ func TestUpdateConditions_ReportsHostProblems(t *testing.T) {
 
 // The audit summary determines what happens to errant transactions, so a summary of an earlier set
 // must not be published.
-func TestLocalFact_OmitsStaleErrantReport(t *testing.T) {
+func TestLocalFact_OmitsOutdatedErrantTransactionReport(t *testing.T) {
 	n := &Node{ErrantReport: cluster.ErrantSummary{What: "1 statement", NoDataChanged: true}, AuditedErrant: gtid.MustParse("0-2-101..101")}
 	n.Divergence.Errant = n.AuditedErrant
 	if !n.LocalFact().ErrantReport.NoDataChanged {
@@ -134,7 +134,7 @@ func TestEpochWithoutSemiSync_IsRememberedAfterServerCrash(t *testing.T) {
 		want        cluster.Epoch
 	}{{serving, "", 0}, {crashed, "off", 0}, {serving, "off", 5}, {crashed, "", 5}, {cluster.Fact{}, "", 5}, {serving, "", 0}} {
 		n.Conditions.Set(cluster.SemiSyncOff, step.semiSyncOff)
-		if got := n.updateUnprotectedEpoch(step.fact); got != step.want {
+		if got := n.updateEpochWithUnprotectedCommits(step.fact); got != step.want {
 			t.Errorf("step %d: got epoch %d, want %d", i, got, step.want)
 		}
 	}

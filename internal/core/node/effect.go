@@ -29,8 +29,8 @@ func (n *Node) recordStepEffect(e stepEffect) {
 
 // applyNewerStepEffects updates a server's status with the changes that steps made after the status
 // query started.
-func (n *Node) applyNewerStepEffects(s *cluster.ServerFact, began cluster.Instant) {
-	n.stepEffects = slices.DeleteFunc(n.stepEffects, func(e stepEffect) bool { return e.at <= began })
+func (n *Node) applyNewerStepEffects(s *cluster.ServerFact, queryStartedAt cluster.Instant) {
+	n.stepEffects = slices.DeleteFunc(n.stepEffects, func(e stepEffect) bool { return e.at <= queryStartedAt })
 	for _, e := range n.stepEffects {
 		e.applyTo(s)
 	}

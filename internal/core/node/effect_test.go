@@ -9,7 +9,7 @@ import (
 
 // A step's change applies immediately, and overrides a reading that started before it. A later
 // reading overrides the change.
-func TestStepEffect_IsNotUndoneByOlderServerStatus(t *testing.T) {
+func TestStepEffect_IsNotOverwrittenByStatusQueryThatStartedEarlier(t *testing.T) {
 	n := Node{Conditions: Conditions{}}
 	read := cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}
 	n.UpdateServerStatus(read, 10)

@@ -11,19 +11,19 @@ type leaseExpiryReport struct {
 	at    cluster.Instant
 }
 
-// ExpiryQuery asks the other voters whether they consider a lease expired. A node sends the query
+// LeaseExpiryQuery asks the other voters whether they consider a lease expired. A node sends the query
 // once the lease has expired by its own clock.
-type ExpiryQuery struct {
+type LeaseExpiryQuery struct {
 	Token cluster.Revision `json:"token"`
 }
 
-// RecordLeaseExpiry records another voter's report that it considers a lease expired. leaseRev is
+// RecordLeaseExpiryReport records another voter's report that it considers a lease expired. leaseRev is
 // the revision of the lease key that identifies the lease.
-func (n *Node) RecordLeaseExpiry(by cluster.NodeName, token cluster.Revision, now cluster.Instant) {
+func (n *Node) RecordLeaseExpiryReport(voter cluster.NodeName, leaseRev cluster.Revision, now cluster.Instant) {
 	if n.links.expiryReports == nil {
 		n.links.expiryReports = map[cluster.NodeName]leaseExpiryReport{}
 	}
-	n.links.expiryReports[by] = leaseExpiryReport{token, now}
+	n.links.expiryReports[voter] = leaseExpiryReport{leaseRev, now}
 }
 
 // countLeaseExpiryVotes counts the voters that consider the current lease expired. Another voter's
@@ -50,7 +50,7 @@ func (n *Node) countLeaseExpiryVotes(v lease.Voter, now cluster.Instant) lease.E
 // nextLeaseExpiryQuery returns the lease expiry query to send to the other voters now, if any, and
 // the time of the next check. The interval between queries grows while the lease stays expired and
 // no new epoch begins.
-func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
+func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *LeaseExpiryQuery, next cluster.Instant) {
 	r, ends := n.Cache.Record, v.LeaseExpiresAt(n.Cache.Lease, n.Settings)
 	switch {
 	case len(r.Voters) == 0 || r.Phase == cluster.PhaseElecting:
@@ -65,14 +65,14 @@ func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *Expi
 		return nil, n.links.expiryQueriedAt.Add(every)
 	}
 	n.links.expiryQueriedAt = now
-	return &ExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
+	return &LeaseExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
 }
 
-// voteGrantedUntil returns the end of this node's lease grant to another node. Until then, the old
+// endOfLeaseGrantToOtherNode returns the end of this node's lease grant to another node. Until then, the old
 // primary may still serve because of that grant, so this node must not stop replication for an
 // election. The result is 0 if the lease is kept in the store, because the election then starts
 // only after the lease has ended.
-func (n *Node) voteGrantedUntil(s TickInput) cluster.Instant {
+func (n *Node) endOfLeaseGrantToOtherNode(s TickInput) cluster.Instant {
 	if len(n.Cache.Record.Voters) == 0 {
 		return 0
 	}

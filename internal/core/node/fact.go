@@ -63,8 +63,8 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
-	f.Store, f.Unconfirmed = n.Store, n.isUnconfirmed(in.Now)
-	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
+	f.Store, f.Unconfirmed = n.Store, n.cannotRuleOutRecoveryElsewhere(in.Now)
+	f.RunsCatchUp, f.CatchUp = true, n.switchoverCatchUpProgress()
 	if n.Settings.Service { // a service has no data to catch up on, and writes no epoch marker transaction
 		f.RunsCatchUp, f.MarkerAckedEpoch = false, f.ServingEpoch
 	}
@@ -78,15 +78,15 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	n.UpdateConditions(f)
 	n.updateGTIDHistoryConditions(f, in.Now)
 	f.Conditions = n.Conditions.sortedByReason(wall)
-	f.UnprotectedEpoch = n.updateUnprotectedEpoch(f)
+	f.UnprotectedEpoch = n.updateEpochWithUnprotectedCommits(f)
 	return f
 }
 
-// updateUnprotectedEpoch updates and returns cluster.Fact.UnprotectedEpoch. That is the epoch in
+// updateEpochWithUnprotectedCommits updates and returns cluster.Fact.UnprotectedEpoch. That is the epoch in
 // which this primary may have confirmed commits that no replica in the ack set has received. The
 // value is based on conditions that are cleared when the primary stops serving, so it is updated
 // only while this node serves.
-func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
+func (n *Node) updateEpochWithUnprotectedCommits(f cluster.Fact) cluster.Epoch {
 	if f.ServingEpoch == 0 || f.Server.State != cluster.ServerUp {
 		return n.unprotectedEpoch
 	}
@@ -103,7 +103,7 @@ func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 // nil. A write is needed if a relevant field has changed, or if republishInterval has passed. In
 // the steady phase, a new GTID position alone does not cause a write.
 func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
-	if n.publishDelayDeadline(now) != 0 && reflect.DeepEqual(n.failoverCriticalFields(n.publishedFact), n.failoverCriticalFields(f)) {
+	if n.delayPublishingUntil(now) != 0 && reflect.DeepEqual(n.onlyFieldsCriticalForFailover(n.publishedFact), n.onlyFieldsCriticalForFailover(f)) {
 		return nil
 	}
 
@@ -147,10 +147,10 @@ func (n *Node) republishInterval() time.Duration {
 
 // withoutVolatileFields returns the node state f without the fields that change constantly. GTID
 // positions change with every commit, so they are kept only if keepPositions is true.
-func withoutVolatileFields(f cluster.Fact, positions bool) cluster.Fact {
+func withoutVolatileFields(f cluster.Fact, keepPositions bool) cluster.Fact {
 	f.Seq, f.WallTime, f.Server.ReadCount, f.Connections = 0, 0, 0, nil
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
-	if !positions {
+	if !keepPositions {
 		f.Server.Executed, f.Server.Replica.Received, f.Progress = gtid.Set{}, gtid.Set{}, ""
 		f.Server.SemiSyncSource.Waiting = 0
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// updateUnmanagedAckConditions sets the conditions for replicas that acknowledge commits although
+// updateUnexpectedAckReplicaConditions sets the conditions for replicas that acknowledge commits although
 // they are not in the ack set.
-func (n *Node) updateUnmanagedAckConditions(srv cluster.ServerFact, serving bool) {
+func (n *Node) updateUnexpectedAckReplicaConditions(srv cluster.ServerFact, serving bool) {
 	foreign := n.UnmanagedReplicas.Acks
 	var critical, compensated string
 	switch {
@@ -23,8 +23,8 @@ func (n *Node) updateUnmanagedAckConditions(srv cluster.ServerFact, serving bool
 			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
 	case foreign.Count > 0 && len(n.Cache.Record.CurrentAckQuorum().Members) == 0:
 		critical = n.describeUnmanagedReplicas(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.SuspectedCount() > n.expectedAckCount():
-		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
+	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.SuspectedCount() > n.expectedAckReplicaCount():
+		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d", srv.SemiSyncSource.Clients, n.expectedAckReplicaCount())
 	}
 	n.Conditions.Set(cluster.SemiSyncUnexpectedReplica, critical)
 	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)

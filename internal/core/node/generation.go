@@ -7,23 +7,23 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ReceiveGeneration handles a message that `baton recover` has continued the cluster without this
+// HandleRecoveryWithoutThisNode handles a message that `baton recover` has continued the cluster without this
 // node. g is the recovered cluster's generation, a number that each recovery increases. If g is
 // newer than this node's generation, the node fences itself and the result is true. The caller must
 // then save SupersededBy, pass it to Supersede at every start, and forward it to the other lost
 // nodes.
-func (n *Node) ReceiveGeneration(g cluster.Generation, now cluster.Instant) bool {
+func (n *Node) HandleRecoveryWithoutThisNode(g cluster.Generation, now cluster.Instant) bool {
 	if g <= n.Cache.NewestEpoch.Generation() {
 		return false
 	}
-	n.Supersede(g, now)
+	n.FenceAsSuperseded(g, now)
 	return true
 }
 
-// Supersede fences this node because the cluster was recovered without it, in generation g. It
+// FenceAsSuperseded fences this node because the cluster was recovered without it, in generation g. It
 // replaces the node's cluster record with a local record in the fencing phase. No record from the
 // old store can replace that local record. See docs/dev/safety.md, rule 40.
-func (n *Node) Supersede(g cluster.Generation, now cluster.Instant) {
+func (n *Node) FenceAsSuperseded(g cluster.Generation, now cluster.Instant) {
 	n.SupersededBy = g
 	detail := fmt.Sprintf("the cluster was recovered without %s and continues in generation %d", n.Self, g)
 	n.Conditions.Set(cluster.Superseded, detail)
@@ -36,14 +36,14 @@ func (n *Node) Supersede(g cluster.Generation, now cluster.Instant) {
 // higher than any revision in the store.
 const supersededRecordRev = cluster.Revision(math.MaxInt64)
 
-// ObserveEndpointEpoch handles the epoch that this node has read from a shared endpoint, such as a
+// FenceIfEndpointShowsRecovery handles the epoch that this node has read from a shared endpoint, such as a
 // DNS name. An epoch of a newer generation shows that the cluster was recovered without this node.
 // If this node is the primary, it then fences itself and the result is true. The caller must then
 // act as described for ReceiveGeneration.
-func (n *Node) ObserveEndpointEpoch(observed cluster.Epoch, now cluster.Instant) bool {
+func (n *Node) FenceIfEndpointShowsRecovery(endpointEpoch cluster.Epoch, now cluster.Instant) bool {
 	r := n.Cache.Record
-	if r.Primary != n.Self || observed.Generation() <= r.Epoch.Generation() {
+	if r.Primary != n.Self || endpointEpoch.Generation() <= r.Epoch.Generation() {
 		return false
 	}
-	return n.ReceiveGeneration(observed.Generation(), now)
+	return n.HandleRecoveryWithoutThisNode(endpointEpoch.Generation(), now)
 }

@@ -45,9 +45,9 @@ type Heartbeat struct {
 	StoreUnavailable bool `json:"store_silent,omitempty"`
 }
 
-// SentAt returns a copy of the heartbeat for sending at now. It sets ReadingAge to the age that the
+// WithPositionAge returns a copy of the heartbeat for sending at now. It sets ReadingAge to the age that the
 // GTID positions have at that time.
-func (b Heartbeat) SentAt(now cluster.Instant) Heartbeat {
+func (b Heartbeat) WithPositionAge(now cluster.Instant) Heartbeat {
 	if b.readAt != 0 {
 		b.ReadingAge = max(now.Sub(b.readAt), 1)
 	}
@@ -77,7 +77,7 @@ func (n *Node) ReceiveHeartbeat(from cluster.NodeName, beat Heartbeat, now clust
 		f.Server.Executed, f.Server.Replica.Received = beat.Executed, beat.Received
 		f.Server.ReadCount, f.Server.SemiSyncSource.Waiting = beat.ReadCount, beat.Waiting
 		f.Server.Replica.Backlog, f.Connections = beat.Backlog, beat.Connections
-		b.replaceFact(from, f, seen.Rev, now)
+		b.replaceNodeFact(from, f, seen.Rev, now)
 	}
 	if seen, known := b.Views[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.ViewSeq {
 		b.Views[from] = decide.ObservedValue[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}

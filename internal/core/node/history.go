@@ -14,7 +14,7 @@ const maxMissedHeartbeats = 10
 // updateGTIDHistoryConditions sets the conditions about GTID history and server identity.
 func (n *Node) updateGTIDHistoryConditions(f cluster.Fact, now cluster.Instant) {
 	n.Conditions.Set(cluster.HistoryChanged, n.describeGTIDHistoryProblem(f.Server))
-	n.Conditions.Set(cluster.LogsPurged, n.describePurgedLogs(f.Server, now))
+	n.Conditions.Set(cluster.LogsPurged, n.describePurgedBinlogs(f.Server, now))
 	n.Conditions.Set(cluster.ClonedServer, n.describeDuplicateServerID(f.Server))
 }
 
@@ -37,10 +37,10 @@ func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) string {
 	return ""
 }
 
-// describePurgedLogs names the disconnected replicas that need binary logs that the primary has
+// describePurgedBinlogs names the disconnected replicas that need binary logs that the primary has
 // purged. It skips connected replicas for two reasons: their published position may be outdated,
 // and the server does not purge a file that it is sending.
-func (n *Node) describePurgedLogs(srv cluster.ServerFact, now cluster.Instant) string {
+func (n *Node) describePurgedBinlogs(srv cluster.ServerFact, now cluster.Instant) string {
 	r := n.Cache.Record
 	if r.Primary != n.Self || r.Phase != cluster.PhaseSteady || r.Reset != nil || srv.Purged.IsZero() {
 		return ""

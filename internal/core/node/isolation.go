@@ -10,11 +10,11 @@ import (
 
 const noDeadline = cluster.Instant(math.MaxInt64)
 
-// maxTimeWithoutConfirmation returns how long a lease granted by voters may continue while neither
+// maxUnconfirmedLeaseTime returns how long a lease granted by voters may continue while neither
 // the store nor all voters confirm it. 0 means no limit. The limit applies only with an external
 // store, which can survive the loss of most nodes. After such a loss, the limit lets a surviving
 // node conclude that the primary has stopped serving.
-func (k *LeaseHolder) maxTimeWithoutConfirmation(voters []cluster.NodeName) time.Duration {
+func (k *LeaseHolder) maxUnconfirmedLeaseTime(voters []cluster.NodeName) time.Duration {
 	if !k.ExternalStore || len(voters) == 0 {
 		return 0
 	}
@@ -23,8 +23,8 @@ func (k *LeaseHolder) maxTimeWithoutConfirmation(voters []cluster.NodeName) time
 
 // confirmationDeadlines returns two times. At rewriteAt, the holder must rewrite the lease key so
 // that the store confirms its lease. At expiresAt, the lease ends if it has not been confirmed.
-func (k *LeaseHolder) confirmationDeadlines() (confirm, end cluster.Instant) {
-	limit := k.maxTimeWithoutConfirmation(k.voters)
+func (k *LeaseHolder) confirmationDeadlines() (rewriteAt, expiresAt cluster.Instant) {
+	limit := k.maxUnconfirmedLeaseTime(k.voters)
 	if limit == 0 {
 		return noDeadline, noDeadline
 	}

@@ -17,7 +17,7 @@ func holdLease(k *LeaseHolder, granting []cluster.NodeName, storeAnswers bool) (
 	rev := cluster.Revision(8)
 	for ; held < time.Minute; held += step {
 		now := start.Add(held)
-		if (held == 0 || k.TimeToNextWrite(now) <= 0 && storeAnswers) && k.NextRenewal(now).Epoch != 0 {
+		if (held == 0 || k.TimeToNextLeaseWrite(now) <= 0 && storeAnswers) && k.NextRenewal(now).Epoch != 0 {
 			rev++
 			k.RecordRenewal(1, now, now, rev)
 		}
@@ -49,29 +49,29 @@ func TestLeaseHolder_LimitsServingTimeWithoutStore(t *testing.T) {
 			if got, _ := holdLease(&k, tt.granting, tt.storeAnswers); got != tt.want {
 				t.Errorf("the lease lasted %s, want %s", got, tt.want)
 			}
-			if got := k.leaseValue(all, 0).IsolationLimit; (got == 10*time.Second) != tt.external {
+			if got := k.nextLeaseKeyValue(all, 0).IsolationLimit; (got == 10*time.Second) != tt.external {
 				t.Errorf("the lease key announces a limit of %s", got)
 			}
 		})
 	}
 }
 
-func TestLeaseHolder_NoLateRenewalAfterRestart(t *testing.T) {
+func TestLeaseHolder_CountsNoRenewalAsLateAfterAgentRestart(t *testing.T) {
 	var k LeaseHolder
-	k.RequireLeaseUntil(cluster.Instant(time.Hour + 5*time.Second)) // as the previous agent left the lease
+	k.RequireLeaseToLastUntil(cluster.Instant(time.Hour + 5*time.Second)) // as the previous agent left the lease
 	if held, late := holdLease(&k, []cluster.NodeName{"db1", "db2", "db3"}, true); held != time.Minute || late != 0 {
 		t.Errorf("the lease lasted %s with %d late renewals", held, late)
 	}
 }
 
-func TestClusterCache_FirstNodeFactHasUnknownAge(t *testing.T) {
+func TestClusterCache_FirstStateReadForNodeHasUnknownAge(t *testing.T) {
 	b := NewClusterCache()
-	b.UpdateFact("db3", cluster.Fact{Seq: 1}, 10, 1)
-	b.UpdateFact("db3", cluster.Fact{Seq: 1}, 10, 2) // read again after a broken watch
+	b.UpdateNodeFact("db3", cluster.Fact{Seq: 1}, 10, 1)
+	b.UpdateNodeFact("db3", cluster.Fact{Seq: 1}, 10, 2) // read again after a broken watch
 	if !b.Facts["db3"].AgeUnknown {
 		t.Error("a fact read at startup counts as evidence of a live agent")
 	}
-	b.UpdateFact("db3", cluster.Fact{Seq: 2}, 11, 3)
+	b.UpdateNodeFact("db3", cluster.Fact{Seq: 2}, 11, 3)
 	if b.Facts["db3"].AgeUnknown {
 		t.Error("a new fact does not count as evidence of a live agent")
 	}

@@ -13,9 +13,9 @@ import (
 // samples.
 const lagResolution = 32
 
-// PositionHistory records the primary's GTID positions over time, by this node's monotonic clock.
+// PrimaryPositionHistory records the primary's GTID positions over time, by this node's monotonic clock.
 // It is used to measure replication lag. The zero value is empty.
-type PositionHistory struct {
+type PrimaryPositionHistory struct {
 	samples []positionSample // the primary's positions, oldest first
 }
 
@@ -25,26 +25,26 @@ type positionSample struct {
 }
 
 // Add records a GTID position that the primary had at the given instant or later.
-func (l *PositionHistory) Add(at cluster.Instant, executed gtid.Set) {
+func (l *PrimaryPositionHistory) Add(at cluster.Instant, executed gtid.Set) {
 	l.addWithTimeRange(at, at, executed)
 }
 
 // addWithTimeRange records a GTID position that the primary had at some time between earliestAt and
 // latestAt.
-func (l *PositionHistory) addWithTimeRange(at, latest cluster.Instant, executed gtid.Set) {
-	if executed.IsZero() || len(l.samples) > 0 && l.samples[len(l.samples)-1].at >= at {
+func (l *PrimaryPositionHistory) addWithTimeRange(earliestAt, latestAt cluster.Instant, executed gtid.Set) {
+	if executed.IsZero() || len(l.samples) > 0 && l.samples[len(l.samples)-1].at >= earliestAt {
 		return
 	}
 	if n := len(l.samples); n > 0 && l.samples[n-1].executed.Equal(executed) {
-		l.samples[n-1].at = at // the primary has committed nothing since the last sample
+		l.samples[n-1].at = earliestAt // the primary has committed nothing since the last sample
 		return
 	}
-	l.samples = append(l.samples, positionSample{latest, at, executed})
+	l.samples = append(l.samples, positionSample{latestAt, earliestAt, executed})
 
 	thinner := l.samples[:1]
 	for i := 1; i < len(l.samples); i++ {
 		last := i == len(l.samples)-1
-		if last || l.samples[i+1].since.Sub(thinner[len(thinner)-1].at) > at.Sub(l.samples[i+1].since)/lagResolution {
+		if last || l.samples[i+1].since.Sub(thinner[len(thinner)-1].at) > earliestAt.Sub(l.samples[i+1].since)/lagResolution {
 			thinner = append(thinner, l.samples[i])
 		}
 	}
@@ -54,7 +54,7 @@ func (l *PositionHistory) addWithTimeRange(at, latest cluster.Instant, executed 
 
 // PositionAt returns the last GTID position that the primary was seen to have at or before the
 // given instant. It returns false if no such position is known.
-func (l *PositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
+func (l *PrimaryPositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
 	for _, s := range slices.Backward(l.samples) {
 		if s.since <= by {
 			return s.executed, true
@@ -63,9 +63,9 @@ func (l *PositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
 	return gtid.Set{}, false
 }
 
-// CaughtUpAt returns the latest instant at which the primary had no transactions beyond the GTID
+// LastCaughtUpAt returns the latest instant at which the primary had no transactions beyond the GTID
 // set executed. It returns false if that instant is unknown.
-func (l *PositionHistory) CaughtUpAt(executed gtid.Set) (cluster.Instant, bool) {
+func (l *PrimaryPositionHistory) LastCaughtUpAt(executed gtid.Set) (cluster.Instant, bool) {
 	for _, s := range slices.Backward(l.samples) {
 		if executed.Contains(s.executed) {
 			return s.at, true
@@ -76,7 +76,7 @@ func (l *PositionHistory) CaughtUpAt(executed gtid.Set) (cluster.Instant, bool) 
 
 // MeasureLag returns the replication lag of a server that had the given GTID position at the given
 // instant.
-func (l *PositionHistory) MeasureLag(executed gtid.Set, at cluster.Instant) cluster.Lag {
+func (l *PrimaryPositionHistory) MeasureLag(executed gtid.Set, at cluster.Instant) cluster.Lag {
 	due, known := l.PositionAt(at)
 	next := len(l.samples) // the sample with the oldest transaction that the server lacks
 	for next > 0 && !executed.Contains(l.samples[next-1].executed) {

@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestPositionHistory_FindsTimeUpToWhichReplicaIsCaughtUp(t *testing.T) {
+func TestPrimaryPositionHistory_FindsTimeUpToWhichReplicaIsCaughtUp(t *testing.T) {
 	at := func(s int) cluster.Instant { return cluster.Instant(s) * cluster.Instant(time.Second) }
-	var l PositionHistory
-	if _, ok := l.CaughtUpAt(gtid.MustParse("0-1-100")); ok {
+	var l PrimaryPositionHistory
+	if _, ok := l.LastCaughtUpAt(gtid.MustParse("0-1-100")); ok {
 		t.Error("an empty history returned a result")
 	}
 	l.Add(at(1), gtid.Set{})
@@ -23,7 +23,7 @@ func TestPositionHistory_FindsTimeUpToWhichReplicaIsCaughtUp(t *testing.T) {
 	l.Add(at(39), gtid.MustParse("0-1-290")) // older than the last sample
 	for has, want := range map[string]int{"0-1-99": 0, "0-1-100": 10, "0-1-199": 10, "0-1-200": 30,
 		"0-1-300": 40, "0-1-999": 40} {
-		got, ok := l.CaughtUpAt(gtid.MustParse(has))
+		got, ok := l.LastCaughtUpAt(gtid.MustParse(has))
 		if ok != (want != 0) || ok && got != at(want) {
 			t.Errorf("%s: everything up to %s (%t), want %ds", has, time.Duration(got), ok, want)
 		}
@@ -32,9 +32,9 @@ func TestPositionHistory_FindsTimeUpToWhichReplicaIsCaughtUp(t *testing.T) {
 
 // A replica's lag excludes transactions written after its last report, and includes all earlier
 // ones, however old.
-func TestPositionHistory_ReturnsGTIDPositionAtGivenTime(t *testing.T) {
+func TestPrimaryPositionHistory_ReturnsGTIDPositionAtGivenTime(t *testing.T) {
 	at := func(s int) cluster.Instant { return cluster.Instant(s) * cluster.Instant(time.Second) }
-	var l PositionHistory
+	var l PrimaryPositionHistory
 	l.Add(at(10), gtid.MustParse("0-1-100"))
 	l.Add(at(20), gtid.MustParse("0-1-200"))
 	l.Add(at(30), gtid.MustParse("0-1-200")) // nothing was written
@@ -46,8 +46,8 @@ func TestPositionHistory_ReturnsGTIDPositionAtGivenTime(t *testing.T) {
 }
 
 // The test simulates one hour of continuous writes on the primary.
-func TestPositionHistory_DownsamplesOldEntries(t *testing.T) {
-	var l PositionHistory
+func TestPrimaryPositionHistory_DownsamplesOldEntries(t *testing.T) {
+	var l PrimaryPositionHistory
 	for s := range 3600 {
 		l.Add(cluster.Instant(s+1)*cluster.Instant(time.Second), gtid.MustParse(fmt.Sprintf("0-1-%d", s+1)))
 	}
@@ -55,7 +55,7 @@ func TestPositionHistory_DownsamplesOldEntries(t *testing.T) {
 		t.Errorf("%d positions are kept", n)
 	}
 	for _, c := range []struct{ ago, atMost int }{{1, 1}, {10, 10}, {40, 40}, {60, 62}, {120, 124}, {600, 620}, {3000, 3100}} {
-		at, ok := l.CaughtUpAt(gtid.MustParse(fmt.Sprintf("0-1-%d", 3600-c.ago)))
+		at, ok := l.LastCaughtUpAt(gtid.MustParse(fmt.Sprintf("0-1-%d", 3600-c.ago)))
 		behind := 3600 - int(time.Duration(at).Seconds())
 		if !ok || behind < c.ago || behind > c.atMost {
 			t.Errorf("behind by %ds (%t), want %d to %d", behind, ok, c.ago, c.atMost)

@@ -18,7 +18,7 @@ type LeaseHolder struct {
 	Settings      cluster.Settings
 	Self          cluster.NodeName
 	Agent         string // identifies this agent process
-	InitialRecord InitialRecord
+	InitialRecord FirstSeenRecord
 	ExternalStore bool // true if the store is not embedded in the agents
 
 	Current      lease.Lease
@@ -49,19 +49,19 @@ type LeaseHolder struct {
 // SetDesiredLease sets the epoch for which to hold the lease, and the voters that grant it. Without
 // voters, the lease is renewed in the store. A lease write succeeds only while the cluster record
 // has revision recordRev. The result is true if the epoch or the revision is new.
-func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
-	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != record)
+func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, recordRev cluster.Revision, voters []cluster.NodeName) bool {
+	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != recordRev)
 	if k.epoch != epoch {
 		k.token, k.storeGrantUntil, k.votes = 0, 0, voteTally{}
 	}
 	k.epoch = epoch
-	if record < k.recordRev {
+	if recordRev < k.recordRev {
 		return changed // the main loop has not yet seen the cluster record that this agent wrote
 	}
-	if k.pendingVoterChange != nil && record > k.pendingVoterChange.recordRev {
+	if k.pendingVoterChange != nil && recordRev > k.pendingVoterChange.recordRev {
 		k.pendingVoterChange = nil // this cluster record shows whether the voter change was applied
 	}
-	k.recordRev, k.voters = record, voters
+	k.recordRev, k.voters = recordRev, voters
 	return changed
 }
 
@@ -79,10 +79,10 @@ func (k *LeaseHolder) Revoke(epoch cluster.Epoch) {
 	}
 }
 
-// RequireLeaseUntil makes every further lease request ask for a lease that lasts at least until the
+// RequireLeaseToLastUntil makes every further lease request ask for a lease that lasts at least until the
 // given time. If voters grant the lease, the lease key is also rewritten. A restarted voter reads
 // from that key how long its earlier grants may last.
-func (k *LeaseHolder) RequireLeaseUntil(until cluster.Instant) {
+func (k *LeaseHolder) RequireLeaseToLastUntil(until cluster.Instant) {
 	if until > k.requiredUntil {
 		k.requiredUntil, k.token = until, 0
 	}
@@ -94,25 +94,25 @@ func (k *LeaseHolder) RequireLeaseUntil(until cluster.Instant) {
 // lease. That happens if it had other settings, or extended the lease for a restart. This agent
 // then requests leases that last until that gate closes. Otherwise the other nodes would conclude
 // from the shorter leases that the gate is already closed.
-func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
-	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLeaseDuration()
+func (k *LeaseHolder) ObserveLeaseKey(observation lease.Observation) {
+	k.keyRev, k.longestKnownLease = max(k.keyRev, observation.Rev), observation.LongestLeaseDuration()
 	switch {
-	case w.Holder != k.Self:
-	case w.Agent != k.Agent:
-		k.RequireLeaseUntil(w.SeenAt.Add(w.Length))
-	case w.Epoch == k.epoch && k.token != 0:
-		k.token = max(k.token, w.Rev) // the store accepted this agent's lease write, but the response was lost
+	case observation.Holder != k.Self:
+	case observation.Agent != k.Agent:
+		k.RequireLeaseToLastUntil(observation.SeenAt.Add(observation.Length))
+	case observation.Epoch == k.epoch && k.token != 0:
+		k.token = max(k.token, observation.Rev) // the store accepted this agent's lease write, but the response was lost
 	}
 }
 
 // leaseDurationToRequest returns the lease duration to request at now. The requested lease never
 // ends before the time until which the firewall gate is already open.
-func (k *LeaseHolder) leaseDurationToRequest(l time.Duration, now cluster.Instant) time.Duration {
-	return max(l, k.requiredUntil.Sub(now))
+func (k *LeaseHolder) leaseDurationToRequest(normalDuration time.Duration, now cluster.Instant) time.Duration {
+	return max(normalDuration, k.requiredUntil.Sub(now))
 }
 
-// Renewal is a write of the lease key to send to the store. Epoch is 0 if no write is needed.
-type Renewal struct {
+// LeaseRenewal is a write of the lease key to send to the store. Epoch is 0 if no write is needed.
+type LeaseRenewal struct {
 	Epoch  cluster.Epoch
 	Record cluster.Revision // the write succeeds only if the cluster record still has this revision
 	// Key is the revision that the lease key must still have for the write to succeed, or nil if
@@ -127,15 +127,15 @@ type Renewal struct {
 }
 
 // NextRenewal returns the write of the lease key to send at now.
-func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
+func (k *LeaseHolder) NextRenewal(now cluster.Instant) LeaseRenewal {
 	k.lastAttemptAt = now
 	byVotes := len(k.voters) > 0
 	if !k.IsRenewing(now) || k.canSkipLeaseWrite(now) {
-		return Renewal{}
+		return LeaseRenewal{}
 	}
 	k.firstWriteAt = cmp.Or(k.firstWriteAt, now)
 
-	r := Renewal{Epoch: k.epoch, Record: k.recordRev, Lease: k.leaseValue(k.voters, now)}
+	r := LeaseRenewal{Epoch: k.epoch, Record: k.recordRev, Lease: k.nextLeaseKeyValue(k.voters, now)}
 	key := k.keyRev
 	switch {
 	case byVotes:
@@ -147,11 +147,11 @@ func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
 	return r
 }
 
-// leaseValue returns the value to write to the lease key when the given voters grant the lease.
-func (k *LeaseHolder) leaseValue(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
+// nextLeaseKeyValue returns the value to write to the lease key when the given voters grant the lease.
+func (k *LeaseHolder) nextLeaseKeyValue(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
 	k.seq++
 	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
-		Length: k.leaseDurationToRequest(k.normalLeaseDuration(voters), now), IsolationLimit: k.maxTimeWithoutConfirmation(voters)}
+		Length: k.leaseDurationToRequest(k.normalLeaseDuration(voters), now), IsolationLimit: k.maxUnconfirmedLeaseTime(voters)}
 }
 
 // normalLeaseDuration returns the normal duration of a lease that the given voters grant.
@@ -162,7 +162,7 @@ func (k *LeaseHolder) normalLeaseDuration(voters []cluster.NodeName) time.Durati
 	return k.Settings.Lease
 }
 
-// TimeToNextWrite returns the time from now until the next write of the lease key is due.
+// TimeToNextLeaseWrite returns the time from now until the next write of the lease key is due.
 //
 // Other nodes expect one write per RenewInterval. The holder writes twice as often, because a
 // fresher lease survives a longer network outage.
@@ -174,7 +174,7 @@ func (k *LeaseHolder) normalLeaseDuration(voters []cluster.NodeName) time.Durati
 //
 // If voters grant the lease, only the first write is needed, apart from confirmations (see
 // confirmationDeadlines).
-func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
+func (k *LeaseHolder) TimeToNextLeaseWrite(now cluster.Instant) time.Duration {
 	if k.canSkipLeaseWrite(now) {
 		confirm, _ := k.confirmationDeadlines()
 		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
@@ -191,9 +191,9 @@ func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 // the next write.
 func (k *LeaseHolder) RetryInterval() time.Duration { return k.Settings.StoreTimeout / 2 }
 
-// RenewResult tells the caller what to do after the store or a voter has responded to a lease
+// LeaseRenewalResult tells the caller what to do after the store or a voter has responded to a lease
 // renewal.
-type RenewResult struct {
+type LeaseRenewalResult struct {
 	// ExtendGate is true if the timeouts in the kernel that enforce the lease, such as the firewall
 	// gate's, must be extended to LeaseHolder.GateDeadline.
 	ExtendGate bool
@@ -211,21 +211,21 @@ type RenewResult struct {
 
 // RecordRenewal records that the store has accepted a lease write for epoch at revision rev. sentAt
 // is when the write was sent, and now is the time of processing.
-func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Instant, rev cluster.Revision) RenewResult {
-	k.lastWriteAt, k.keyRev = max(k.lastWriteAt, sent), max(k.keyRev, rev)
+func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sentAt, now cluster.Instant, rev cluster.Revision) LeaseRenewalResult {
+	k.lastWriteAt, k.keyRev = max(k.lastWriteAt, sentAt), max(k.keyRev, rev)
 	if epoch != k.epoch {
-		return RenewResult{Changed: true}
+		return LeaseRenewalResult{Changed: true}
 	}
 	k.token = max(k.token, rev)
-	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForStoreBasedLease().Lease))
+	k.storeGrantUntil = max(k.storeGrantUntil, sentAt.Add(k.Settings.AdjustedForStoreBasedLease().Lease))
 	if len(k.voters) > 0 {
-		return RenewResult{Changed: true} // the holder can now request the lease from the voters
+		return LeaseRenewalResult{Changed: true} // the holder can now request the lease from the voters
 	}
 	return k.extendLeaseToGrantedTime(now)
 }
 
 // extendLeaseToGrantedTime extends the lease to the time until which it has been granted.
-func (k *LeaseHolder) extendLeaseToGrantedTime(now cluster.Instant) RenewResult {
+func (k *LeaseHolder) extendLeaseToGrantedTime(now cluster.Instant) LeaseRenewalResult {
 	k.abandonStalledVoterChange(now)
 	_, isolated := k.confirmationDeadlines()
 	until := min(k.grantedUntil(k.voters), isolated)
@@ -235,9 +235,9 @@ func (k *LeaseHolder) extendLeaseToGrantedTime(now cluster.Instant) RenewResult 
 	before := k.Current
 	k.Current = k.Current.Renewed(k.epoch, until, now)
 	if k.Current.ExpiresAt <= before.ExpiresAt || k.Current.Epoch != k.epoch {
-		return RenewResult{Changed: k.Current.RevokedEpoch != before.RevokedEpoch || len(k.voters) == 0}
+		return LeaseRenewalResult{Changed: k.Current.RevokedEpoch != before.RevokedEpoch || len(k.voters) == 0}
 	}
-	result := RenewResult{ExtendGate: k.GateOpen, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
+	result := LeaseRenewalResult{ExtendGate: k.GateOpen, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
 	if before.Epoch == k.epoch {
 		k.minRemaining = k.minRemaining.observe(before.ExpiresAt.Sub(now), now)
 		// Count the renewal as late only if less than half of the lease was left. A lease that was
@@ -297,11 +297,11 @@ func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 	return lease.EndOfMajorityGrant(voters, k.votes.grantedUntil)
 }
 
-// ExtendTo extends the lease to the time until, and reports whether the lease was still held at
+// ExtendLeaseTo extends the lease to the time until, and reports whether the lease was still held at
 // now. Before the call, the store must have accepted a renewal for epoch that lasts until that
 // time, and must no longer accept a shorter renewal. If voters grant the lease, call only
 // RequireLeaseUntil instead.
-func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
+func (k *LeaseHolder) ExtendLeaseTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
 	if !k.Current.IsValid(epoch, now) || k.requiredUntil < until {
 		return false
 	}
@@ -309,7 +309,7 @@ func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) 
 	return true
 }
 
-// GateDeadline returns the time at which the kernel must close the firewall gate.
-func (k *LeaseHolder) GateDeadline() cluster.Instant {
+// FirewallGateCloseTime returns the time at which the kernel must close the firewall gate.
+func (k *LeaseHolder) FirewallGateCloseTime() cluster.Instant {
 	return k.Current.ExpiresAt.Add(-k.Settings.Margin)
 }

@@ -12,7 +12,7 @@ func TestLeaseHolder_RetriesUnansweredRenewal(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: 800 * time.Millisecond, RenewInterval: 200 * time.Millisecond,
 		StoreTimeout: 100 * time.Millisecond}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
-	due := func(after time.Duration) time.Duration { return k.TimeToNextWrite(start.Add(after)) }
+	due := func(after time.Duration) time.Duration { return k.TimeToNextLeaseWrite(start.Add(after)) }
 	k.SetDesiredLease(1, 7, nil)
 	r := k.NextRenewal(start)
 	k.RecordRenewal(r.Epoch, start, start.Add(time.Millisecond), 8)
@@ -60,18 +60,18 @@ func TestLeaseHolder_ExtendsLeaseOnlyAsFarAsRequested(t *testing.T) {
 	until := start.Add(5 * time.Second)
 	k.SetDesiredLease(1, 7, nil)
 	k.RecordRenewal(1, start, start, 8)
-	if k.ExtendTo(1, until, start) {
+	if k.ExtendLeaseTo(1, until, start) {
 		t.Error("the lease was extended although the other nodes wait only one second")
 	}
-	k.RequireLeaseUntil(until)
-	if !k.ExtendTo(1, until, start) || k.Current.ExpiresAt != until {
+	k.RequireLeaseToLastUntil(until)
+	if !k.ExtendLeaseTo(1, until, start) || k.Current.ExpiresAt != until {
 		t.Errorf("it lasts until %d, want %d", k.Current.ExpiresAt, until)
 	}
 	k.RecordRenewal(1, start.Add(time.Second), start.Add(time.Second), 9)
 	if k.Current.ExpiresAt != until {
 		t.Error("the next renewal shortened the lease")
 	}
-	if k.ExtendTo(1, until.Add(time.Second), until) {
+	if k.ExtendLeaseTo(1, until.Add(time.Second), until) {
 		t.Error("the lease was extended after it had expired")
 	}
 }
@@ -100,7 +100,7 @@ func TestLeaseHolder_RetriesFirstRenewalQuickly(t *testing.T) {
 	start := cluster.Instant(time.Hour)
 	k.SetDesiredLease(1, 7, nil)
 	k.NextRenewal(start)
-	if got := k.TimeToNextWrite(start.Add(k.RetryInterval())); got > 0 {
+	if got := k.TimeToNextLeaseWrite(start.Add(k.RetryInterval())); got > 0 {
 		t.Errorf("after a first write without a response the next is due in %s, want immediately", got)
 	}
 }

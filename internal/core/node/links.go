@@ -16,7 +16,7 @@ type peerLinks struct {
 	heartbeatCount uint64                               // number of heartbeats that this node has built
 	heartbeats     map[cluster.NodeName]Heartbeat       // the newest heartbeat of each node
 
-	roundTrips roundTrips
+	roundTrips roundTripTracker
 
 	ownHeartbeatAt cluster.Instant // when this node last processed its own heartbeat
 
@@ -28,11 +28,11 @@ type peerLinks struct {
 }
 
 // RecordPeerResponse records that another node's agent has responded to this one directly.
-func (n *Node) RecordPeerResponse(by cluster.NodeName, now cluster.Instant) {
+func (n *Node) RecordPeerResponse(peer cluster.NodeName, now cluster.Instant) {
 	if n.links.lastResponse == nil {
 		n.links.lastResponse = map[cluster.NodeName]cluster.Instant{}
 	}
-	n.links.lastResponse[by] = now
+	n.links.lastResponse[peer] = now
 }
 
 // peerTimeout returns how long a peer counts as reachable after its last response. Every peer is
@@ -73,10 +73,10 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// updateLinkConditions sets two conditions about connectivity. One reports a serving primary that
+// updateConnectivityConditions sets two conditions about connectivity. One reports a serving primary that
 // cannot reach the store. The other reports that the store grants the lease because some agents
 // cannot reach each other.
-func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
+func (n *Node) updateConnectivityConditions(w decide.World, now cluster.Instant) {
 	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {
 		withoutStore = fmt.Sprintf("the store has not responded for %s", now.Sub(w.StoreRespondedAt).Round(time.Second))

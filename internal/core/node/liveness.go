@@ -61,9 +61,9 @@ func (h *StoreLiveness) SinceLastResponse(now cluster.Instant) time.Duration {
 	return now.Sub(h.lastResponse)
 }
 
-// Overdue returns how late the expected response from the store is. If the response is not due yet,
+// ResponseOverdueBy returns how late the expected response from the store is. If the response is not due yet,
 // the result is negative and gives the time that is left.
-func (h *StoreLiveness) Overdue(now cluster.Instant) time.Duration {
+func (h *StoreLiveness) ResponseOverdueBy(now cluster.Instant) time.Duration {
 	if h.readFailed {
 		return h.SinceLastResponse(now)
 	}

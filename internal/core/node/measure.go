@@ -19,15 +19,15 @@ type serverStatus struct {
 // lastServerStatus returns the newest status of a node's server. It prefers the node's heartbeat to
 // the node's state in the store. Only a heartbeat gives the age of the GTID position, and
 // heartbeats arrive even while the store is slow.
-func (n *Node) lastServerStatus(of cluster.NodeName, now cluster.Instant) serverStatus {
-	seen, known := n.Cache.Facts[of]
+func (n *Node) lastServerStatus(name cluster.NodeName, now cluster.Instant) serverStatus {
+	seen, known := n.Cache.Facts[name]
 	r := serverStatus{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
-	if of == n.Self {
+	if name == n.Self {
 		r = serverStatus{n.Server, now, now, true}
 	}
-	switch beat := n.links.heartbeats[of]; {
+	switch beat := n.links.heartbeats[name]; {
 	case r.State != cluster.ServerUp || r.isUnreadable():
-	case of == n.Self:
+	case name == n.Self:
 		r.at, r.latest = n.readAt, n.readAt
 	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.ReadCount >= r.ReadCount:
 		r.Executed, r.at, r.ageKnown = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
@@ -84,11 +84,11 @@ func (n *Node) measureLags(now cluster.Instant) {
 
 // refineLagFromPeers improves a replication lag that this node knows only as a lower bound. It uses
 // the newest measurement that another agent has sent since the given time.
-func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
+func (n *Node) refineLagFromPeers(replica cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.NodeNames() {
 		beat := n.links.heartbeats[peer]
-		if measured, ok := beat.Lags[of]; ok && peer != n.Self && beat.arrivedAt >= since {
+		if measured, ok := beat.Lags[replica]; ok && peer != n.Self && beat.arrivedAt >= since {
 			lag.Time, lag.LowerBound, since = max(measured, lowerBound), false, beat.arrivedAt
 		}
 	}
@@ -99,14 +99,14 @@ func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cl
 // While the primary's heartbeats arrive, the result is the measured lag. Without them, the primary
 // may have committed at any time. The result is then the time between the replica's last known
 // caught-up state and asOf.
-func (n *Node) LagForReadRouting(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
+func (n *Node) LagForReadRouting(replica cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
 	if n.Settings.Service {
 		return 0, true // a service has no data that could be outdated
 	}
 	primary := n.lastServerStatus(n.Cache.Record.Primary, asOf)
-	if lag := n.lags[of]; lag.IsExact() && primary.isFreshAndAccurate(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
+	if lag := n.lags[replica]; lag.IsExact() && primary.isFreshAndAccurate(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
 	}
-	applied, known := n.PrimaryHistory.CaughtUpAt(executed)
+	applied, known := n.PrimaryHistory.LastCaughtUpAt(executed)
 	return asOf.Sub(applied), known
 }

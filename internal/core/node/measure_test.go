@@ -11,9 +11,9 @@ import (
 
 func atSecond(s float64) cluster.Instant { return cluster.Instant(s * float64(time.Second)) }
 
-func TestPositionHistory_MeasuresReplicationLag(t *testing.T) {
+func TestPrimaryPositionHistory_MeasuresReplicationLag(t *testing.T) {
 	const source = "3e11fa47-71ca-11e1-9e33-c80aa9429562:"
-	var history PositionHistory // 99 commits a second, then idle from 12 s to 60 s, then one commit
+	var history PrimaryPositionHistory // 99 commits a second, then idle from 12 s to 60 s, then one commit
 	for _, s := range []struct {
 		at  float64
 		set string
@@ -72,7 +72,7 @@ func TestMeasureLags_DoesNotReportUnknownLagAsZero(t *testing.T) {
 }
 
 // A fact that was delayed for seconds by a slow store arrives after newer heartbeats.
-func TestMeasureLags_DelayedNodeFactCausesNoLag(t *testing.T) {
+func TestMeasureLags_LateStoreUpdateDoesNotCauseFalseLag(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
 	for range 10 {
 		p.tick("boot1", 1)
@@ -83,8 +83,8 @@ func TestMeasureLags_DelayedNodeFactCausesNoLag(t *testing.T) {
 	}
 }
 
-func TestPositionHistory_IgnoresLostTransactions(t *testing.T) {
-	var history PositionHistory
+func TestPrimaryPositionHistory_LagIgnoresTransactionsThatPrimaryLost(t *testing.T) {
+	var history PrimaryPositionHistory
 	history.Add(atSecond(10), gtid.MustParse("0-1-100,0-3-120"))
 	history.Add(atSecond(20), gtid.MustParse("0-1-100"))
 	if lag := history.MeasureLag(gtid.MustParse("0-1-100"), atSecond(90)); !lag.IsExact() || lag.Time != 0 {

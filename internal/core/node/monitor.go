@@ -19,14 +19,14 @@ type ServerMonitor struct {
 	respondedAt  cluster.Instant // time of the last response; 0 if there was none
 	progress     detect.ProgressEvidence
 	readCount    uint64
-	receiveState receiveTracker
-	commitStall  stallDetector
+	receiveState lastReceiveTracker
+	commitStall  commitStallDetector
 	applyRates   applyRateMeter
 }
 
-// ReceiveTimeoutFor returns how long a replica may receive nothing and still count as receiving. It
+// ReplicaReceiveTimeout returns how long a replica may receive nothing and still count as receiving. It
 // allows for a few missed replication heartbeats from the source.
-func ReceiveTimeoutFor(s cluster.Settings) time.Duration {
+func ReplicaReceiveTimeout(s cluster.Settings) time.Duration {
 	return 3*s.PollInterval() + s.PollInterval()/2
 }
 
@@ -34,14 +34,14 @@ func ReceiveTimeoutFor(s cluster.Settings) time.Duration {
 // count as stuck.
 const commitsStuckAfter = 200 * time.Millisecond
 
-// stallDetector detects stuck commits: sessions are waiting for a semi-sync acknowledgement, and
+// commitStallDetector detects stuck commits: sessions are waiting for a semi-sync acknowledgement, and
 // the GTID position does not advance.
-type stallDetector struct {
+type commitStallDetector struct {
 	position gtid.Set
 	since    cluster.Instant // when commits began to wait at this GTID position; 0 if no commit waits
 }
 
-func (w *stallDetector) isStuck(f cluster.ServerFact, now cluster.Instant) bool {
+func (w *commitStallDetector) areCommitsStuck(f cluster.ServerFact, now cluster.Instant) bool {
 	switch {
 	case f.SemiSyncSource.Waiting == 0:
 		w.since = 0
@@ -51,23 +51,23 @@ func (w *stallDetector) isStuck(f cluster.ServerFact, now cluster.Instant) bool 
 	return w.since != 0 && now.Sub(w.since) >= commitsStuckAfter
 }
 
-// receiveTracker tracks when a replica last received data, using a value that changes with every
+// lastReceiveTracker tracks when a replica last received data, using a value that changes with every
 // received event.
-type receiveTracker struct {
+type lastReceiveTracker struct {
 	tick string
 	at   cluster.Instant
 }
 
 // RecordStatus processes a status query that completed at now, and returns the server's state.
 // receiveMarker is any value that changes whenever the server receives replication data.
-func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
+func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, receiveMarker string, now cluster.Instant) cluster.ServerFact {
 	j.readCount++
 	f.State, f.ReadCount = cluster.ServerUp, j.readCount
-	if tick != j.receiveState.tick {
-		j.receiveState.tick, j.receiveState.at = tick, now
+	if receiveMarker != j.receiveState.tick {
+		j.receiveState.tick, j.receiveState.at = receiveMarker, now
 	}
 	f.Replica.Receiving = f.Replica.Receiver && now.Sub(j.receiveState.at) < j.ReceiveTimeout
-	f.SemiSyncSource.Stuck = j.commitStall.isStuck(f, now)
+	f.SemiSyncSource.Stuck = j.commitStall.areCommitsStuck(f, now)
 	j.applyRates.measure(&f, now)
 	j.lastStatus, j.respondedAt = f, now
 	return f
@@ -77,10 +77,10 @@ func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, tick string, now clus
 // server works, but its state could not be read. isSameProcess is true if the server process has
 // not changed since the last successful status query. If the process has changed, nothing is known
 // about it.
-func (j *ServerMonitor) RecordLoginRefusal(why string, same bool, now cluster.Instant) cluster.ServerFact {
+func (j *ServerMonitor) RecordLoginRefusal(why string, isSameProcess bool, now cluster.Instant) cluster.ServerFact {
 	known := j.lastStatus.State == cluster.ServerUp || j.lastStatus.State == cluster.ServerHung
 	j.lastStatus.State = cluster.ServerStarting
-	if known && same {
+	if known && isSameProcess {
 		j.lastStatus.State = cluster.ServerUp
 	}
 	j.lastStatus.LoginError, j.lastStatus.BusyReason, j.respondedAt = why, "", now
@@ -89,13 +89,13 @@ func (j *ServerMonitor) RecordLoginRefusal(why string, same bool, now cluster.In
 
 // RecordNoResponse records that a status query has had no response by now, and returns the server's
 // state. hasProcess is true if the server's process exists.
-func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerFact {
+func (j *ServerMonitor) RecordNoResponse(hasProcess bool, now cluster.Instant, hangTimeout time.Duration) cluster.ServerFact {
 	if j.lastStatus.State == cluster.ServerUp && j.respondedAt == 0 {
 		j.respondedAt = now
 	}
-	j.lastStatus.State, j.lastStatus.LoginError = j.unresponsiveServerState(alive, now, hang), ""
+	j.lastStatus.State, j.lastStatus.LoginError = j.unresponsiveServerState(hasProcess, now, hangTimeout), ""
 	j.lastStatus.BusyReason = ""
-	if j.lastStatus.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hang {
+	if j.lastStatus.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hangTimeout {
 		j.lastStatus.BusyReason = j.progress.What
 	}
 	return j.lastStatus
@@ -104,30 +104,30 @@ func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang t
 // RecordProgress records the latest evidence that an unresponsive server makes progress.
 func (j *ServerMonitor) RecordProgress(e detect.ProgressEvidence) { j.progress = e }
 
-// NextReadTimeout returns the timeout for the next status query. It is the shorter of two times:
+// NextStatusQueryTimeout returns the timeout for the next status query. It is the shorter of two times:
 // half of the hang timeout, and the time until an unresponsive server would count as hung.
-func (j *ServerMonitor) NextReadTimeout(now cluster.Instant, hang time.Duration) time.Duration {
-	half := hang / 2
+func (j *ServerMonitor) NextStatusQueryTimeout(now cluster.Instant, hangTimeout time.Duration) time.Duration {
+	half := hangTimeout / 2
 	if j.respondedAt == 0 {
 		return half
 	}
-	if left := max(j.respondedAt, j.progress.At).Add(hang).Sub(now); left > 0 && left < half {
+	if left := max(j.respondedAt, j.progress.At).Add(hangTimeout).Sub(now); left > 0 && left < half {
 		return left
 	}
 	return half
 }
 
 // unresponsiveServerState returns the state of a server that did not respond.
-func (j *ServerMonitor) unresponsiveServerState(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerState {
+func (j *ServerMonitor) unresponsiveServerState(hasProcess bool, now cluster.Instant, hangTimeout time.Duration) cluster.ServerState {
 	switch {
-	case !alive:
+	case !hasProcess:
 		return cluster.ServerStopped
 	case j.lastStatus.State == cluster.ServerStopped, j.lastStatus.State == cluster.ServerUnknown,
 		j.lastStatus.State == cluster.ServerStarting, j.lastStatus.State == cluster.ServerExiting:
 		return cluster.ServerStarting
-	case j.progress.IsYoungerThan(now, hang):
+	case j.progress.IsYoungerThan(now, hangTimeout):
 		return cluster.ServerUp
-	case now.Sub(j.respondedAt) >= hang:
+	case now.Sub(j.respondedAt) >= hangTimeout:
 		return cluster.ServerHung
 	}
 	return j.lastStatus.State

@@ -126,7 +126,7 @@ type Node struct {
 	LinkKey             string            // fingerprint of the key that authenticates this node to its peers if there are no certificates
 
 	links          peerLinks
-	PrimaryHistory PositionHistory                    // earlier positions of the primary
+	PrimaryHistory PrimaryPositionHistory             // earlier positions of the primary
 	lags           map[cluster.NodeName]cluster.Lag   // the replication lag of each replica at the last tick
 	sharedLags     map[cluster.NodeName]time.Duration // the measured replication lags that this node sends in its heartbeats
 	StoreContactAt cluster.Instant                    // when the store last sent valid data; see RecordStoreContact
@@ -180,8 +180,8 @@ type TickResult struct {
 	Plan        reconcile.Plan
 	Fact        *cluster.Fact // the node state to publish; nil if no write is needed
 	View        *cluster.View
-	Heartbeat   Heartbeat    // the next heartbeat to send to the peers
-	ExpiryQuery *ExpiryQuery // the lease expiry query for the other voters; nil if not needed
+	Heartbeat   Heartbeat         // the next heartbeat to send to the peers
+	ExpiryQuery *LeaseExpiryQuery // the lease expiry query for the other voters; nil if not needed
 	// PollStore is true if the caller should check now whether the store responds.
 	PollStore bool
 	// WakeAt is the time of the next tick if no input changes.
@@ -204,7 +204,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1
 	result.Fact = n.factToPublish(in.LocalFact, now)
 	n.ignoreProbesOfBlockedPeers(now)
-	result.View = n.viewToPublish(now)
+	result.View = n.probeResultsToPublish(now)
 	n.measureLags(now)
 	result.Heartbeat = n.buildHeartbeat(in.LocalFact)
 	result.Heartbeat.StoreUnavailable = s.StoreUnavailable
@@ -213,7 +213,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	w := n.DecisionInput(s)
 	n.links.update(&w, now)
-	n.updateLinkConditions(w, now)
+	n.updateConnectivityConditions(w, now)
 	n.checkHistory = n.checkHistory.Update(w, now)
 	w.CheckHistory = n.checkHistory
 	n.updateNoHealthyNodeCondition(w, now)
@@ -231,41 +231,41 @@ func (n *Node) Tick(s TickInput) TickResult {
 	in.AckRemovable = n.RemoteAcks.RemovableLocalAckMembers(w, now)
 	in.CascadeSource = decide.ChooseCascadingSource(w, now)
 	in.ReconnectTurn = n.isTurnToReconnect(in.LocalFact, now)
-	n.trackCatchUp(w, &in)
+	n.trackSwitchoverCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
-	n.WithdrawReplicationBlocks(n.Plan)
+	n.StopReportingBlocksBeingRemoved(n.Plan)
 	result.World, result.Outcome, result.Input, result.Plan = w, n.Outcome, in, n.Plan
 
-	result.WakeAt = earliest(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
-	result.WakeAt = earliest(result.WakeAt, n.Plan.WakeAt)
-	result.WakeAt = earliest(result.WakeAt, n.publishDelayDeadline(now))
+	result.WakeAt = earlierIfSet(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
+	result.WakeAt = earlierIfSet(result.WakeAt, n.Plan.WakeAt)
+	result.WakeAt = earlierIfSet(result.WakeAt, n.delayPublishingUntil(now))
 	inquiry, next := n.nextLeaseExpiryQuery(s.Vote, now)
-	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
+	result.ExpiryQuery, result.WakeAt = inquiry, earlierIfSet(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
-		result.WakeAt = earliest(result.WakeAt, s.Lease.ExpiresAt)
+		result.WakeAt = earlierIfSet(result.WakeAt, s.Lease.ExpiresAt)
 		if doubt := w.VoterRenewalDeadline(); doubt != 0 {
 			result.PollStore = now >= doubt && s.StoreRespondedAt < doubt
-			result.WakeAt = earliest(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
+			result.WakeAt = earlierIfSet(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
 		}
 		if at := w.LeaseFallbackTime(); at > now {
-			result.WakeAt = earliest(result.WakeAt, at)
+			result.WakeAt = earlierIfSet(result.WakeAt, at)
 		}
 	}
 	return result
 }
 
-func earliest(a, b cluster.Instant) cluster.Instant {
+func earlierIfSet(a, b cluster.Instant) cluster.Instant {
 	if b != 0 && b < a {
 		return b
 	}
 	return a
 }
 
-// MarkRecordApplied records that this host has applied the current cluster record. It does nothing
+// MarkClusterRecordApplied records that this host has applied the current cluster record. It does nothing
 // unless allStepsStillWanted is true, which means that every running step is still in the plan.
 // Call it after the steps of a tick were scheduled.
-func (n *Node) MarkRecordApplied(settled bool) {
-	if settled && n.Server.ReadCount >= n.SettledReadCount {
+func (n *Node) MarkClusterRecordApplied(allStepsStillWanted bool) {
+	if allStepsStillWanted && n.Server.ReadCount >= n.SettledReadCount {
 		n.AppliedRecordRev = n.Cache.RecordRev
 	}
 }
@@ -292,9 +292,9 @@ func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 	return reconcile.Input{
 		HandoffPosition: n.handoffStart.position, HandoffPositionPending: n.handoffStart.epoch != 0 && !n.handoffStart.captured,
 		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt,
-		LocalFact: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.voteGrantedUntil(s), Peers: n.Cache.LatestFacts(),
+		LocalFact: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.endOfLeaseGrantToOtherNode(s), Peers: n.Cache.LatestNodeFacts(),
 		RunningSteps: s.Running, CommitsStuckSince: n.commitsStuckSince, ShuttingDown: n.ShuttingDown, PublishedBlocks: n.Cache.Facts[n.Self].Value.PendingCuts,
-		AwaitsOtherSite: n.awaitsOtherSite(s), StoreUnavailable: s.StoreUnavailable, Now: s.Now,
+		AwaitsOtherSite: n.mustWaitForOtherSite(s), StoreUnavailable: s.StoreUnavailable, Now: s.Now,
 	}
 }
 
@@ -305,7 +305,7 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 		Record: n.Cache.Record, RecordRev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt, Lease: n.Cache.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Cache.Views, Requests: n.Cache.SortedRequests(), Announcement: n.Cache.Announcement,
 		Checkpoint: n.checkpoint.GTIDCheckpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, CheckHistory: n.checkHistory,
-		AwaitsOtherSite: n.awaitsOtherSite(s),
+		AwaitsOtherSite: n.mustWaitForOtherSite(s),
 		ExternalStore:   n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
 	}
 
@@ -347,9 +347,9 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Obser
 	return facts
 }
 
-// WithdrawReplicationBlocks stops reporting a replica's replication as blocked if the plan is about
+// StopReportingBlocksBeingRemoved stops reporting a replica's replication as blocked if the plan is about
 // to unblock it. It must be called before the plan's steps run.
-func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
+func (n *Node) StopReportingBlocksBeingRemoved(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
 		if s.StepKind == reconcile.StepUnblockReplication {
 			n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas),
@@ -358,18 +358,18 @@ func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
 	}
 }
 
-// RecordUpdate classifies a version of the cluster record that a node has received.
-type RecordUpdate uint8
+// ReceiveRecordResult classifies a version of the cluster record that a node has received.
+type ReceiveRecordResult uint8
 
 // The possible results of receiving a version of the cluster record.
 const (
-	RecordUnchanged RecordUpdate = iota // the node has already seen this version
-	RecordNewer                         // this version is now the current cluster record
-	RecordStale                         // this version has an older epoch than one seen before, so it is ignored
+	RecordUnchanged ReceiveRecordResult = iota // the node has already seen this version
+	RecordNewer                                // this version is now the current cluster record
+	RecordStale                                // this version has an older epoch than one seen before, so it is ignored
 )
 
 // ReceiveRecord processes a version of the cluster record from the store.
-func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) RecordUpdate {
+func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) ReceiveRecordResult {
 	before := n.Cache.Record.Epoch
 	if n.SupersededBy != 0 && rev != supersededRecordRev {
 		return RecordUnchanged // the cluster was recovered without this node, so ignore the old store
@@ -389,14 +389,14 @@ func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster
 
 // UpdateServerStatus stores the result of a status query of the server. queryStartedAt is the time
 // when the query started.
-func (n *Node) UpdateServerStatus(s cluster.ServerFact, began cluster.Instant) {
-	n.applyNewerStepEffects(&s, began)
-	n.classifyDefaultChannel(&s)
+func (n *Node) UpdateServerStatus(s cluster.ServerFact, queryStartedAt cluster.Instant) {
+	n.applyNewerStepEffects(&s, queryStartedAt)
+	n.classifyDefaultReplicationChannel(&s)
 	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {
 		n.Promise = nil // the server restarted and may have lost its relay log, so the node must vote again
 	}
 	if s.ReadCount != n.Server.ReadCount {
-		n.readAt = began
+		n.readAt = queryStartedAt
 	}
 	n.Server = s
 }
@@ -410,15 +410,15 @@ func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 	n.stepEffects = nil
 }
 
-// UpdateGate stores the state of the firewall gate as read from the kernel.
-func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeName) {
-	n.Host.Gate, n.Host.BlockedReplicas, n.Host.Blocked = mode, cut, blocked
-	n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
+// UpdateFirewallGateState stores the state of the firewall gate as read from the kernel.
+func (n *Node) UpdateFirewallGateState(mode reconcile.GateMode, blockedReplicas, blockedServers []cluster.NodeName) {
+	n.Host.Gate, n.Host.BlockedReplicas, n.Host.Blocked = mode, blockedReplicas, blockedServers
+	n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas), func(c cluster.NodeName) bool { return !slices.Contains(blockedReplicas, c) })
 }
 
 // UpdateBoundVIPs stores which VIPs are bound on this host.
-func (n *Node) UpdateBoundVIPs(bound []string, muted bool) {
-	n.Addresses, n.Host.BoundCount, n.Host.ARPSilenced = bound, len(bound), muted
+func (n *Node) UpdateBoundVIPs(bound []string, arpSilenced bool) {
+	n.Addresses, n.Host.BoundCount, n.Host.ARPSilenced = bound, len(bound), arpSilenced
 }
 
 // MarkFenced records that fencing is complete for epoch.
@@ -429,8 +429,8 @@ func (n *Node) MarkFenced(epoch cluster.Epoch) {
 
 // MarkReplicasBlocked records the nodes whose replication is blocked, and the GTID position that
 // was read afterwards.
-func (n *Node) MarkReplicasBlocked(cut []cluster.NodeName, at gtid.Set) {
-	n.PositionAfterBlock, n.BlockedReplicas = at, cut
+func (n *Node) MarkReplicasBlocked(replicas []cluster.NodeName, positionAfterBlock gtid.Set) {
+	n.PositionAfterBlock, n.BlockedReplicas = positionAfterBlock, replicas
 }
 
 // MarkStepDone records that a one-time step has succeeded for an epoch.

@@ -10,7 +10,7 @@ import (
 
 // A node in observe mode reports the problems that it does not correct, with a stable start time.
 // It reports nothing about a gate or a lease, because it is not meant to have them.
-func TestUpdateConditions_ReportsUncorrectedProblemsInObserveMode(t *testing.T) {
+func TestUpdateConditions_ReportsProblemsThatObserveModeDoesNotFix(t *testing.T) {
 	n := Node{
 		Self: "db2", Mode: cluster.ModeObserve, WantRealtime: true, Conditions: Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless, Acks: 1,

@@ -38,7 +38,7 @@ func newBusyPrimary(q cluster.AckQuorum, joining cluster.NodeName) *busyPrimary 
 func (p *busyPrimary) tick(boot string, held int) TickResult {
 	p.now, p.committed, p.rev = p.now.Add(p.Settings.PollInterval()), p.committed+2500, p.rev+2
 	p.RecordPeerResponse("db2", p.now)
-	p.Cache.UpdateFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
+	p.Cache.UpdateNodeFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
 			Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, SemiSync: true}}}, p.rev-1, p.now)
 	p.UpdateServerStatus(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
@@ -46,15 +46,15 @@ func (p *busyPrimary) tick(boot string, held int) TickResult {
 
 	result := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, ExpiresAt: p.now.Add(time.Second)}})
 	if result.Fact != nil && !p.storeDown {
-		p.Cache.UpdateFact(p.Self, *result.Fact, p.rev, p.now)
+		p.Cache.UpdateNodeFact(p.Self, *result.Fact, p.rev, p.now)
 	}
 	if result.View != nil {
-		p.Cache.UpdateView(p.Self, *result.View, p.rev, p.now)
+		p.Cache.UpdateProbeResults(p.Self, *result.View, p.rev, p.now)
 	}
 	return result
 }
 
-func TestCachedLocalState_IsAtMostOneHeartbeatOld(t *testing.T) {
+func TestTick_OwnCachedStateIsAtMostOneHeartbeatOld(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
 	p.tick("boot1", 1)
 	for range 40 {
@@ -68,7 +68,7 @@ func TestCachedLocalState_IsAtMostOneHeartbeatOld(t *testing.T) {
 	}
 }
 
-func TestElectionPromise_CountsOnlyOnceStored(t *testing.T) {
+func TestElectionVote_CountsOnlyAfterItIsWrittenToStore(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
 	p.tick("boot1", 1)
 	p.storeDown, p.Promise = true, &cluster.Promise{Epoch: 3}
@@ -80,7 +80,7 @@ func TestElectionPromise_CountsOnlyOnceStored(t *testing.T) {
 }
 
 // A reboot loses the unsynced end of the relay log, which may be the only copy of acknowledged writes.
-func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
+func TestCheckpoint_RebootedReplicaMustRefetchTransactionsThatItAcknowledged(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}, BootIDs: map[cluster.NodeName]string{"db2": "boot1"}}, "")
 	for range 21 {
 		p.tick("boot1", max(p.committed, 1))
@@ -97,7 +97,7 @@ func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
 }
 
 // Under load a replica's reported position is always older than the primary's.
-func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
+func TestCheckpoint_ReplicaCanJoinAckSetUnderWriteLoad(t *testing.T) {
 	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckSetJoining, "db2": cluster.AckSetJoined} {
 		p := newBusyPrimary(cluster.AckQuorum{}, joining)
 		var result TickResult
@@ -110,7 +110,7 @@ func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
 	}
 }
 
-func TestAckSet_ReplicaWithLaggingReceiverDoesNotJoin(t *testing.T) {
+func TestAckSet_ReplicaThatLagsInReceivingDoesNotJoin(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
 	var result TickResult
 	for range 20 {

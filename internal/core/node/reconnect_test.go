@@ -28,7 +28,7 @@ func TestReplicas_ReconnectOneAtATime(t *testing.T) {
 		n := Node{Self: "db3", Settings: cluster.Settings{HeartbeatInterval: time.Second}, Cache: NewClusterCache()}
 		n.Cache.Record = cluster.Record{Primary: "db1", Phase: cluster.PhaseSteady}
 		now, own := cluster.Instant(0).Add(time.Hour), replica("db3", true, true)
-		n.Cache.UpdateFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))
+		n.Cache.UpdateNodeFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))
 		if n.isTurnToReconnect(own, now) {
 			t.Errorf("%s: the replica did not wait for the others to see its fact", name)
 		}

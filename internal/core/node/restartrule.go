@@ -45,7 +45,7 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 	}
 	for _, m := range n.Settings.NodeNames() {
 		if !n.Settings.AreAtSameSite(n.Self, m) {
-			at = max(at, n.lastReportAt(m, s))
+			at = max(at, n.lastSeenInThisClusterAt(m, s))
 		}
 	}
 
@@ -54,7 +54,7 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 	// Keep the evidence fresh while the primary is being replaced, which can take long. A candidate
 	// may have to apply its backlog before it takes the lease, and a forced election may wait for a
 	// rewind.
-	changeContinues := !n.isUnconfirmed(s.Now) && !s.StoreUnavailable &&
+	changeContinues := !n.cannotRuleOutRecoveryElsewhere(s.Now) && !s.StoreUnavailable &&
 		(r.Phase == cluster.PhasePromoting || r.Force && !r.HasPrimary())
 	if s.Lease.IsValid(r.Epoch, s.Now) || inheritsLease || newlyForced || changeContinues {
 		at = s.Now
@@ -62,11 +62,11 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 	n.confirmation = siteConfirmation{at: at, leaseRev: key.Rev, recordRev: n.Cache.RecordRev, request: r.Request}
 }
 
-// lastReportAt returns when the agent of m last showed that it takes part in this cluster, or 0 if
+// lastSeenInThisClusterAt returns when the agent of m last showed that it takes part in this cluster, or 0 if
 // that is unknown. The agent shows this by writing its state to this cluster's store, or by a
 // heartbeat that refers to that state. A response to a request is not enough, because the agent may
 // belong to a cluster that was recovered without this node.
-func (n *Node) lastReportAt(m cluster.NodeName, s TickInput) cluster.Instant {
+func (n *Node) lastSeenInThisClusterAt(m cluster.NodeName, s TickInput) cluster.Instant {
 	if seen := n.Cache.Facts[m]; !seen.AgeUnknown && n.isStoreUpdateCurrent(seen.At, s) {
 		return seen.At
 	}
@@ -80,18 +80,18 @@ func (n *Node) isStoreUpdateCurrent(arrivedAt cluster.Instant, s TickInput) bool
 	return !s.StoreUnavailable && (s.StoreRecoveredAt == 0 || arrivedAt > s.StoreRecoveredAt.Add(n.Settings.HeartbeatInterval))
 }
 
-// isUnconfirmed reports whether this node's site alone has a majority of the nodes, and the node
+// cannotRuleOutRecoveryElsewhere reports whether this node's site alone has a majority of the nodes, and the node
 // lacks recent evidence that the cluster was not recovered at another site.
-func (n *Node) isUnconfirmed(now cluster.Instant) bool {
+func (n *Node) cannotRuleOutRecoveryElsewhere(now cluster.Instant) bool {
 	return n.Settings.IsAtMajoritySite(n.Self) && (n.confirmation.at == 0 || now.Sub(n.confirmation.at) > confirmationLifetime)
 }
 
-// awaitsOtherSite reports whether this node and all other live nodes lack recent evidence that the
+// mustWaitForOtherSite reports whether this node and all other live nodes lack recent evidence that the
 // cluster was not recovered at another site (see isUnconfirmed). No primary is then elected, and
 // the primary in the cluster record does not take the lease.
-func (n *Node) awaitsOtherSite(s TickInput) bool {
-	return n.isUnconfirmed(s.Now) && !slices.ContainsFunc(n.Settings.NodeNames(), func(m cluster.NodeName) bool {
-		at := n.lastReportAt(m, s)
+func (n *Node) mustWaitForOtherSite(s TickInput) bool {
+	return n.cannotRuleOutRecoveryElsewhere(s.Now) && !slices.ContainsFunc(n.Settings.NodeNames(), func(m cluster.NodeName) bool {
+		at := n.lastSeenInThisClusterAt(m, s)
 		return m != n.Self && at != 0 && s.Now.Sub(at) <= peerTimeout(n.Settings) && !n.Cache.Facts[m].Value.Unconfirmed
 	})
 }

@@ -10,7 +10,7 @@ import (
 // or zero field means that the step has nothing to report for that field.
 type StepResult struct {
 	Gate      *GateState
-	Addresses *AddressState
+	Addresses *VIPState
 
 	Promise       *cluster.Promise
 	FinalPosition *cluster.Position
@@ -50,9 +50,9 @@ type GateState struct {
 	Blocked         []cluster.NodeName
 }
 
-// AddressState lists the VIPs bound on this host, and whether the host has stopped responding to
+// VIPState lists the VIPs bound on this host, and whether the host has stopped responding to
 // ARP for them.
-type AddressState struct {
+type VIPState struct {
 	Bound       []string
 	ARPSilenced bool
 }
@@ -67,7 +67,7 @@ type RejoinState struct {
 // ApplyStepResult updates the node's state with the result of a step.
 func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 	if g := r.Gate; g != nil {
-		n.UpdateGate(g.Mode, g.BlockedReplicas, g.Blocked)
+		n.UpdateFirewallGateState(g.Mode, g.BlockedReplicas, g.Blocked)
 	}
 	if a := r.Addresses; a != nil {
 		n.UpdateBoundVIPs(a.Bound, a.ARPSilenced)
@@ -82,7 +82,7 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 		n.Promise = r.Promise
 	}
 	if r.CatchUpRefusal != nil {
-		n.finishCatchUp(s, *r.CatchUpRefusal)
+		n.recordCatchUpResult(s, *r.CatchUpRefusal)
 	}
 	if r.FinalPosition != nil {
 		n.FinalPosition = r.FinalPosition

@@ -12,8 +12,8 @@ import (
 // computed.
 const roundTripWindow = 10
 
-// roundTrips measures the network round-trip times to the nodes in other sites.
-type roundTrips struct {
+// roundTripTracker measures the network round-trip times to the nodes in other sites.
+type roundTripTracker struct {
 	samples map[cluster.NodeName][]time.Duration
 	// published holds the round-trip times that this node reports. The map is replaced instead of
 	// modified, because node states that were already published refer to it.

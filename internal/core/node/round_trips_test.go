@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestRecordRoundTrip_PublishesShortestRecentTimeToOtherSites(t *testing.T) {
+func TestRecordRoundTrip_PublishesShortestRecentRoundTripToOtherSites(t *testing.T) {
 	var n Node
 	n.Self, n.Settings.Nodes = "a1", []cluster.Node{{Name: "a1", Site: "a"}, {Name: "a2", Site: "a"}, {Name: "b1", Site: "b"}}
 	record := func(want time.Duration, samples ...time.Duration) {

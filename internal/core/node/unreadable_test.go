@@ -32,7 +32,7 @@ func newReplicaNode() *Node {
 		if name == "db1" {
 			f.ServingEpoch = 5
 		}
-		n.Cache.UpdateFact(name, f, 80, testNow)
+		n.Cache.UpdateNodeFact(name, f, 80, testNow)
 	}
 	return n
 }
@@ -46,7 +46,7 @@ func (n *Node) tickAt(at cluster.Instant) TickResult {
 	return n.Tick(TickInput{Now: at, WallTime: time.Unix(0, 0)})
 }
 
-func TestDecodeError_CausesNoFailover(t *testing.T) {
+func TestUnreadableStoreValue_CausesNoFailover(t *testing.T) {
 	newer := fmt.Errorf("schema 2: %w", cluster.ErrNewerSchema)
 	damaged := errors.New("unexpected end of JSON input")
 	soon, late := testNow.Add(900*time.Millisecond), testNow.Add(10*time.Second)

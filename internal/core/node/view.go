@@ -7,15 +7,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// UpdateView updates the probe results that this node publishes about another node. The function
+// UpdateProbeResultsFor updates the probe results that this node publishes about another node. The function
 // change applies the result of one health check.
-func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
+func (n *Node) UpdateProbeResultsFor(peer cluster.NodeName, change func(*cluster.NodeView)) {
 	if n.View == nil {
 		n.View = map[cluster.NodeName]cluster.NodeView{}
 	}
-	v := n.View[of]
+	v := n.View[peer]
 	change(&v)
-	n.View[of] = v
+	n.View[peer] = v
 	n.ViewChanged = true
 }
 
@@ -44,11 +44,11 @@ func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 	}
 }
 
-// viewToPublish returns this node's probe results if they have changed or republishInterval has
+// probeResultsToPublish returns this node's probe results if they have changed or republishInterval has
 // passed, and otherwise nil.
-func (n *Node) viewToPublish(now cluster.Instant) *cluster.View {
+func (n *Node) probeResultsToPublish(now cluster.Instant) *cluster.View {
 	due := now.Sub(n.viewPublishedAt) >= n.republishInterval()
-	if !n.ViewChanged && !due || n.publishDelayDeadline(now) != 0 {
+	if !n.ViewChanged && !due || n.delayPublishingUntil(now) != 0 {
 		return nil
 	}
 	n.ViewChanged = false

@@ -16,13 +16,13 @@ func TestProbeResults_OmitChecksBlockedByFirewall(t *testing.T) {
 	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "connection refused"}
 	fresh := func() *Node {
 		n := &Node{Self: "db2", Settings: cluster.Settings{Lease: time.Second, HeartbeatInterval: time.Second}, Cache: NewClusterCache()}
-		n.UpdateView("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.HealthResult{State: cluster.HealthUp} })
+		n.UpdateProbeResultsFor("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.HealthResult{State: cluster.HealthUp} })
 		return n
 	}
 
 	publishedView := func(n *Node, now cluster.Instant) (cluster.NodeView, bool) {
 		n.ignoreProbesOfBlockedPeers(now)
-		v := n.viewToPublish(now)
+		v := n.probeResultsToPublish(now)
 		if v == nil {
 			return cluster.NodeView{}, false
 		}
@@ -34,7 +34,7 @@ func TestProbeResults_OmitChecksBlockedByFirewall(t *testing.T) {
 	}
 	for name, setBlocked := range map[string]func(*Node, bool){
 		"the node has blocked its own path": func(n *Node, blocked bool) {
-			n.UpdateGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[blocked])
+			n.UpdateFirewallGateState(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[blocked])
 		},
 		"the node is cut off": func(n *Node, blocked bool) {
 			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[blocked]}

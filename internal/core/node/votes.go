@@ -62,76 +62,76 @@ func (k *LeaseHolder) VoteRequestInterval(now cluster.Instant) time.Duration {
 
 // RecordVote processes a voter's response to a lease request. sentAt is the time when the request
 // was sent. If the request failed, the caller passes the error as a refusal.
-func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) RenewResult {
-	if q.Epoch != k.epoch {
-		return RenewResult{}
+func (k *LeaseHolder) RecordVote(voter cluster.NodeName, request lease.VoteRequest, sentAt, now cluster.Instant, response lease.VoteResponse) LeaseRenewalResult {
+	if request.Epoch != k.epoch {
+		return LeaseRenewalResult{}
 	}
 	if k.votes.grantedUntil == nil {
 		k.votes = voteTally{map[cluster.NodeName]cluster.Instant{}, map[cluster.NodeName]string{}}
 	}
-	if !a.Granted {
-		k.votes.refusalReasons[voter] = a.Why
-		return RenewResult{}
+	if !response.Granted {
+		k.votes.refusalReasons[voter] = response.Why
+		return LeaseRenewalResult{}
 	}
 	delete(k.votes.refusalReasons, voter)
-	k.votes.grantedUntil[voter] = max(k.votes.grantedUntil[voter], sent.Add(q.Length))
+	k.votes.grantedUntil[voter] = max(k.votes.grantedUntil[voter], sentAt.Add(request.Length))
 	if len(k.voters) == 0 && k.pendingVoterChange == nil {
-		return RenewResult{}
+		return LeaseRenewalResult{}
 	}
 	result := k.extendLeaseToGrantedTime(now)
 	result.Changed = result.Changed || k.pendingVoterChange != nil
 	return result
 }
 
-// Refusals maps each voter that refuses the lease or does not respond to the reason.
-func (k *LeaseHolder) Refusals() map[cluster.NodeName]string {
+// VoterRefusalReasons maps each voter that refuses the lease or does not respond to the reason.
+func (k *LeaseHolder) VoterRefusalReasons() map[cluster.NodeName]string {
 	return maps.Clone(k.votes.refusalReasons)
 }
 
-// PrepareVoterChange prepares a write of the cluster record that changes who grants the lease:
+// PrepareLeaseVoterChange prepares a write of the cluster record that changes who grants the lease:
 // newVoters, or the store if newVoters is empty.
 //
 // If ok is true, the caller may send the write now. The same transaction must write leaseKeyValue
 // to the lease key, on condition that the key's revision is unchanged. ok stays false until the new
 // voters have granted the lease for as long as the firewall gate is already open.
-func (k *LeaseHolder) PrepareVoterChange(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
-	if k.epoch == 0 || k.recordRev != record || !k.Current.IsValid(k.epoch, now) || now < k.changeBackoffUntil {
+func (k *LeaseHolder) PrepareLeaseVoterChange(newVoters []cluster.NodeName, recordRev cluster.Revision, now cluster.Instant) (leaseKeyValue cluster.Lease, ok bool) {
+	if k.epoch == 0 || k.recordRev != recordRev || !k.Current.IsValid(k.epoch, now) || now < k.changeBackoffUntil {
 		return cluster.Lease{}, false
 	}
-	if k.pendingVoterChange == nil || k.pendingVoterChange.recordRev != record || !slices.Equal(k.pendingVoterChange.newVoters, to) {
+	if k.pendingVoterChange == nil || k.pendingVoterChange.recordRev != recordRev || !slices.Equal(k.pendingVoterChange.newVoters, newVoters) {
 		if k.pendingVoterChange != nil && k.pendingVoterChange.writesSent > 0 {
 			return cluster.Lease{}, false // the store may still apply the previous voter change
 		}
-		k.pendingVoterChange = &voterChange{newVoters: to, recordRev: record, startedAt: now}
+		k.pendingVoterChange = &voterChange{newVoters: newVoters, recordRev: recordRev, startedAt: now}
 	}
-	if len(to) > 0 && k.grantedUntil(to) < k.Current.ExpiresAt {
+	if len(newVoters) > 0 && k.grantedUntil(newVoters) < k.Current.ExpiresAt {
 		return cluster.Lease{}, false
 	}
 	k.pendingVoterChange.writesSent++
-	value = k.leaseValue(to, now)
-	value.Length = max(value.Length, k.Current.ExpiresAt.Sub(now)) // match the lease duration that was requested from the voters
-	return value, true
+	leaseKeyValue = k.nextLeaseKeyValue(newVoters, now)
+	leaseKeyValue.Length = max(leaseKeyValue.Length, k.Current.ExpiresAt.Sub(now)) // match the lease duration that was requested from the voters
+	return leaseKeyValue, true
 }
 
-// CommitVoterChange records that the store has applied the change of the lease voters. sentAt is
+// RecordLeaseVoterChangeApplied records that the store has applied the change of the lease voters. sentAt is
 // the time when the change was sent. The same write also renewed the lease key, so the result is
 // that of a lease renewal.
-func (k *LeaseHolder) CommitVoterChange(rev cluster.Revision, sent, now cluster.Instant) RenewResult {
+func (k *LeaseHolder) RecordLeaseVoterChangeApplied(rev cluster.Revision, sentAt, now cluster.Instant) LeaseRenewalResult {
 	if k.pendingVoterChange == nil || rev <= k.recordRev {
-		return RenewResult{Changed: true}
+		return LeaseRenewalResult{Changed: true}
 	}
 	k.voters, k.pendingVoterChange = k.pendingVoterChange.newVoters, nil
-	k.recordRev, k.keyRev, k.token, k.lastWriteAt = rev, rev, rev, max(k.lastWriteAt, sent)
-	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.normalLeaseDuration(nil)))
+	k.recordRev, k.keyRev, k.token, k.lastWriteAt = rev, rev, rev, max(k.lastWriteAt, sentAt)
+	k.storeGrantUntil = max(k.storeGrantUntil, sentAt.Add(k.normalLeaseDuration(nil)))
 	result := k.extendLeaseToGrantedTime(now)
 	result.RenewNow = !k.UsesVoters()
 	return result
 }
 
-// RecordVoterChangeRefused records that the store has refused one write of a change of the lease
+// RecordLeaseVoterChangeRefused records that the store has refused one write of a change of the lease
 // voters. The change may still have happened: the store may have applied an earlier write whose
 // response was lost.
-func (k *LeaseHolder) RecordVoterChangeRefused() {
+func (k *LeaseHolder) RecordLeaseVoterChangeRefused() {
 	if c := k.pendingVoterChange; c != nil {
 		if c.writesSent--; c.writesSent <= 0 {
 			k.pendingVoterChange = nil

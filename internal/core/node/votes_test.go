@@ -22,7 +22,7 @@ func newTestHolder(voters []cluster.NodeName) LeaseHolder {
 	return k
 }
 
-func (k *LeaseHolder) grantFrom(t *testing.T, from cluster.NodeName, sent, now cluster.Instant) RenewResult {
+func (k *LeaseHolder) grantFrom(t *testing.T, from cluster.NodeName, sent, now cluster.Instant) LeaseRenewalResult {
 	t.Helper()
 	q, whom := k.NextVoteRequest(sent, 0)
 	if len(whom) == 0 {
@@ -31,7 +31,7 @@ func (k *LeaseHolder) grantFrom(t *testing.T, from cluster.NodeName, sent, now c
 	return k.RecordVote(from, q, sent, now, lease.VoteResponse{Granted: true})
 }
 
-func TestLeaseHolder_NeedsMajorityOfGrants(t *testing.T) {
+func TestLeaseHolder_HoldsLeaseOnlyIfMajorityOfVotersGrantsIt(t *testing.T) {
 	k := newTestHolder(testVoters)
 	if k.Current.IsValid(7, 1006*ms) {
 		t.Fatal("the lease is valid without any vote")
@@ -63,12 +63,12 @@ func TestLeaseHolder_NeedsMajorityOfGrants(t *testing.T) {
 
 // The gate may be open for as long as the store has granted the lease, so new voters must first
 // grant at least that time.
-func TestVoterChange_NewVotersMustGrantRemainingLease(t *testing.T) {
+func TestLeaseVoterChange_WaitsUntilNewVotersGrantRestOfCurrentLease(t *testing.T) {
 	k := newTestHolder(nil)
 	if k.Current.ExpiresAt != 2000*ms {
 		t.Fatalf("the store has granted it until %d", k.Current.ExpiresAt)
 	}
-	if _, ok := k.PrepareVoterChange(testVoters, 70, 1100*ms); ok {
+	if _, ok := k.PrepareLeaseVoterChange(testVoters, 70, 1100*ms); ok {
 		t.Fatal("the change is allowed before any vote")
 	}
 	q, whom := k.NextVoteRequest(1100*ms, 0)
@@ -77,7 +77,7 @@ func TestVoterChange_NewVotersMustGrantRemainingLease(t *testing.T) {
 	}
 	k.RecordVote("db1", q, 1100*ms, 1100*ms, lease.VoteResponse{Granted: true})
 	k.RecordVote("db2", q, 1100*ms, 1102*ms, lease.VoteResponse{Granted: true})
-	value, ok := k.PrepareVoterChange(testVoters, 70, 1103*ms)
+	value, ok := k.PrepareLeaseVoterChange(testVoters, 70, 1103*ms)
 	if !ok || value.Holder != "db1" || value.Epoch != 7 {
 		t.Fatalf("the change is not allowed after a majority has voted: %+v, %t", value, ok)
 	}
@@ -88,7 +88,7 @@ func TestVoterChange_NewVotersMustGrantRemainingLease(t *testing.T) {
 	if k.Current.ExpiresAt != 2100*ms {
 		t.Errorf("the store alone extended the lease to %d", k.Current.ExpiresAt)
 	}
-	k.CommitVoterChange(80, 1103*ms, 1210*ms)
+	k.RecordLeaseVoterChangeApplied(80, 1103*ms, 1210*ms)
 	if kept := k.grantFrom(t, "db2", 1300*ms, 1301*ms); kept.ExtendGate {
 		t.Error("db2's vote alone extended the lease")
 	}
@@ -100,9 +100,9 @@ func TestVoterChange_NewVotersMustGrantRemainingLease(t *testing.T) {
 	}
 }
 
-func TestVoterChange_AbandonedWithoutVotes(t *testing.T) {
+func TestLeaseVoterChange_IsAbandonedIfNewVotersDoNotRespond(t *testing.T) {
 	k := newTestHolder(nil)
-	k.PrepareVoterChange(testVoters, 70, 1100*ms)
+	k.PrepareLeaseVoterChange(testVoters, 70, 1100*ms)
 	k.RecordRenewal(7, 1200*ms, 1205*ms, 72)
 	if k.Current.ExpiresAt != 2000*ms {
 		t.Fatalf("it lasts until %d", k.Current.ExpiresAt)
@@ -111,18 +111,18 @@ func TestVoterChange_AbandonedWithoutVotes(t *testing.T) {
 	if k.Current.ExpiresAt != 2400*ms {
 		t.Errorf("a stalled change still limits the lease, which lasts until %d", k.Current.ExpiresAt)
 	}
-	if _, ok := k.PrepareVoterChange(testVoters, 70, 1500*ms); ok || k.pendingVoterChange != nil {
+	if _, ok := k.PrepareLeaseVoterChange(testVoters, 70, 1500*ms); ok || k.pendingVoterChange != nil {
 		t.Error("the change was retried immediately")
 	}
 }
 
 // The swap to the store is itself a renewal. Until its outcome is known, votes do not extend the
 // lease.
-func TestVoterChange_FallsBackToLeaseInStore(t *testing.T) {
+func TestLeaseVoterChange_FallsBackToLeaseInStore(t *testing.T) {
 	k := newTestHolder(testVoters)
 	k.grantFrom(t, "db1", 1010*ms, 1010*ms)
 	k.grantFrom(t, "db2", 1010*ms, 1012*ms)
-	if _, ok := k.PrepareVoterChange(nil, 70, 1600*ms); !ok {
+	if _, ok := k.PrepareLeaseVoterChange(nil, 70, 1600*ms); !ok {
 		t.Fatal("the change to the store was not allowed")
 	}
 	k.grantFrom(t, "db1", 1650*ms, 1650*ms)
@@ -130,7 +130,7 @@ func TestVoterChange_FallsBackToLeaseInStore(t *testing.T) {
 	if k.Current.ExpiresAt != 2010*ms {
 		t.Errorf("votes extended the lease to %d although other nodes may already rely on the store", k.Current.ExpiresAt)
 	}
-	if kept := k.CommitVoterChange(80, 1600*ms, 1700*ms); !kept.ExtendGate || !kept.RenewNow || k.Current.ExpiresAt != 2600*ms {
+	if kept := k.RecordLeaseVoterChangeApplied(80, 1600*ms, 1700*ms); !kept.ExtendGate || !kept.RenewNow || k.Current.ExpiresAt != 2600*ms {
 		t.Errorf("it lasts until %d, and is renewed at once: %t", k.Current.ExpiresAt, kept.RenewNow)
 	}
 	k.SetDesiredLease(7, 70, testVoters) // the main loop has not seen the swap yet
@@ -140,7 +140,7 @@ func TestVoterChange_FallsBackToLeaseInStore(t *testing.T) {
 }
 
 // The new agent requests votes for as long as the previous agent left the gate open.
-func TestVoteRequest_LastsAsLongAsLeaseOfPreviousAgent(t *testing.T) {
+func TestVoteRequest_AsksForLeaseAsLongAsThatOfPreviousAgent(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
 	k.ObserveLeaseKey(lease.Observation{Rev: 60, Holder: "db1", Agent: "old", Length: 5 * time.Second, SeenAt: 1000 * ms})
 	k.SetDesiredLease(7, 70, testVoters)
@@ -155,24 +155,24 @@ func TestVoteRequest_LastsAsLongAsLeaseOfPreviousAgent(t *testing.T) {
 }
 
 // A restarted voter has only the lease key to learn how long its earlier grant may last.
-func TestVoterChange_StoresRequestedLeaseLength(t *testing.T) {
+func TestLeaseVoterChange_WritesRequestedLeaseDurationToLeaseKey(t *testing.T) {
 	const now = cluster.Instant(time.Hour)
 	k := LeaseHolder{Self: "db1", Settings: cluster.Settings{Lease: 350 * time.Millisecond, Grace: 750 * time.Millisecond}}
 	k.SetDesiredLease(1, 1, nil)
 	k.RecordRenewal(1, now, now, 2)
 
 	to := []cluster.NodeName{"db1", "db2", "db3"}
-	k.PrepareVoterChange(to, 1, now)
+	k.PrepareLeaseVoterChange(to, 1, now)
 	q, whom := k.NextVoteRequest(now, 0)
 	for _, n := range whom {
 		k.RecordVote(n, q, now, now, lease.VoteResponse{Granted: true})
 	}
-	if key, ok := k.PrepareVoterChange(to, 1, now); !ok || key.Length != k.Settings.Grace {
+	if key, ok := k.PrepareLeaseVoterChange(to, 1, now); !ok || key.Length != k.Settings.Grace {
 		t.Errorf("the key has length %s (%t), but the voters granted %s", key.Length, ok, q.Length)
 	}
 }
 
-func TestRenewal_KeepsPreviousLeaseLengthUntilSteadyPhase(t *testing.T) {
+func TestLeaseRenewal_KeepsPreviousLeaseLengthUntilSteadyPhase(t *testing.T) {
 	b := NewClusterCache()
 	b.UpdateLease(cluster.Lease{Epoch: 2, Holder: "db2", Length: time.Second, PreviousLength: time.Minute}, 1, 1)
 	handedOn := func(phase cluster.Phase) time.Duration {

@@ -8,7 +8,7 @@ import (
 )
 
 // One node's clock is wrong by an hour: either this node's own or another node's.
-func TestWallClock_UsesMedian(t *testing.T) {
+func TestWallClock_UsesMedianOfAllNodeClocks(t *testing.T) {
 	const hour = int64(3600)
 	noon := time.Unix(1_000_000_000, 0)
 	for name, tt := range map[string]struct {
@@ -35,8 +35,8 @@ func TestWallClock_UsesMedian(t *testing.T) {
 			start := cluster.Instant(10 * time.Minute)
 			for m, ahead := range tt.other {
 				name := cluster.NodeName(m)
-				n.Cache.UpdateFact(name, cluster.Fact{Node: name, WallTime: 1}, 1, start) // an old fact, read at startup
-				n.Cache.UpdateFact(name, cluster.Fact{Node: name, WallTime: noon.Unix() + ahead}, 2, start.Add(time.Minute))
+				n.Cache.UpdateNodeFact(name, cluster.Fact{Node: name, WallTime: 1}, 1, start) // an old fact, read at startup
+				n.Cache.UpdateNodeFact(name, cluster.Fact{Node: name, WallTime: noon.Unix() + ahead}, 2, start.Add(time.Minute))
 			}
 			later := 30 * time.Minute
 			got := n.medianWallTime(noon.Add(later+time.Duration(tt.own)*time.Second), start.Add(time.Minute+later))
@@ -48,9 +48,9 @@ func TestWallClock_UsesMedian(t *testing.T) {
 }
 
 // A fact that is read at startup may have been written at any time.
-func TestWallClock_IgnoresNodeFactsReadAtStartup(t *testing.T) {
+func TestWallClock_IgnoresNodeStatesReadAtAgentStartup(t *testing.T) {
 	b := NewClusterCache()
-	b.UpdateFact("db2", cluster.Fact{Node: "db2", WallTime: 1}, 1, 0)
+	b.UpdateNodeFact("db2", cluster.Fact{Node: "db2", WallTime: 1}, 1, 0)
 	if len(b.WallOffsets) != 0 {
 		t.Errorf("the wall clock of an old fact was used: %v", b.WallOffsets)
 	}
