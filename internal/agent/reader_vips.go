@@ -48,7 +48,7 @@ func (h *hostComponents) initReaderVIPs(a *Agent) error {
 			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},
-		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (response readers.AddressResponse, err error) {
+		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.VIPRequest) (response readers.VIPResponse, err error) {
 			if a.peerLink == nil {
 				return response, errors.New("there is no direct link to the other agents (tls)")
 			}
@@ -78,7 +78,7 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	if h.readerVIPHolder == nil {
 		return
 	}
-	response := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+	response := func(_ context.Context, from cluster.NodeName, q readers.VIPRequest) (readers.VIPResponse, error) {
 		return h.readerVIPHolder.HandleRequest(from, q)
 	}
 	link.Handle(readerVIPPath, peer.JSONHandler(response))

@@ -58,7 +58,7 @@ type Options struct {
 	Settings          cluster.Settings
 
 	VIPs              VIPSet
-	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
+	RequestAssignment func(context.Context, cluster.NodeName, readers.VIPRequest) (readers.VIPResponse, error)
 	HeldLease         func() lease.Lease
 	Members           func() vip.NodesByMAC
 	ReportStatus      func(Status)
@@ -206,7 +206,7 @@ func (r *Holder) renewAssignment(ctx context.Context) (released bool) {
 
 	r.seq++
 	sentAt := r.now()
-	response, err := r.sendRequest(ctx, view, readers.AddressRequest{Epoch: view.epoch, Agent: r.Agent, Seq: r.seq,
+	response, err := r.sendRequest(ctx, view, readers.VIPRequest{Epoch: view.epoch, Agent: r.Agent, Seq: r.seq,
 		Bound: has, Failed: r.failedVIPs, Unable: !view.canServeReads})
 	foreign := ""
 	switch {
@@ -228,7 +228,7 @@ func (r *Holder) renewAssignment(ctx context.Context) (released bool) {
 }
 
 // sendRequest requests an assignment from the primary, which may be this node.
-func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.AddressRequest) (readers.AddressResponse, error) {
+func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.VIPRequest) (readers.VIPResponse, error) {
 	if view.primary == r.Self {
 		return r.HandleRequest(r.Self, q)
 	}
@@ -236,14 +236,14 @@ func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.A
 	maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	r.mu.Unlock()
 	if view.primary == "" {
-		return readers.AddressResponse{}, errors.New("there is no primary")
+		return readers.VIPResponse{}, errors.New("there is no primary")
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.AssignmentTTL/2)
 	defer cancel()
 	r.mu.Lock()
 	if r.state.invalidatesRequest(view) {
 		r.mu.Unlock()
-		return readers.AddressResponse{}, errors.New("the request is obsolete: the cluster's state has changed")
+		return readers.VIPResponse{}, errors.New("the request is obsolete: the cluster's state has changed")
 	}
 	r.cancelRequest = cancel
 	r.mu.Unlock()
@@ -256,15 +256,15 @@ func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.A
 
 // HandleRequest runs on the primary, and returns the reader VIPs that are assigned to the
 // requesting node. That node may be the primary itself.
-func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+func (r *Holder) HandleRequest(from cluster.NodeName, q readers.VIPRequest) (readers.VIPResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
 	if !r.state.isAssigner || q.Epoch != r.state.epoch || now.Sub(r.state.at) > r.AssignmentTTL || !r.HeldLease().IsValid(r.state.epoch, now) {
-		return readers.AddressResponse{}, fmt.Errorf("node %s does not serve as primary of epoch %d", r.Self, q.Epoch)
+		return readers.VIPResponse{}, fmt.Errorf("node %s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
 	if !r.assignments.RecordRequest(from, q, now) {
-		return readers.AddressResponse{}, fmt.Errorf("a newer request from node %s was already handled", from)
+		return readers.VIPResponse{}, fmt.Errorf("a newer request from node %s was already handled", from)
 	}
 	if from == r.Self {
 		// This node has reported some reader VIPs as not bound here, so they may now be assigned to
@@ -281,7 +281,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	barred := func(n cluster.NodeName, ip netip.Addr) bool {
 		return !r.isInSiteOfVIP(n, ip) || r.assignments.HasRecentBindFailure(n, ip, now)
 	}
-	r.desired = readers.AssignVIPs(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
+	r.desired = readers.AssignVIPs(r.Addresses, healthy, fallback, r.assignments.HolderByVIP(now), barred)
 	maps.DeleteFunc(r.desired, func(ip netip.Addr, n cluster.NodeName) bool { return !r.isInSiteOfVIP(n, ip) }) // the primary, used as the fallback, may be in another site than the VIP
 	return r.assignments.Grant(from, r.desired, now), nil
 }
@@ -393,7 +393,7 @@ func (r *Holder) describeUnboundVIPs(view clusterState, now cluster.Instant) str
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	holders := r.assignments.Holders(now)
+	holders := r.assignments.HolderByVIP(now)
 	var all []string
 	for _, ip := range r.Addresses {
 		if holders[ip] != "" {

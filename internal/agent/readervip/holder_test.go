@@ -63,9 +63,9 @@ func newTestCluster() *testCluster {
 			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.state.epoch, ExpiresAt: c.now.Add(time.Second)} },
 			Members:      func() vip.NodesByMAC { return vip.NodesByMAC{"02:00:00:00:00:02": "db2"} },
 			ReportStatus: func(s Status) { h.status = s },
-			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.VIPRequest) (readers.VIPResponse, error) {
 				if c.down[of] || c.down[n] {
-					return readers.AddressResponse{}, errors.New("no response")
+					return readers.VIPResponse{}, errors.New("no response")
 				}
 				return c.hosts[of].HandleRequest(n, q)
 			}})
@@ -153,7 +153,7 @@ func TestReaderVIP_CancelsRequestToFailedPrimary(t *testing.T) {
 	had := len(db2.kernel)
 	requested, gone := make(chan struct{}), make(chan struct{})
 	first := true
-	db2.RequestAssignment = func(ctx context.Context, _ cluster.NodeName, _ readers.AddressRequest) (readers.AddressResponse, error) {
+	db2.RequestAssignment = func(ctx context.Context, _ cluster.NodeName, _ readers.VIPRequest) (readers.VIPResponse, error) {
 		if first {
 			first = false
 			close(requested)
@@ -162,7 +162,7 @@ func TestReaderVIP_CancelsRequestToFailedPrimary(t *testing.T) {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			t.Error("the request was not cancelled before its timeout")
 		}
-		return readers.AddressResponse{}, ctx.Err()
+		return readers.VIPResponse{}, ctx.Err()
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -339,18 +339,18 @@ func TestReaderVIP_IsNotAssignedToNodeThatCannotBindIt(t *testing.T) {
 func TestReaderVIP_IsAssignedOnlyByServingPrimary(t *testing.T) {
 	c := newTestCluster()
 	h := c.hosts["db1"]
-	for name, change := range map[string]func(*readers.AddressRequest){
-		"":                                 func(*readers.AddressRequest) {},
-		"the request is for another epoch": func(q *readers.AddressRequest) { q.Epoch = 4 },
-		"the lease has expired": func(*readers.AddressRequest) {
+	for name, change := range map[string]func(*readers.VIPRequest){
+		"":                                 func(*readers.VIPRequest) {},
+		"the request is for another epoch": func(q *readers.VIPRequest) { q.Epoch = 4 },
+		"the lease has expired": func(*readers.VIPRequest) {
 			h.HeldLease = func() lease.Lease { return lease.Lease{Epoch: 5, ExpiresAt: c.now} }
 		},
-		"the main loop has stalled":         func(*readers.AddressRequest) { c.now = c.now.Add(4 * time.Second) },
-		"the node is no longer the primary": func(*readers.AddressRequest) { h.state.isAssigner = false },
+		"the main loop has stalled":         func(*readers.VIPRequest) { c.now = c.now.Add(4 * time.Second) },
+		"the node is no longer the primary": func(*readers.VIPRequest) { h.state.isAssigner = false },
 	} {
 		c := c
 		held := h.HeldLease
-		q := readers.AddressRequest{Epoch: 5, Agent: name, Seq: 1}
+		q := readers.VIPRequest{Epoch: 5, Agent: name, Seq: 1}
 		h.state.isAssigner, h.state.at = true, c.now
 		change(&q)
 		_, err := h.HandleRequest("db2", q)

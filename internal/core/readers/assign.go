@@ -72,13 +72,13 @@ func AssignVIPs(addresses []netip.Addr, healthy []Candidate, fallback cluster.No
 
 // bestCandidate chooses the node for a reader VIP. It prefers nodes that are caught up, then those
 // with the fewest VIPs, then the lowest lag in whole seconds. The node name breaks ties.
-func bestCandidate(healthy []Candidate, count map[cluster.NodeName]int, barred func(cluster.NodeName) bool) (Candidate, bool) {
-	able := slices.DeleteFunc(slices.Clone(healthy), func(n Candidate) bool { return barred(n.Name) })
+func bestCandidate(healthy []Candidate, vipCounts map[cluster.NodeName]int, hasFailedToBind func(cluster.NodeName) bool) (Candidate, bool) {
+	able := slices.DeleteFunc(slices.Clone(healthy), func(n Candidate) bool { return hasFailedToBind(n.Name) })
 	if len(able) == 0 {
 		return Candidate{}, false
 	}
 	return slices.MinFunc(able, func(a, b Candidate) int {
-		return cmp.Or(boolToInt(b.CaughtUp)-boolToInt(a.CaughtUp), count[a.Name]-count[b.Name],
+		return cmp.Or(boolToInt(b.CaughtUp)-boolToInt(a.CaughtUp), vipCounts[a.Name]-vipCounts[b.Name],
 			cmp.Compare(a.Lag/time.Second, b.Lag/time.Second), cmp.Compare(a.Name, b.Name))
 	}), true
 }

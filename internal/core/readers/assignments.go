@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AddressRequest is the request for reader VIPs that each node sends periodically to the primary's
+// VIPRequest is the request for reader VIPs that each node sends periodically to the primary's
 // agent.
-type AddressRequest struct {
+type VIPRequest struct {
 	Epoch cluster.Epoch `json:"epoch"`
 	// Agent and Seq let the primary detect an older request that arrives out of order.
 	Agent string `json:"agent"`
@@ -24,10 +24,10 @@ type AddressRequest struct {
 	Unable bool `json:"unable,omitempty"`
 }
 
-// AddressResponse lists the reader VIPs that a node should bind. The node counts the lifetime of
+// VIPResponse lists the reader VIPs that a node should bind. The node counts the lifetime of
 // these VIPs from a time before it sent its request. So a delayed response cannot extend the
 // lifetime, only shorten it.
-type AddressResponse struct {
+type VIPResponse struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
 
@@ -48,7 +48,7 @@ type VIPAssignments struct {
 	hadHolder      map[netip.Addr]bool // the VIPs that have had a known holder in this epoch, so no unknown node can have them
 	grants         map[netip.Addr]vipGrant
 	requests       map[cluster.NodeName]lastRequest
-	bindRetryAt    map[bindFailure]cluster.Instant
+	bindRetryAt    map[bindFailureKey]cluster.Instant
 }
 
 type vipGrant struct {
@@ -63,7 +63,7 @@ type lastRequest struct {
 	unable bool
 }
 
-type bindFailure struct {
+type bindFailureKey struct {
 	node cluster.NodeName
 	ip   netip.Addr
 }
@@ -78,14 +78,14 @@ const bindFailureBackoff = 30 * time.Second
 // ownVIPs lists this node's unexpired reader VIPs that it has not reported to any primary as
 // released. No other node can have been granted those VIPs. Like every node, this node reports in
 // its requests whether it still has them.
-func (b *VIPAssignments) Reset(now cluster.Instant, own ...netip.Addr) {
-	b.resetAt, b.localAddresses, b.hadHolder = now, own, map[netip.Addr]bool{}
-	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]vipGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
+func (b *VIPAssignments) Reset(now cluster.Instant, ownVIPs ...netip.Addr) {
+	b.resetAt, b.localAddresses, b.hadHolder = now, ownVIPs, map[netip.Addr]bool{}
+	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]vipGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailureKey]cluster.Instant{}
 }
 
 // RecordRequest processes a node's request and reports whether it is new. It ignores a request that
 // is older than a known one.
-func (b *VIPAssignments) RecordRequest(node cluster.NodeName, q AddressRequest, now cluster.Instant) bool {
+func (b *VIPAssignments) RecordRequest(node cluster.NodeName, q VIPRequest, now cluster.Instant) bool {
 	if before, is := b.requests[node]; is && before.agent == q.Agent && before.seq >= q.Seq {
 		return false
 	}
@@ -103,22 +103,22 @@ func (b *VIPAssignments) RecordRequest(node cluster.NodeName, q AddressRequest, 
 	}
 
 	for _, ip := range q.Failed {
-		b.bindRetryAt[bindFailure{node, ip}] = now.Add(bindFailureBackoff)
+		b.bindRetryAt[bindFailureKey{node, ip}] = now.Add(bindFailureBackoff)
 	}
 	return true
 }
 
 // Grant grants reader VIPs to a requesting node and returns them. These are the VIPs that the
 // desired assignment gives to the node and that no other node may still have.
-func (b *VIPAssignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
-	var a AddressResponse
-	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
-		if want[ip] != node {
+func (b *VIPAssignments) Grant(node cluster.NodeName, desired map[netip.Addr]cluster.NodeName, now cluster.Instant) VIPResponse {
+	var a VIPResponse
+	for _, ip := range slices.SortedFunc(maps.Keys(desired), netip.Addr.Compare) {
+		if desired[ip] != node {
 			continue
 		}
 		g, is := b.grants[ip]
 		is = is && g.until > now
-		if is && g.node != node || !is && !b.isVIPKnownUnbound(ip, now) {
+		if is && g.node != node || !is && !b.isVIPSurelyNotBound(ip, now) {
 			continue
 		}
 		b.grants[ip], b.hadHolder[ip] = vipGrant{node, now.Add(b.GrantDuration)}, true
@@ -127,10 +127,10 @@ func (b *VIPAssignments) Grant(node cluster.NodeName, want map[netip.Addr]cluste
 	return a
 }
 
-// isVIPKnownUnbound reports whether it is certain that no node has bound a reader VIP that
+// isVIPSurelyNotBound reports whether it is certain that no node has bound a reader VIP that
 // currently has no grant. It is certain in three cases: the VIP has had a known holder since the
 // last Reset, all possible holders have reported, or all grants from before the Reset have expired.
-func (b *VIPAssignments) isVIPKnownUnbound(ip netip.Addr, now cluster.Instant) bool {
+func (b *VIPAssignments) isVIPSurelyNotBound(ip netip.Addr, now cluster.Instant) bool {
 	hasReported := func(n cluster.NodeName) bool { return b.requests[n].at != 0 }
 	switch {
 	case now >= b.resetAt.Add(b.GrantDuration) || b.hadHolder[ip]:
@@ -141,8 +141,8 @@ func (b *VIPAssignments) isVIPKnownUnbound(ip netip.Addr, now cluster.Instant) b
 	return !slices.ContainsFunc(b.Nodes, func(n cluster.NodeName) bool { return !hasReported(n) })
 }
 
-// Holders returns the node that has, or may have, each reader VIP.
-func (b *VIPAssignments) Holders(now cluster.Instant) map[netip.Addr]cluster.NodeName {
+// HolderByVIP returns the node that has, or may have, each reader VIP.
+func (b *VIPAssignments) HolderByVIP(now cluster.Instant) map[netip.Addr]cluster.NodeName {
 	all := map[netip.Addr]cluster.NodeName{}
 	for ip, g := range b.grants {
 		if g.until > now {
@@ -161,5 +161,5 @@ func (b *VIPAssignments) IsNodeAvailable(node cluster.NodeName, now cluster.Inst
 
 // HasRecentBindFailure reports whether a node has recently failed to bind the address.
 func (b *VIPAssignments) HasRecentBindFailure(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
-	return now < b.bindRetryAt[bindFailure{node, ip}]
+	return now < b.bindRetryAt[bindFailureKey{node, ip}]
 }

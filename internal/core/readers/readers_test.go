@@ -82,7 +82,7 @@ func newTestAssignments() *VIPAssignments {
 
 func (b *VIPAssignments) request(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, at cluster.Instant,
 	has ...netip.Addr) []netip.Addr {
-	b.RecordRequest(node, AddressRequest{Agent: "x", Seq: b.requests[node].seq + 1, Bound: has}, at)
+	b.RecordRequest(node, VIPRequest{Agent: "x", Seq: b.requests[node].seq + 1, Bound: has}, at)
 	return b.Grant(node, want, at).Addresses
 }
 
@@ -109,12 +109,12 @@ func TestAssignments_GrantVIPToOneNodeAtATime(t *testing.T) {
 	expect("db2 stops responding", b.request("db3", to("db3"), 108*second))
 	expect("db2's grant has expired", b.request("db3", to("db3"), 109*second), vip1)
 	expect("db2 is back", b.request("db2", to("db3"), 110*second))
-	if h := b.Holders(110 * second); h[vip1] != "db3" {
+	if h := b.HolderByVIP(110 * second); h[vip1] != "db3" {
 		t.Errorf("unexpected holders: %v", h)
 	}
 }
 
-func TestAssignments_WaitForUnknownVIPHolderTimesOut(t *testing.T) {
+func TestAssignments_GrantVIPOfSilentNodeOnlyAfterItsGrantWouldExpire(t *testing.T) {
 	b := newTestAssignments()
 	want := map[netip.Addr]cluster.NodeName{vip1: "db2"}
 	b.request("db1", nil, 100*second)
@@ -127,12 +127,12 @@ func TestAssignments_WaitForUnknownVIPHolderTimesOut(t *testing.T) {
 	if b.IsNodeAvailable("db3", 105*second) || !b.IsNodeAvailable("db2", 105*second) || b.IsNodeAvailable("db2", 111*second) {
 		t.Error("IsNodeAvailable does not match the recent requests")
 	}
-	if b.RecordRequest("db2", AddressRequest{Agent: "y", Seq: 1, Unable: true}, 105*second); b.IsNodeAvailable("db2", 105*second) {
+	if b.RecordRequest("db2", VIPRequest{Agent: "y", Seq: 1, Unable: true}, 105*second); b.IsNodeAvailable("db2", 105*second) {
 		t.Error("a node that cannot serve reads counts as available")
 	}
 }
 
-func TestAssignments_PrimaryKeepsItsVIPWithoutPeerReports(t *testing.T) {
+func TestAssignments_GrantPrimarysOwnVIPWithoutWaitingForOtherNodes(t *testing.T) {
 	b := newTestAssignments()
 	b.Reset(100*second, vip1)
 	want := map[netip.Addr]cluster.NodeName{vip1: "db2", vip2: "db2"}
@@ -151,21 +151,21 @@ func TestAssignments_PrimaryKeepsItsVIPWithoutPeerReports(t *testing.T) {
 
 func TestAssignments_IgnoreOutOfOrderRequest(t *testing.T) {
 	b := newTestAssignments()
-	b.RecordRequest("db2", AddressRequest{Agent: "x", Seq: 2, Bound: []netip.Addr{vip1}}, 100*second)
-	if b.RecordRequest("db2", AddressRequest{Agent: "x", Seq: 1}, 101*second) || b.RecordRequest("db2", AddressRequest{Agent: "x", Seq: 2}, 101*second) {
+	b.RecordRequest("db2", VIPRequest{Agent: "x", Seq: 2, Bound: []netip.Addr{vip1}}, 100*second)
+	if b.RecordRequest("db2", VIPRequest{Agent: "x", Seq: 1}, 101*second) || b.RecordRequest("db2", VIPRequest{Agent: "x", Seq: 2}, 101*second) {
 		t.Error("an old request was accepted")
 	}
-	if b.Holders(101 * second)[vip1] != "db2" {
+	if b.HolderByVIP(101 * second)[vip1] != "db2" {
 		t.Error("an old request removed the grant")
 	}
-	if !b.RecordRequest("db2", AddressRequest{Agent: "y", Seq: 1}, 101*second) || len(b.Holders(101*second)) > 0 {
+	if !b.RecordRequest("db2", VIPRequest{Agent: "y", Seq: 1}, 101*second) || len(b.HolderByVIP(101*second)) > 0 {
 		t.Error("the request of a newly started agent was ignored")
 	}
 }
 
 func TestAssignments_BackOffAfterBindFailure(t *testing.T) {
 	b := newTestAssignments()
-	b.RecordRequest("db2", AddressRequest{Seq: 1, Failed: []netip.Addr{vip1}}, 100*second)
+	b.RecordRequest("db2", VIPRequest{Seq: 1, Failed: []netip.Addr{vip1}}, 100*second)
 	if !b.HasRecentBindFailure("db2", vip1, 129*second) || b.HasRecentBindFailure("db2", vip1, 131*second) ||
 		b.HasRecentBindFailure("db2", vip2, 101*second) || b.HasRecentBindFailure("db3", vip1, 101*second) {
 		t.Error("the wrong node or address is barred, or for too long")
@@ -175,7 +175,7 @@ func TestAssignments_BackOffAfterBindFailure(t *testing.T) {
 // The test simulates nodes that send requests at random times, lose requests and responses, and
 // restart, under a series of primaries with separate tables. It checks the addresses in the nodes'
 // kernels after every event.
-func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
+func TestAssignments_NeverGiveSameVIPToTwoNodes(t *testing.T) {
 	const hold, lasts = 3 * time.Second, 3*time.Second + 30*time.Millisecond
 	names := []cluster.NodeName{"db1", "db2", "db3", "db4"}
 	given := 0
@@ -210,7 +210,7 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 			n := names[rnd.IntN(len(names))]
 			seqs[n]++
 			sent := now
-			q := AddressRequest{Agent: "x", Seq: seqs[n]}
+			q := VIPRequest{Agent: "x", Seq: seqs[n]}
 			for ip, until := range kernel[n] {
 				if until > now {
 					q.Bound = append(q.Bound, ip)
@@ -232,7 +232,7 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 			}
 
 			barred := func(n cluster.NodeName, ip netip.Addr) bool { return b.HasRecentBindFailure(n, ip, now) }
-			answer := b.Grant(n, AssignVIPs(addresses, well, "db1", b.Holders(now), barred), now)
+			answer := b.Grant(n, AssignVIPs(addresses, well, "db1", b.HolderByVIP(now), barred), now)
 			now = now.Add(time.Duration(rnd.IntN(200)) * time.Millisecond)
 			if rnd.IntN(10) == 0 {
 				continue // the response is lost
