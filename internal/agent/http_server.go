@@ -83,7 +83,7 @@ func (l *mainLoop) publishStatus(in reconcile.Input, w decide.World) {
 	}
 	observation := &public.HostObservation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		Service:    l.Settings.Service,
-		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
+		NotPrimary: reconcile.WhyCannotServeWrites(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
 	if lag, known := l.LagForReadRouting(l.Self, in.LocalFact.Server.Executed, in.Now); known {
 		observation.AppliedAt, observation.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
 	}

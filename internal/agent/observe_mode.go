@@ -133,7 +133,7 @@ func dryRunSteps(e decide.ObserveModeExplanation, in reconcile.Input, now cluste
 
 	descriptions := make([]string, len(steps))
 	for i, s := range steps {
-		descriptions[i] = s.DescriptionFor(in.Settings)
+		descriptions[i] = s.DescriptionForCluster(in.Settings)
 	}
 	return slices.Compact(descriptions)
 }

@@ -62,7 +62,7 @@ func (w *primaryAnnouncer) OnTick(ctx context.Context, _ *node.Node, tick node.T
 	if r.Primary != w.self || r.Phase != cluster.PhasePromoting {
 		return
 	}
-	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(tick.Input)}
+	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.ShouldEndpointsPointHere(tick.Input)}
 	if now == w.lastSent || w.lastSent.Epoch == now.Epoch && w.lastSent.Open {
 		return
 	}

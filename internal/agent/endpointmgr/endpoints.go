@@ -132,7 +132,7 @@ func (s *Manager) HasLongLivedSessions() bool {
 func (s *Manager) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
-	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
+	if reconcile.ShouldEndpointsPointHere(in) && !in.ShuttingDown {
 		sharedTarget = s.targetForNode(in.Self, in.Record)
 	}
 	if !in.ShuttingDown {

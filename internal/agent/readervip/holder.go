@@ -132,7 +132,7 @@ func (k clusterState) invalidatesRequest(before clusterState) bool {
 // OnTick saves the cluster state as this node currently knows it.
 func (r *Holder) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
-	view := clusterState{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
+	view := clusterState{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyCannotServeWrites(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != view.primary {
 			view.healthyReplicas = append(view.healthyReplicas, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})

@@ -53,7 +53,7 @@ const maxMissedHeartbeatsForReads = 4
 func (n *Node) CanServeReads(name cluster.NodeName, in reconcile.Input, maxLag time.Duration) (lag time.Duration, ok bool) {
 	f, at, ok := n.latestFactOf(name, in)
 	if !ok || n.StoreContactAt.Sub(at) > maxMissedHeartbeatsForReads*n.Settings.HeartbeatInterval ||
-		reconcile.WhyNotReadable(name, f, reconcile.GateMode(f.Gate), in) != "" {
+		reconcile.WhyCannotServeReads(name, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}
 	// This node knows the primary's GTID position only up to its last contact with the store. So it

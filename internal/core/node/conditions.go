@@ -79,7 +79,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 			"this server accepts writes although %s is the primary, and this node only observes, so it does not block clients",
 			r.Primary)
 		setIf(cluster.SemiSyncUnexpectedReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
-			!reconcile.ShouldAcknowledge(r, n.Settings, n.Self),
+			!reconcile.ShouldSendSemiSyncAcks(r, n.Settings, n.Self),
 			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
 		return
 	}

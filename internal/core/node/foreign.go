@@ -23,7 +23,7 @@ func (n *Node) updateUnexpectedAckReplicaConditions(srv cluster.ServerFact, serv
 			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
 	case foreign.Count > 0 && len(n.Cache.Record.CurrentAckQuorum().Members) == 0:
 		critical = n.describeUnmanagedReplicas(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.SuspectedCount() > n.expectedAckReplicaCount():
+	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.CountInLastStatus() > n.expectedAckReplicaCount():
 		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d", srv.SemiSyncSource.Clients, n.expectedAckReplicaCount())
 	}
 	n.Conditions.Set(cluster.SemiSyncUnexpectedReplica, critical)

@@ -110,7 +110,7 @@ func TestBackfill_ExplainsWhyBinlogCannotBeFetched(t *testing.T) {
 }
 
 // Crash recovery may truncate the binary log that the candidate is reading.
-func TestBackfill_SourceServerIsNotStarted(t *testing.T) {
+func TestBackfill_FailedServerIsNotStartedWhileItsBinlogMayBeRead(t *testing.T) {
 	dead := func(since time.Duration, changes ...inputOption) Input {
 		in := newAsyncCandidate(changes...)
 		in.Self, in.LocalFact.Node, in.LocalFact.FencedEpoch = "db1", "db1", 6

@@ -1,8 +1,8 @@
 package reconcile
 
-// planCatchUp makes the serving primary wait until the candidate of a requested switchover has
+// planWaitForCandidateCatchUp makes the serving primary wait until the candidate of a requested switchover has
 // almost caught up.
-func planCatchUp(in Input, plan *Plan) {
+func planWaitForCandidateCatchUp(in Input, plan *Plan) {
 	if c := in.CatchUp; in.CatchingUp {
 		plan.addStep(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})
 	}

@@ -12,9 +12,9 @@ func AcceptsClients(in Input) bool {
 	return in.Record.Primary == in.Self && in.Lease.IsValid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
 }
 
-// IsEndpointTarget reports whether endpoints should point to this node: its epoch has started, and
+// ShouldEndpointsPointHere reports whether endpoints should point to this node: its epoch has started, and
 // its firewall gate admits clients.
-func IsEndpointTarget(in Input) bool {
+func ShouldEndpointsPointHere(in Input) bool {
 	return (in.Record.Phase == cluster.PhaseSteady || in.Record.Phase == cluster.PhasePromoting) && AcceptsClients(in)
 }
 
@@ -24,8 +24,8 @@ func IsServingVIPs(in Input) bool {
 	return AcceptsClients(in) && in.Host.AddressCount > 0 && in.Host.BoundCount >= in.Host.AddressCount && !in.Host.ARPSilenced
 }
 
-// WhyNotWritable returns why writes must not be routed to this node, or "" if they may.
-func WhyNotWritable(in Input) string {
+// WhyCannotServeWrites returns why writes must not be routed to this node, or "" if they may.
+func WhyCannotServeWrites(in Input) string {
 	r, terms := in.Record, in.Settings.Terminology()
 	switch {
 	case r.Primary == "":
@@ -42,7 +42,7 @@ func WhyNotWritable(in Input) string {
 
 // WhyNotHealthyReplica returns why reads must not be routed to this node, or "" if they may.
 func WhyNotHealthyReplica(in Input) string {
-	if why := WhyNotReadable(in.Self, in.LocalFact, in.Host.Gate, in); why != "" || in.Settings.Service {
+	if why := WhyCannotServeReads(in.Self, in.LocalFact, in.Host.Gate, in); why != "" || in.Settings.Service {
 		return why
 	}
 	if r := in.LocalFact.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
@@ -51,10 +51,10 @@ func WhyNotHealthyReplica(in Input) string {
 	return ""
 }
 
-// WhyNotReadable returns why reads must not be routed to a node, regardless of its lag, or "" if
+// WhyCannotServeReads returns why reads must not be routed to a node, regardless of its lag, or "" if
 // they may. During a failover or switchover, replicas are changing their source, so the source is
 // not checked.
-func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) string {
+func WhyCannotServeReads(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) string {
 	r, srv := in.Record, fact.Server
 	self, _ := in.Settings.Node(node)
 	behindGate := gate != GateOpenRead && gate != GateMissing

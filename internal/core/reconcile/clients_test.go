@@ -101,7 +101,7 @@ func TestRoutingChecks_ExplainWhyNodeCannotServeClients(t *testing.T) {
 			for _, c := range tt.change {
 				c(&in)
 			}
-			if got := WhyNotWritable(in); got != tt.primary {
+			if got := WhyCannotServeWrites(in); got != tt.primary {
 				t.Errorf("as primary: %q, want %q", got, tt.primary)
 			}
 			if got := WhyNotHealthyReplica(in); got != tt.replica {

@@ -8,7 +8,7 @@ import (
 
 // A delayed replica need not apply its relay log first if the new primary can send those
 // transactions again.
-func TestDelayedReplica_RepointsImmediately(t *testing.T) {
+func TestDelayedReplica_ChangesSourceWithoutApplyingRelayLogFirst(t *testing.T) {
 	behind := editServer(func(s *cluster.ServerFact) {
 		s.Executed = mustParseGTID("0-1-50")
 		s.Replica = cluster.ReplicaFact{Source: "db3", Started: true, Receiver: true, Applier: true, Delay: 3600,

@@ -12,11 +12,11 @@ import (
 // As much work as possible is done while the old primary accepts writes. Clients are blocked only
 // from the moment when it becomes read-only.
 
-// planPrimaryHandoff plans the old primary's steps in a switchover. The old primary first waits
+// planSwitchoverOnOldPrimary plans the old primary's steps in a switchover. The old primary first waits
 // until the candidate has caught up and the other replicas replicate from the candidate. It then
 // waits for open transactions, stops all writes and publishes its final GTID position. Until the
 // candidate serves, the old primary keeps the VIPs and blocks clients at the firewall.
-func planPrimaryHandoff(in Input, plan *Plan) {
+func planSwitchoverOnOldPrimary(in Input, plan *Plan) {
 	r := in.Record
 	if d := in.LocalFact.FinalPosition; d != nil && d.Epoch == r.Epoch {
 		plan.WaitReason = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
@@ -36,7 +36,7 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 	// too slow changes its source once the candidate serves. Do not wait if the server is already
 	// read-only, so that a drain step that has started continues.
 	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.LocalFact.Server.ReadOnly {
-		if names := replicasNotRepointed(in); len(names) > 0 {
+		if names := replicasNotYetOnCandidate(in); len(names) > 0 {
 			plan.WaitReason = fmt.Sprintf("waiting for %s to replicate from %s", strings.Join(names, ", "), r.Candidate)
 			plan.wakeNoLaterThan(until)
 			return
@@ -46,13 +46,13 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 	plan.addStep(LaneServer, drainStep(in))
 }
 
-// replicasNotRepointed returns the replicas that should replicate from the switchover's candidate
+// replicasNotYetOnCandidate returns the replicas that should replicate from the switchover's candidate
 // before it takes over, but do not do so yet.
-func replicasNotRepointed(in Input) []string {
+func replicasNotYetOnCandidate(in Input) []string {
 	var names []string
 	for _, n := range in.Settings.DataNodes() {
 		f, known := in.Peers[n]
-		if n == in.Self || !known || !shouldRepointEarly(in, n, f) {
+		if n == in.Self || !known || !shouldReplicateFromCandidateEarly(in, n, f) {
 			continue
 		}
 		if rep := f.Server.Replica; rep.Source != in.Record.Candidate || !rep.Receiver {
@@ -62,7 +62,7 @@ func replicasNotRepointed(in Input) []string {
 	return names
 }
 
-// shouldRepointEarly reports whether node n, with published state f, should replicate from the
+// shouldReplicateFromCandidateEarly reports whether node n, with published state f, should replicate from the
 // candidate before a switchover completes. Node n can then acknowledge the new primary's first
 // commit. It misses nothing, because the candidate's binary log has the old primary's transactions
 // that n still lacks.
@@ -71,7 +71,7 @@ func replicasNotRepointed(in Input) []string {
 // If a commit needs one acknowledgement, it is enough that one replica stays and acknowledges (see
 // ackReplicaKeptOnOldPrimary). An election in this epoch needs the same votes as before, so it
 // still finds every acknowledged write.
-func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
+func shouldReplicateFromCandidateEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
 	q := r.CurrentAckQuorum()
 	if n == r.Candidate || r.Candidate == "" || in.Settings.IsCascading(n) || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
@@ -115,7 +115,7 @@ func ackReplicaKeptOnOldPrimary(in Input) cluster.NodeName {
 // candidate's commits do not wait for acknowledgements before it is promoted.
 func willAckAfterSwitchover(in Input) bool {
 	if !in.Settings.RequiresRemoteAck() {
-		return ShouldAcknowledge(in.Record, in.Settings, in.Self)
+		return ShouldSendSemiSyncAcks(in.Record, in.Settings, in.Self)
 	}
 	able := slices.DeleteFunc(in.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		f := in.factOf(n)
@@ -125,19 +125,19 @@ func willAckAfterSwitchover(in Input) bool {
 	return slices.Contains(in.Settings.SelectAckSet(in.Record.Candidate, able), in.Self)
 }
 
-// planReplicaHandoff plans the steps of the replicas during a switchover. The candidate applies the
+// planSwitchoverOnReplica plans the steps of the replicas during a switchover. The candidate applies the
 // old primary's final position, and the other replicas are repointed to the candidate.
-func planReplicaHandoff(in Input, plan *Plan) {
+func planSwitchoverOnReplica(in Input, plan *Plan) {
 	r := in.Record
 	if in.Settings.Service {
-		planStandbyHandoff(in, plan)
+		planSwitchoverOnStandbyNode(in, plan)
 		return
 	}
 	if in.Self != r.Candidate {
-		planEarlyRepoint(in, plan)
+		planEarlyRepointToCandidate(in, plan)
 		return
 	}
-	planEarlyVIPProbe(in, plan)
+	planVIPProbeBeforePromotion(in, plan)
 	if in.Host.CompletedSteps[StepRotateBinlog] != r.Epoch {
 		plan.addStep(LaneServer, Step{StepKind: StepRotateBinlog, Epoch: r.Epoch})
 	}
@@ -152,13 +152,13 @@ func planReplicaHandoff(in Input, plan *Plan) {
 	}
 }
 
-// planEarlyRepoint makes this replica replicate from the candidate before a switchover completes.
+// planEarlyRepointToCandidate makes this replica replicate from the candidate before a switchover completes.
 // The replica first stops receiving and applies its relay log, because a change of source would
 // discard that log. It then waits until the candidate has the same transactions, because a source
 // refuses a replica that is ahead of it.
-func planEarlyRepoint(in Input, plan *Plan) {
+func planEarlyRepointToCandidate(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
-	if !shouldRepointEarly(in, in.Self, in.LocalFact) || len(in.Host.Blocked) > 0 {
+	if !shouldReplicateFromCandidateEarly(in, in.Self, in.LocalFact) || len(in.Host.Blocked) > 0 {
 		return
 	}
 	rep := srv.Replica

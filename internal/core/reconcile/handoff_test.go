@@ -212,7 +212,7 @@ func TestResendAck_RunningStepIsNotRestarted(t *testing.T) {
 
 // The candidate of a switchover is known to have all transactions. The candidate of a failover is
 // not.
-func TestPromote_SwitchoverTakesLeaseEarly(t *testing.T) {
+func TestPromote_CandidateOfSwitchoverTakesLeaseDuringPreparation(t *testing.T) {
 	promoting := func(planned bool, changes ...inputOption) Input {
 		return replicaInput(append([]inputOption{inPhase(cluster.PhasePromoting, 7, "db2", "db1"), func(in *Input) {
 			in.Record.Planned, in.Record.Required = planned, mustParseGTID("0-1-100")

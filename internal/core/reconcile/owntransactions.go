@@ -8,19 +8,19 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// planRecoveryFromReplica makes a former primary replicate from another replica, to recover
+// planLostTransactionRecovery makes a former primary replicate from another replica, to recover
 // transactions that it wrote and then lost. It returns false if the node should replicate from the
 // primary instead.
 //
 // The server accepts those transactions only as a semi-sync replica, and the primary would count
 // its acknowledgements. With durability.across_sites: strict, a node at the primary's site must not
 // acknowledge. Another replica is a safe source, because its commits wait for no acknowledgement.
-func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
+func planLostTransactionRecovery(in Input, lost gtid.Set, plan *Plan) bool {
 	r, srv := in.Record, in.LocalFact.Server
-	if lost.IsZero() || !in.Settings.IsLocalReplicaInStrictMode(r.Primary, in.Self) || ShouldAcknowledge(r, in.Settings, in.Self) {
+	if lost.IsZero() || !in.Settings.IsLocalReplicaInStrictMode(r.Primary, in.Self) || ShouldSendSemiSyncAcks(r, in.Settings, in.Self) {
 		return false
 	}
-	source, rep := chooseRecoverySource(in, lost), srv.Replica
+	source, rep := chooseSourceOfLostTransactions(in, lost), srv.Replica
 	plan.WaitReason = fmt.Sprintf("it is recovering its own lost transactions %s from %s", lost, source)
 	switch {
 	case source == "":
@@ -40,11 +40,11 @@ func planRecoveryFromReplica(in Input, lost gtid.Set, plan *Plan) bool {
 	return true
 }
 
-// chooseRecoverySource returns a replica that has applied this server's lost transactions and
+// chooseSourceOfLostTransactions returns a replica that has applied this server's lost transactions and
 // everything that this server has, or "" if there is none. It keeps the current source if possible.
 // Otherwise it prefers a member of the ack set, because the primary removes failed nodes from that
 // set.
-func chooseRecoverySource(in Input, lost gtid.Set) cluster.NodeName {
+func chooseSourceOfLostTransactions(in Input, lost gtid.Set) cluster.NodeName {
 	r, srv := in.Record, in.LocalFact.Server
 	members := r.CurrentAckQuorum().Members
 	if slices.Contains(members, srv.Replica.Source) && srv.Replica.Receiver {

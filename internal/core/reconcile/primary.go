@@ -26,7 +26,7 @@ func planPrimary(in Input, plan *Plan) {
 		plan.WaitReason = in.Settings.Terminology().Reword("the server is gone")
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
-	case serverRestarted(in):
+	case hasServerRestartedInEpoch(in):
 		plan.WaitReason = "the server has restarted and may have lost transactions that its replicas have"
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
@@ -61,15 +61,15 @@ func planPrimary(in Input, plan *Plan) {
 	}
 	plan.Lease = r.Epoch
 	if r.Phase == cluster.PhaseHandoff {
-		planPrimaryHandoff(in, plan)
+		planSwitchoverOnOldPrimary(in, plan)
 		return
 	}
 	planServingClients(in, plan)
-	planBlockingReplication(in, plan)
-	planCatchUp(in, plan)
+	planReplicationBlockChanges(in, plan)
+	planWaitForCandidateCatchUp(in, plan)
 }
 
-// serverRestarted reports whether this primary's server has restarted since the epoch started. A
+// hasServerRestartedInEpoch reports whether this primary's server has restarted since the epoch started. A
 // killed server may lack transactions that its replicas have received. So the epoch must end, an
 // election must compare all nodes, and the old GTID sequence numbers must not be reused (see
 // mustSkipGTIDSequenceNumbers).
@@ -77,7 +77,7 @@ func planPrimary(in Input, plan *Plan) {
 // A restart during a promotion counts too. The server may have had writes acknowledged before it
 // wrote the epoch marker (the transaction that marks a new epoch), and Record.Required does not
 // include those writes.
-func serverRestarted(in Input) bool {
+func hasServerRestartedInEpoch(in Input) bool {
 	q, srv := in.Record.CurrentAckQuorum(), in.LocalFact.Server
 	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Incarnation != "" && q.HasPrimaryRestarted(srv.Incarnation)
 }
@@ -91,7 +91,7 @@ func planPromotion(in Input, plan *Plan) bool {
 	}
 	srv.Replica.Delay = 0 // a future primary ignores its replication delay
 	wait := CommitsNeedAck(r, in.Settings)
-	planPromotionVIPProbe(in, plan)
+	planVIPProbeDuringPromotion(in, plan)
 	if s, wanted := relayLogFetchStep(in); wanted {
 		plan.WaitReason = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Transactions()), r.Source)
 		plan.addStep(LaneServer, s)
@@ -140,7 +140,7 @@ func planPromotion(in Input, plan *Plan) bool {
 	case canStillReceiveFromSource(in) && (in.Host.NoFirewall || srv.Replica.Foreign != ""):
 		plan.addStep(LaneServer, Step{StepKind: StepDetach, Epoch: r.Epoch}) // the firewall cannot block this replication source, so remove the source
 		return false
-	case canStillReceiveFromSource(in), hasSource(srv) && srv.ReadOnly && in.Host.CompletedSteps[StepPromote] != r.Epoch,
+	case canStillReceiveFromSource(in), hasReplicationSource(srv) && srv.ReadOnly && in.Host.CompletedSteps[StepPromote] != r.Epoch,
 		srv.SemiSyncSource.Enabled != wait && (wait || srv.ReadOnly):
 		// The promotion is one step on one connection. If the server restarts during the step, the
 		// server has its original configuration again, and the step starts over. The step is not
@@ -157,9 +157,9 @@ func planPromotion(in Input, plan *Plan) bool {
 	return true
 }
 
-// planPromotionVIPProbe checks whether another host has the VIPs, before a new primary binds them.
+// planVIPProbeDuringPromotion checks whether another host has the VIPs, before a new primary binds them.
 // Usually this probe was started during the election, and simply continues.
-func planPromotionVIPProbe(in Input, plan *Plan) {
+func planVIPProbeDuringPromotion(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && !hasProbedVIPs(in) {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
 	}
@@ -178,17 +178,17 @@ func planServingClients(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
 	// Remove a replication source only if it remains from before the promotion. Keep a source that
 	// an operator configured later.
-	mustDetach := hasSource(srv) && !canStillReceiveFromSource(in) && (r.Phase == cluster.PhasePromoting || in.Host.CompletedSteps[StepPromote] == r.Epoch)
-	if hasSource(srv) && !mustDetach {
+	mustDetach := hasReplicationSource(srv) && !canStillReceiveFromSource(in) && (r.Phase == cluster.PhasePromoting || in.Host.CompletedSteps[StepPromote] == r.Epoch)
+	if hasReplicationSource(srv) && !mustDetach {
 		plan.WaitReason = "the server was manually configured as a replica, and must be detached manually (RESET REPLICA ALL)"
 	}
-	want, hasUnexpectedAckers := CommitsNeedAck(r, in.Settings) && !isJoiningReplicaConnecting(in), len(unexpectedAckReplicas(in)) > 0
+	want, hasUnexpectedAckers := CommitsNeedAck(r, in.Settings) && !isFirstAckReplicaStillConnecting(in), len(unexpectedAckReplicas(in)) > 0
 	if (srv.SemiSyncSource.Enabled != want || srv.SemiSyncSource.WeakSetting != "") && !(want && hasUnexpectedAckers) {
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: want, ExtraAcks: in.UnmanagedReplicas.extraAcks})
 	} else if want && srv.SemiSyncSource.Enabled && in.UnmanagedReplicas.mustChangeWaitCount {
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: true, ExtraAcks: in.UnmanagedReplicas.extraAcks})
 	}
-	if !planGateOpenDuringLease(in, plan) {
+	if !planOpeningGateUntilLeaseExpiry(in, plan) {
 		return
 	}
 
@@ -215,7 +215,7 @@ func planServingClients(in Input, plan *Plan) {
 		} else {
 			plan.wakeNoLaterThan(late)
 		}
-	case len(in.Host.Blocked) > 0 && !hasSource(srv):
+	case len(in.Host.Blocked) > 0 && !hasReplicationSource(srv):
 		plan.addStep(LaneGate, Step{StepKind: StepUnblockPaths})
 	}
 	if in.LocalFact.MarkerAckedEpoch != r.Epoch {
@@ -230,9 +230,9 @@ func planServingClients(in Input, plan *Plan) {
 	}
 }
 
-// planGateOpenDuringLease opens the firewall gate (Baton's rules for client connections) until the
+// planOpeningGateUntilLeaseExpiry opens the firewall gate (Baton's rules for client connections) until the
 // lease expires. It reports whether the gate is already open.
-func planGateOpenDuringLease(in Input, plan *Plan) bool {
+func planOpeningGateUntilLeaseExpiry(in Input, plan *Plan) bool {
 	r := in.Record
 	if !in.Lease.IsValid(r.Epoch, in.Now) {
 		plan.WaitReason = "acquiring the lease"
@@ -261,10 +261,10 @@ func planVIPBinding(in Input, plan *Plan) {
 	}
 }
 
-// isJoiningReplicaConnecting reports whether a replica is joining an empty ack set but has not
+// isFirstAckReplicaStillConnecting reports whether a replica is joining an empty ack set but has not
 // connected with semi-sync yet. Until that replica connects, commits do not wait for an
 // acknowledgement, because they would stall for no benefit.
-func isJoiningReplicaConnecting(in Input) bool {
+func isFirstAckReplicaStillConnecting(in Input) bool {
 	r := in.Record
 	if r.Joining == "" || len(r.CurrentAckQuorum().Members) > 0 || in.Settings.WaitsOnEmptyAckSet() ||
 		in.LocalFact.Server.SemiSyncSource.Enabled {
@@ -311,17 +311,17 @@ func unexpectedAckReplicas(in Input) []cluster.NodeName {
 		// A node counts as blocked only if it is also in the published list of blocked replicas. It
 		// is removed from that list just before its block is removed.
 		cut := slices.Contains(in.Host.BlockedReplicas, n) && slices.Contains(in.LocalFact.CutReplicas, n)
-		if n != in.Self && !reportedNoAcks && !cut && !ShouldAcknowledge(in.Record, in.Settings, n) {
+		if n != in.Self && !reportedNoAcks && !cut && !ShouldSendSemiSyncAcks(in.Record, in.Settings, n) {
 			names = append(names, n)
 		}
 	}
 	return names
 }
 
-// planBlockingReplication blocks replication to the ack set members that no longer acknowledge or
+// planReplicationBlockChanges blocks replication to the ack set members that no longer acknowledge or
 // are no longer needed, so that they can be removed from the ack set. It unblocks the nodes that
 // have left the set.
-func planBlockingReplication(in Input, plan *Plan) {
+func planReplicationBlockChanges(in Input, plan *Plan) {
 	r := in.Record
 	if in.Settings.Durability != cluster.Lossless || ServingEpoch(in) == 0 {
 		return

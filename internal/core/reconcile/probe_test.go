@@ -11,7 +11,7 @@ import (
 
 // The probe for a VIP owner takes longer than a fast election and promotion, and continues through
 // both. A second probe would take the full time again while clients wait.
-func TestProbeAddresses_RunsOnlyOnce(t *testing.T) {
+func TestVIPProbe_RunsOnlyOnceDuringElectionAndPromotion(t *testing.T) {
 	serving := func(asked cluster.Epoch, more ...inputOption) Input {
 		return primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db3"),
 			func(in *Input) {

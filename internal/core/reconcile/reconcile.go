@@ -42,11 +42,11 @@ func planWithoutClusterRecord(in Input, plan *Plan) {
 		// first.
 		return
 	}
-	planReplicaGate(in, plan)
+	planFirewallGateOfNonPrimary(in, plan)
 }
 
-// planReplicaGate opens or closes the firewall gate of a server that must not accept writes.
-func planReplicaGate(in Input, plan *Plan) {
+// planFirewallGateOfNonPrimary opens or closes the firewall gate of a server that must not accept writes.
+func planFirewallGateOfNonPrimary(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
 	// Admit no readers while the VIPs are bound here, even if this host no longer answers ARP for
 	// them. Clients that write may still connect, and some accounts can write despite read_only.
@@ -82,8 +82,10 @@ func ServingEpoch(in Input) cluster.Epoch {
 	return r.Epoch
 }
 
-// hasSource reports whether a server is configured as a replica.
-func hasSource(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
+// hasReplicationSource reports whether a server is configured as a replica.
+func hasReplicationSource(s cluster.ServerFact) bool {
+	return s.Replica.Source != "" || s.Replica.Foreign != ""
+}
 
 // canStillReceiveFromSource reports whether this server may still receive transactions from its
 // replication source. It cannot once its receiver (I/O thread) has stopped or the firewall blocks
@@ -109,8 +111,8 @@ func (in Input) factOf(n cluster.NodeName) cluster.Fact {
 	return in.Peers[n]
 }
 
-// ShouldAcknowledge reports whether the node should be a semi-sync replica, because it is in the
+// ShouldSendSemiSyncAcks reports whether the node should be a semi-sync replica, because it is in the
 // ack set or is joining it.
-func ShouldAcknowledge(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
+func ShouldSendSemiSyncAcks(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
 	return s.Durability == cluster.Lossless && (r.Joining == node || slices.Contains(r.CurrentAckQuorum().Members, node))
 }

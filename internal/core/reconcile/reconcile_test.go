@@ -476,7 +476,7 @@ func TestStepKey_DistinguishesSteps(t *testing.T) {
 
 // The old primary may serve as long as the votes last, so a voter must keep receiving its writes
 // until then.
-func TestElectionPromise_WaitsUntilLeaseVoteExpires(t *testing.T) {
+func TestElectionVote_WaitsUntilOwnLeaseGrantToOldPrimaryExpires(t *testing.T) {
 	for left, promises := range map[time.Duration]bool{time.Millisecond: false, 0: true} {
 		in := replicaInput(inPhase(cluster.PhaseElecting, 6, "", "db1"))
 		in.VoteGrantedUntil = in.Now.Add(left)

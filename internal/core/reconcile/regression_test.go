@@ -11,7 +11,7 @@ import (
 // db2 crashed as primary and lost the end of its binary log. It replicates with semi-sync to
 // recover those transactions. Before it finished, it was cut off and removed from the ack set. The
 // primary lifts the cut only for a node that reports that it does not acknowledge.
-func TestLostTransactions_ReplicationBlockCausesNoDeadlock(t *testing.T) {
+func TestLostTransactions_RecoveryDoesNotDeadlockIfPrimaryBlocksReplica(t *testing.T) {
 	left := func(in *Input) {
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db3"}
 		in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 5, ServingEpoch: 5,
@@ -55,7 +55,7 @@ func TestLostTransactions_ReplicationBlockCausesNoDeadlock(t *testing.T) {
 // db2 was about to become writable when its agent was paused. The lease has expired, another node
 // is primary, and the reading that shows read_only is stale. A gate that opened for readers,
 // without a time limit, would admit writers.
-func TestReplicaFirewall_StaysClosedWhileOlderStepsRun(t *testing.T) {
+func TestReplicaFirewall_StaysClosedWhileStepsForOlderClusterRecordRun(t *testing.T) {
 	stoodStill := editOwnFact(func(f *cluster.Fact) { f.RecordRev = 49 })
 	shut := editHost(func(h *Host) { h.Gate = GateClosed })
 	for name, tt := range map[string]struct {
@@ -132,7 +132,7 @@ func TestLostTransactions_ReplicaIsUnblockedIfAckSetIsEmpty(t *testing.T) {
 
 // db2 is a former primary that lost 0-2-98 and 0-2-99. The new primary has received but not applied
 // them. A position does not show which server wrote them.
-func TestLostTransactions_ReplicaWaitsUntilTheirOriginIsKnown(t *testing.T) {
+func TestLostTransactions_ReplicaWaitsUntilOriginOfPrimarysBacklogIsKnown(t *testing.T) {
 	behind := func(in *Input) {
 		in.LocalFact.Server.ID, in.LocalFact.Server.Executed = 2, mustParseGTID("0-1-100,0-2-97")
 		in.LocalFact.Server.Replica = cluster.ReplicaFact{}
@@ -180,7 +180,7 @@ func TestLostTransactions_ReplicaWaitsUntilTheirOriginIsKnown(t *testing.T) {
 
 // db1 died during a handoff and lost transactions that its replicas had acknowledged. The handoff
 // was rolled back meanwhile. No election took place, so Required does not show what db1 must have.
-func TestRollback_FencesRestartedPrimary(t *testing.T) {
+func TestSwitchoverRollback_FencesPrimaryWhoseServerRestarted(t *testing.T) {
 	back := func(reason cluster.Reason, start string) Input {
 		return primaryInput(inPhase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
 			in.Lease, in.Record.Reason = lease.Lease{}, reason

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestRejoin_WaitsUntilNoElectionNeedsData(t *testing.T) {
+func TestRejoin_WaitsUntilNoElectionNeedsDataOfNode(t *testing.T) {
 	reclone := func(in *Input) {
 		in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.RejoinReclone, Donor: "db3"}
 	}
@@ -92,7 +92,7 @@ func TestRejoin_WaitsUntilNoElectionNeedsData(t *testing.T) {
 
 // A diverged node promises only if the election is forced and its errant transactions cannot be
 // undone.
-func TestElectionPromise_DivergedNodeVotesOnlyAsLastResort(t *testing.T) {
+func TestElectionVote_DivergedNodeVotesOnlyAsLastResort(t *testing.T) {
 	diverged := editOwnFact(func(f *cluster.Fact) {
 		f.Errant, f.HoldReason, f.ErrantReport = mustParseGTID("0-2-101"), "it has what the primary lacks",
 			cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL"}
@@ -129,7 +129,7 @@ func TestElectionPromise_DivergedNodeVotesOnlyAsLastResort(t *testing.T) {
 }
 
 // Each retry would clear the server's error message, which explains the cause.
-func TestReplication_NoRetryAfterPurgedLogs(t *testing.T) {
+func TestReplication_IsNotRetriedIfPrimaryPurgedNeededBinlogs(t *testing.T) {
 	purged := editServer(func(s *cluster.ServerFact) {
 		s.Replica = cluster.ReplicaFact{Source: "db1", Error: "1236: purged", Purged: true}
 	})
@@ -151,7 +151,7 @@ func formatSteps(in Input) string {
 }
 
 // After a power loss there may be no primary to compare with, so the errant set must persist.
-func TestDivergence_PersistsAcrossRestarts(t *testing.T) {
+func TestDivergence_ErrantGTIDSetIsKeptAcrossRestarts(t *testing.T) {
 	in := replicaInput(withoutSource, inPhase(cluster.PhaseElecting, 6, "", "db1"),
 		editServer(func(s *cluster.ServerFact) { s.Executed = mustParseGTID("0-1-100,0-2-105") }))
 	known := DivergenceDetector{Errant: mustParseGTID("0-2-101..105")} // detected by a previous agent

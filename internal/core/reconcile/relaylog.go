@@ -23,10 +23,10 @@ const (
 	DiscardRelayLog RelayLogAction = "discard"
 )
 
-// relayLogAction decides what a lagging replica does with its relay log, so that it can replicate
+// chooseRelayLogAction decides what a lagging replica does with its relay log, so that it can replicate
 // from the primary and acknowledge commits before it has applied its backlog. The zero value means
 // that the replica must apply the backlog first.
-func relayLogAction(in Input) RelayLogAction {
+func chooseRelayLogAction(in Input) RelayLogAction {
 	r, srv := in.Record, in.LocalFact.Server
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server
 	primaryHasBacklog := primary.State == cluster.ServerUp && primary.Executed.Contains(rep.Received.Subtract(srv.Executed))
@@ -79,10 +79,10 @@ func isTransactionPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// runningRelayLogRefetchStep returns the running StepReplicate that discards the relay log in the
+// findRunningRelayLogDiscardStep returns the running StepReplicate that discards the relay log in the
 // current epoch, if there is one. The caller keeps that step in the plan, so that its intermediate
 // states, such as a stopped applier, do not get it canceled.
-func runningRelayLogRefetchStep(in Input, acknowledge bool) (Step, bool) {
+func findRunningRelayLogDiscardStep(in Input, acknowledge bool) (Step, bool) {
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
 	})

@@ -72,7 +72,7 @@ func TestRelayLog_IsDiscardedOnlyIfPrimaryHasItsContents(t *testing.T) {
 	} {
 		in := laggingInput()
 		c.change(&in)
-		if got := relayLogAction(in); got != c.want {
+		if got := chooseRelayLogAction(in); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // replica reconnects by GTID, the primary does not send that transaction again, and would wait for
 // the acknowledgement forever.
 func planAckResend(in Input, plan *Plan) {
-	if s, running := runningReconnectStep(in, true); running {
+	if s, running := findRunningReconnectStep(in, true); running {
 		plan.addStep(LaneServer, s) // keep the running step; another report of stuck commits would restart it
 		return
 	}
@@ -56,11 +56,11 @@ func countReplicasResendingEarlier(in Input) int {
 	return max(first, 0)
 }
 
-// runningReconnectStep returns the running step that reconnects the replica to the same source, if
+// findRunningReconnectStep returns the running step that reconnects the replica to the same source, if
 // there is one. Replication appears stopped during that step, so planning a new StepReplicate would
 // interrupt the step again and again. In maintenance the step is never canceled, because Baton
 // would then assume that the operator has stopped replication.
-func runningReconnectStep(in Input, acknowledge bool) (Step, bool) {
+func findRunningReconnectStep(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.MaintenanceOf(in.Self) != nil
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepSemiSyncReplica && (s.On == acknowledge || maintained) || s.StepKind == StepResendAck && (acknowledge || maintained) ||

@@ -81,7 +81,7 @@ func TestPrimary_BlocksSemiSyncReplicaOutsideAckSet(t *testing.T) {
 
 // A restarted agent finds the cut in the kernel, but not the position that was acknowledged before
 // it.
-func TestReplicationBlock_RepeatedIfPositionIsUnknown(t *testing.T) {
+func TestReplicationBlock_IsAppliedAgainIfGTIDPositionAfterBlockIsUnknown(t *testing.T) {
 	cut := func(in *Input) {
 		in.AckTimedOut = []cluster.NodeName{"db3"}
 		in.Host.BlockedReplicas = []cluster.NodeName{"db3"}
@@ -99,7 +99,7 @@ func TestReplicationBlock_RepeatedIfPositionIsUnknown(t *testing.T) {
 
 // A joining replica is not a member, so commits need not wait for it. It is dropped only once it is
 // cut off.
-func TestJoiningReplica_IsBlockedEvenIfEmptyAckSetPolicyIsWait(t *testing.T) {
+func TestJoiningReplica_IsCutOffOnTimeoutEvenIfCommitsWaitOnEmptyAckSet(t *testing.T) {
 	plan := Next(primaryInput(func(in *Input) {
 		in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 		in.Record.Quorums[0].Members, in.Record.Joining = nil, "db2"
@@ -113,7 +113,7 @@ func TestJoiningReplica_IsBlockedEvenIfEmptyAckSetPolicyIsWait(t *testing.T) {
 
 // A marker written while commits do not wait proves nothing, but would cause the earlier quorums to
 // be dropped.
-func TestEpochMarker_RequiresSemiSync(t *testing.T) {
+func TestEpochMarker_IsWrittenOnlyAfterSemiSyncIsEnabled(t *testing.T) {
 	plan := Next(primaryInput(editOwnFact(func(f *cluster.Fact) { f.MarkerAckedEpoch, f.Server.SemiSyncSource.Enabled = 0, false })))
 	if plan.HasStep(StepWriteEpochMarker) || !plan.HasStep(StepSemiSyncSource) {
 		t.Errorf("want commits to wait first, got %v", plan.Steps)

@@ -14,45 +14,45 @@ import (
 func planNonPrimary(in Input, plan *Plan) {
 	if isDemotedBySwitchover(in) {
 		planVIPRelease(in, plan)
-		if !keepClientsBlocked(in, plan) {
-			planReplicaGate(in, plan)
+		if !mustKeepClientsBlocked(in, plan) {
+			planFirewallGateOfNonPrimary(in, plan)
 			planUnblockAllReplicas(in, plan)
 		}
 		if in.Settings.Service {
-			planSpeculativeVIPProbe(in, plan)
+			planVIPProbeIfLeaseRenewalIsLate(in, plan)
 		} else if !planRejoin(in, plan) {
 			planReplication(in, plan)
 		}
 		return
 	}
 
-	if mayAcceptWrites(in) || in.LocalFact.FencedEpoch < requiredFenceEpoch(in) {
+	if mayAcceptWrites(in) || in.LocalFact.FencedEpoch < epochToReportAsFenced(in) {
 		plan.WaitReason = "this node is being fenced"
 		plan.addStep(LaneGate, Step{StepKind: StepFence, Epoch: lastEndedEpoch(in), Urgent: true})
 		return
 	}
 
 	planVIPRelease(in, plan)
-	planReplicaGate(in, plan)
+	planFirewallGateOfNonPrimary(in, plan)
 	planUnblockAllReplicas(in, plan)
 	if in.ShuttingDown || planRejoin(in, plan) {
 		return
 	}
 	switch in.Record.Phase {
 	case cluster.PhaseElecting:
-		planElectionPromise(in, plan)
+		planElectionVote(in, plan)
 	case cluster.PhaseSteady, cluster.PhasePromoting:
-		planSpeculativeVIPProbe(in, plan)
+		planVIPProbeIfLeaseRenewalIsLate(in, plan)
 		planReplication(in, plan)
 	case cluster.PhaseHandoff:
-		planReplicaHandoff(in, plan)
+		planSwitchoverOnReplica(in, plan)
 	}
 }
 
-// planSpeculativeVIPProbe checks whether another host responds for the VIPs, once half of the
+// planVIPProbeIfLeaseRenewalIsLate checks whether another host responds for the VIPs, once half of the
 // primary's lease has passed without a renewal. If the lease then expires, the next primary already
 // has the probe's result. The probe has no side effects.
-func planSpeculativeVIPProbe(in Input, plan *Plan) {
+func planVIPProbeIfLeaseRenewalIsLate(in Input, plan *Plan) {
 	next := in.Record.Epoch + 1
 	if in.Record.Phase != cluster.PhaseSteady || in.VoteGrantedUntil == 0 || in.Host.BoundCount == in.Host.AddressCount ||
 		in.Host.CompletedSteps[StepProbeAddresses] == next {
@@ -85,10 +85,10 @@ func lastEndedEpoch(in Input) cluster.Epoch {
 	return in.Record.Epoch
 }
 
-// requiredFenceEpoch returns the epoch for which this host must report that it is fenced. A report
+// epochToReportAsFenced returns the epoch for which this host must report that it is fenced. A report
 // is required if this host was the primary and the other nodes are waiting for its fencing. The
 // result is 0 if no report is required.
-func requiredFenceEpoch(in Input) cluster.Epoch {
+func epochToReportAsFenced(in Input) cluster.Epoch {
 	r := in.Record
 	waited := r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting
 	if waited && r.Previous == in.Self && r.Epoch > 0 {
@@ -120,11 +120,11 @@ func isDemotedBySwitchover(in Input) bool {
 		(r.Phase == cluster.PhasePromoting || r.Phase == cluster.PhaseSteady)
 }
 
-// keepClientsBlocked reports whether the old primary of a switchover must still block its clients,
+// mustKeepClientsBlocked reports whether the old primary of a switchover must still block its clients,
 // and if so sets the plan's wake-up time. Clients stay blocked until the new primary serves and the
 // VIPs have moved, but for at most one grace period. Without the block, accounts that bypass
 // read_only would write here, and new clients would find no writable server.
-func keepClientsBlocked(in Input, plan *Plan) bool {
+func mustKeepClientsBlocked(in Input, plan *Plan) bool {
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
 	served := in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && in.Host.BoundCount == 0
 	if in.Host.Gate != GateClientsPaused || served || in.Now >= giveUp {
@@ -157,7 +157,7 @@ func planVIPRelease(in Input, plan *Plan) {
 	}
 
 	p := in.Peers[in.Record.Primary]
-	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= addressCountOf(in, in.Record.Primary)
+	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= primaryVIPCountOf(in, in.Record.Primary)
 	if taken || in.Now >= giveUp {
 		plan.addStep(LaneAddress, Step{StepKind: StepReleaseAddresses})
 		return
@@ -165,8 +165,8 @@ func planVIPRelease(in Input, plan *Plan) {
 	plan.wakeNoLaterThan(giveUp)
 }
 
-// addressCountOf returns the number of VIPs that a node binds as the primary.
-func addressCountOf(in Input, name cluster.NodeName) int {
+// primaryVIPCountOf returns the number of VIPs that a node binds as the primary.
+func primaryVIPCountOf(in Input, name cluster.NodeName) int {
 	n, _ := in.Settings.Node(name)
 	if count, ok := in.Host.AddressCountBySite[n.Site]; ok {
 		return count
@@ -174,11 +174,11 @@ func addressCountOf(in Input, name cluster.NodeName) int {
 	return in.Host.AddressCount
 }
 
-// planElectionPromise makes the node vote in an election: it stops receiving transactions and
+// planElectionVote makes the node vote in an election: it stops receiving transactions and
 // reports its GTID position. The node votes once per epoch, and again after a restart of its
 // server.
-func planElectionPromise(in Input, plan *Plan) {
-	planEarlyVIPProbe(in, plan)
+func planElectionVote(in Input, plan *Plan) {
+	planVIPProbeBeforePromotion(in, plan)
 	srv := in.LocalFact.Server
 	switch p := in.LocalFact.Promise; {
 	case srv.State != cluster.ServerUp:
@@ -208,9 +208,9 @@ func mayElectDivergedServer(in Input) bool {
 		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
 
-// planEarlyVIPProbe checks whether another host has the VIPs. It starts before the new primary is
+// planVIPProbeBeforePromotion checks whether another host has the VIPs. It starts before the new primary is
 // chosen, because the probe takes longer than the promotion.
-func planEarlyVIPProbe(in Input, plan *Plan) {
+func planVIPProbeBeforePromotion(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && in.Host.CompletedSteps[StepProbeAddresses] != in.Record.Epoch {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
 	}
@@ -256,18 +256,18 @@ func planReplication(in Input, plan *Plan) {
 	if preventTLSDowngrade(in, source, plan) {
 		return
 	}
-	acknowledge := ShouldAcknowledge(r, in.Settings, in.Self)
+	acknowledge := ShouldSendSemiSyncAcks(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
 	lost := srv.LostOwnTransactions(r.Required.Union(p.Transactions()))
-	if planRecoveryFromReplica(in, lost, plan) {
+	if planLostTransactionRecovery(in, lost, plan) {
 		return
 	}
 	blocked := slices.Contains(in.Host.Blocked, source)
-	if s, running := runningRelayLogRefetchStep(in, acknowledge); running {
+	if s, running := findRunningRelayLogDiscardStep(in, acknowledge); running {
 		plan.addStep(LaneServer, s)
 		return
 	}
-	if s, running := runningReconnectStep(in, acknowledge); running && srv.Replica.Source == source && !blocked {
+	if s, running := findRunningReconnectStep(in, acknowledge); running && srv.Replica.Source == source && !blocked {
 		plan.addStep(LaneServer, s)
 		return
 	}
@@ -279,7 +279,7 @@ func planReplication(in Input, plan *Plan) {
 			plan.addStep(LaneGate, Step{StepKind: StepUnblockPaths})
 		}
 
-		if srv.Replica.SemiSync && !lost.IsZero() && !srv.Replica.Receiver && !acknowledge && isAckForbidden(in) {
+		if srv.Replica.SemiSync && !lost.IsZero() && !srv.Replica.Receiver && !acknowledge && isAckOutsideAckSetForbidden(in) {
 			// The primary blocked replication before this node had recovered the transactions that
 			// it wrote and lost. So stop replication. Once this node reports that it does not
 			// acknowledge, the primary removes the block, and then adds the node to the ack set.
@@ -296,7 +296,7 @@ func planReplication(in Input, plan *Plan) {
 		return
 	}
 
-	if isStoppedForMaintenance(in) {
+	if isReplicationStoppedForMaintenance(in) {
 		plan.WaitReason = "this node is in maintenance: replication is left unchanged"
 		return
 	}
@@ -311,7 +311,7 @@ func planReplication(in Input, plan *Plan) {
 			// Stop replication. Otherwise this node may keep receiving transactions through another
 			// replica, and so always be ahead of the primary's known position.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
-		} else if r.Phase == cluster.PhaseSteady && hasStoppedWithBacklog(srv) {
+		} else if r.Phase == cluster.PhaseSteady && isStoppedWithUnappliedRelayLog(srv) {
 			// Apply the received transactions, which may be errant. Only transactions in the binary
 			// log can be reported and undone.
 			plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
@@ -331,7 +331,7 @@ func planReplication(in Input, plan *Plan) {
 		plan.WaitReason = fmt.Sprintf("it is a delayed replica, and %s does not have %s yet, which it has received", r.Primary,
 			srv.Replica.Received.Subtract(p.Executed))
 	case !srv.Executed.Contains(srv.Replica.Received) && srv.Replica.Delay == 0:
-		if action := relayLogAction(in); action != "" && source == r.Primary {
+		if action := chooseRelayLogAction(in); action != "" && source == r.Primary {
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
 			return
 		}
@@ -344,7 +344,7 @@ func planReplication(in Input, plan *Plan) {
 		}
 		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 
-	case !lost.IsZero() && !acknowledge && isAckForbidden(in):
+	case !lost.IsZero() && !acknowledge && isAckOutsideAckSetForbidden(in):
 		if srv.Replica.SemiSync && !srv.Replica.Started {
 			plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 		}
@@ -355,28 +355,28 @@ func planReplication(in Input, plan *Plan) {
 	}
 }
 
-// hasStoppedWithBacklog reports whether a replica has received transactions that it is not applying,
+// isStoppedWithUnappliedRelayLog reports whether a replica has received transactions that it is not applying,
 // as after a restart of its server.
-func hasStoppedWithBacklog(srv cluster.ServerFact) bool {
+func isStoppedWithUnappliedRelayLog(srv cluster.ServerFact) bool {
 	rep := srv.Replica
 	return !rep.Started && !rep.Applier && rep.Delay == 0 && !srv.Executed.Contains(rep.Received)
 }
 
-// isStoppedForMaintenance reports whether the operator has stopped replication on this node during
+// isReplicationStoppedForMaintenance reports whether the operator has stopped replication on this node during
 // maintenance. The result is false if this agent stopped replication for an election, which leaves
 // a firewall block on the source. It is also false if the primary has changed, so that the replica
 // needs a new source.
-func isStoppedForMaintenance(in Input) bool {
+func isReplicationStoppedForMaintenance(in Input) bool {
 	srv, p := in.LocalFact.Server, in.LocalFact.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoFirewall && p != nil && p.Epoch == in.Record.Epoch
 	return in.Record.MaintenanceOf(in.Self) != nil && in.Record.Phase == cluster.PhaseSteady && !stoppedByUs &&
 		(in.Settings.IsValidSource(in.Self, srv.Replica.Source, in.Record.Primary) || srv.Replica.Source == "")
 }
 
-// isAckForbidden reports whether a node outside the ack set must keep semi-sync off, because the
+// isAckOutsideAckSetForbidden reports whether a node outside the ack set must keep semi-sync off, because the
 // primary would count its acknowledgements. Those acknowledgements are harmless only while commits
 // do not wait for any.
-func isAckForbidden(in Input) bool {
+func isAckOutsideAckSetForbidden(in Input) bool {
 	return CommitsNeedAck(in.Record, in.Settings)
 }
 

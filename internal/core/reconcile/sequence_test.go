@@ -9,7 +9,7 @@ import (
 
 // A primary that may have lost transactions that replicas received skips sequence numbers before it
 // accepts writes. It never continues an epoch from an earlier incarnation.
-func TestPromote_NeverReusesSequenceNumbers(t *testing.T) {
+func TestPromote_NeverReusesGTIDSequenceNumbers(t *testing.T) {
 	again := func(changes ...inputOption) Plan {
 		return Next(primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
 			in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500_000_000)}

@@ -16,13 +16,13 @@ import (
 func planActiveNode(in Input, plan *Plan) {
 	plan.Lease = in.Record.Epoch
 	if in.Record.Phase == cluster.PhaseHandoff {
-		planActiveNodeHandoff(in, plan)
+		planSwitchoverOnActiveNode(in, plan)
 		return
 	}
 	if in.Record.Phase == cluster.PhasePromoting {
-		planPromotionVIPProbe(in, plan)
+		planVIPProbeDuringPromotion(in, plan)
 	}
-	if planGateOpenDuringLease(in, plan) {
+	if planOpeningGateUntilLeaseExpiry(in, plan) {
 		planVIPBinding(in, plan)
 	}
 }
@@ -34,9 +34,9 @@ func keepsVIPsWhileServiceStopped(in Input) bool {
 	return in.Settings.Service && in.Record.Paused != nil && in.Record.Phase == cluster.PhaseSteady
 }
 
-// planActiveNodeHandoff pauses the clients of the active node in a switchover, once the candidate
+// planSwitchoverOnActiveNode pauses the clients of the active node in a switchover, once the candidate
 // has reported that it is ready.
-func planActiveNodeHandoff(in Input, plan *Plan) {
+func planSwitchoverOnActiveNode(in Input, plan *Plan) {
 	r := in.Record
 	final, ready := in.LocalFact.FinalPosition, in.Peers[r.Candidate].Promise
 	switch {
@@ -49,15 +49,15 @@ func planActiveNodeHandoff(in Input, plan *Plan) {
 	}
 }
 
-// planStandbyHandoff prepares the candidate of a service's switchover while the active node still
+// planSwitchoverOnStandbyNode prepares the candidate of a service's switchover while the active node still
 // serves clients. The candidate probes the VIPs, which is the slowest step, and then reports that
 // it is ready.
-func planStandbyHandoff(in Input, plan *Plan) {
+func planSwitchoverOnStandbyNode(in Input, plan *Plan) {
 	r := in.Record
 	if in.Self != r.Candidate {
 		return
 	}
-	planEarlyVIPProbe(in, plan)
+	planVIPProbeBeforePromotion(in, plan)
 	if p := in.LocalFact.Promise; !plan.HasStep(StepProbeAddresses) && (p == nil || p.Epoch != r.Epoch) {
 		plan.addStep(LaneServer, Step{StepKind: StepElectionPromise, Epoch: r.Epoch})
 	}
@@ -80,9 +80,9 @@ func whyNotHealthyStandby(f cluster.Fact) string {
 	return ""
 }
 
-// DescriptionFor describes the step for the operator of a cluster with the given settings. In a
+// DescriptionForCluster describes the step for the operator of a cluster with the given settings. In a
 // service cluster, some steps do less and so have a different description.
-func (s Step) DescriptionFor(settings cluster.Settings) string {
+func (s Step) DescriptionForCluster(settings cluster.Settings) string {
 	forService := map[StepKind]string{
 		StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",
 		StepFence:           "fence: close the gate, reset client connections, remove the VIPs",

@@ -42,7 +42,7 @@ func TestServiceCluster_PlansStepsOfEachNode(t *testing.T) {
 		var got []StepKind
 		for _, s := range steps {
 			got = append(got, s.StepKind)
-			if text := s.DescriptionFor(c.in.Settings); len(clustertest.DatabaseWords(text)) > 0 {
+			if text := s.DescriptionForCluster(c.in.Settings); len(clustertest.DatabaseWords(text)) > 0 {
 				t.Errorf("%s: the step %s is described as %q", name, s, text)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // The old primary of a switchover has two VIPs in site a.
-func TestPlanVIPRelease_WaitsForVIPsOfNewPrimarysSite(t *testing.T) {
+func TestPlanVIPRelease_WaitsUntilNewPrimaryHasAllVIPsOfItsSite(t *testing.T) {
 	for name, tt := range map[string]struct {
 		vipsInSiteB, bound int
 		wantRelease        bool

@@ -107,7 +107,7 @@ func (t *UnmanagedReplicaTracker) recordServerStatus(in Input) {
 }
 
 // updateRequiredAcks decides how many acknowledgements commits wait for.
-func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, foreign int, caughtUp bool) {
+func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, unmanagedCount int, ackSetCaughtUp bool) {
 	srv := in.LocalFact.Server
 	t.extraAcks, t.mustChangeWaitCount = 0, false
 	if srv.SemiSyncSource.WaitCount == 0 {
@@ -124,15 +124,15 @@ func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, foreign int, caug
 	if stalled && t.Compensated {
 		t.suspendedUntil = in.Now.Add(extraAcksSuspension)
 	}
-	suspended := foreign > 0 && in.Now < t.suspendedUntil
+	suspended := unmanagedCount > 0 && in.Now < t.suspendedUntil
 	if !suspended {
-		t.extraAcks = foreign
+		t.extraAcks = unmanagedCount
 	}
 
 	// If another program has raised the required number of acknowledgements, keep that number until
 	// it blocks commits.
 	present := srv.SemiSyncSource.WaitCount - in.Settings.Acks
-	mayLower := suspended && stalled || caughtUp && foreign == t.extraAcks && (t.everDetected || srv.SemiSyncSource.Stuck)
+	mayLower := suspended && stalled || ackSetCaughtUp && unmanagedCount == t.extraAcks && (t.everDetected || srv.SemiSyncSource.Stuck)
 	if present > t.extraAcks && !mayLower && srv.SemiSyncSource.Enabled {
 		t.extraAcks = present
 	}
@@ -147,11 +147,11 @@ func countUnmanagedReplicas(in Input) (count int, names string) {
 	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
 	for _, n := range in.Settings.DataNodesExcept(in.Self) {
 		peer := in.Peers[n].Server
-		nodes[peer.ID] = ShouldAcknowledge(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.BlockedReplicas, n)
+		nodes[peer.ID] = ShouldSendSemiSyncAcks(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.BlockedReplicas, n)
 		if nodes[peer.ID] && !srv.ConnectedKnown {
 			acknowledging++
 		}
-		if peer.ID == 0 && ShouldAcknowledge(in.Record, in.Settings, n) {
+		if peer.ID == 0 && ShouldSendSemiSyncAcks(in.Record, in.Settings, n) {
 			unidentified++ // the node's agent cannot query its server, which may still replicate
 		}
 	}
@@ -179,6 +179,6 @@ func ackSetHasPosition(in Input, position gtid.Set) bool {
 	return holds
 }
 
-// SuspectedCount returns the number of unmanaged replicas that the last status query showed, even
+// CountInLastStatus returns the number of unmanaged replicas that the last status query showed, even
 // if a second query has not confirmed them yet.
-func (t UnmanagedReplicaTracker) SuspectedCount() int { return t.suspectedCount }
+func (t UnmanagedReplicaTracker) CountInLastStatus() int { return t.suspectedCount }

@@ -130,7 +130,7 @@ func TestUnmanagedReplicas_RequiredAcksDropAfterAckSetCatchesUp(t *testing.T) {
 	}
 }
 
-func TestUnmanagedReplicas_RequiredAcksStayHighUntilCommitsBlock(t *testing.T) {
+func TestUnmanagedReplicas_ExternallyRaisedAckCountStaysUntilCommitsBlock(t *testing.T) {
 	r := newForeignFixture(2)
 	if got := r.run(time.Minute); got != 2 {
 		t.Fatalf("the count was changed to %d without need", got)
