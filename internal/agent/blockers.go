@@ -36,7 +36,7 @@ func newBlockingSessionKiller(h *databaseHost, a *Agent) *blockingSessionKiller 
 			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
 		},
 		killAfter:    func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
-		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, recordEvent: a.recorder.RecordInstantStep, log: a.Log,
+		findBlockers: h.database.ListBlockingSessions, killSession: h.database.KillSession, recordEvent: a.recorder.RecordInstantStep, log: a.Log,
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 )
 
 func TestBlockingSessionKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
-	backup, reader := db.Client{Thread: 7, User: "backup", Host: "localhost"},
-		db.Client{Thread: 8, User: "app", Host: "10.0.0.9:1"}
-	sessions := []db.Client{backup, reader}
+	backup, reader := db.ClientSession{Thread: 7, User: "backup", Host: "localhost"},
+		db.ClientSession{Thread: 8, User: "app", Host: "10.0.0.9:1"}
+	sessions := []db.ClientSession{backup, reader}
 	var killed []uint64
 	var reported []string
 	c := &blockingSessionKiller{
@@ -27,7 +27,7 @@ func TestBlockingSessionKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 			case all:
 				return db.BlockingSessions{WaitingFor: "a lock", Clients: sessions}, nil
 			}
-			return db.BlockingSessions{WaitingFor: "a lock", Clients: []db.Client{backup}}, nil
+			return db.BlockingSessions{WaitingFor: "a lock", Clients: []db.ClientSession{backup}}, nil
 		},
 		killSession: func(_ context.Context, thread uint64) error {
 			killed = append(killed, thread)
@@ -47,14 +47,14 @@ func TestBlockingSessionKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	if !slices.Equal(killed, []uint64{7}) || len(reported) != 1 || reported[0] != "ended "+backup.String()+": a lock" {
 		t.Fatalf("killed %v, reported %q", killed, reported)
 	}
-	sessions = []db.Client{reader}
+	sessions = []db.ClientSession{reader}
 	c.poll(t.Context(), at(1200), limit)
 	if !slices.Equal(killed, []uint64{7, 8}) {
 		t.Errorf("want the remaining session killed too: killed %v", killed)
 	}
 	sessions = nil
 	c.poll(t.Context(), at(1400), limit)
-	sessions = []db.Client{reader}
+	sessions = []db.ClientSession{reader}
 	c.poll(t.Context(), at(1600), limit)
 	if len(killed) != 2 {
 		t.Errorf("a new blocker must get the full timeout: killed %v", killed)

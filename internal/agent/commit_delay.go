@@ -30,7 +30,7 @@ const (
 // first saves the operator's settings to disk, so that they can be restored even after an agent
 // restart.
 type commitDelay struct {
-	server db.GroupCommitter
+	server db.GroupCommitConfigurer
 	path   string
 	log    *slog.Logger
 
@@ -43,7 +43,7 @@ type commitDelay struct {
 }
 
 type savedGroupCommitSettings struct {
-	Original db.GroupCommit `json:"original"`
+	Original db.GroupCommitSettings `json:"original"`
 	// Waits are the group commit delays that Baton has set. If the server has any other delay, the
 	// operator or a server restart has set it, and Baton keeps it.
 	Waits []time.Duration `json:"waits"`
@@ -51,7 +51,7 @@ type savedGroupCommitSettings struct {
 
 // operatorSettings returns the group commit settings that the operator chose, given the server's
 // current settings.
-func (s *savedGroupCommitSettings) operatorSettings(now db.GroupCommit) db.GroupCommit {
+func (s *savedGroupCommitSettings) operatorSettings(now db.GroupCommitSettings) db.GroupCommitSettings {
 	if slices.Contains(s.Waits, now.Wait) {
 		now.Wait = s.Original.Wait
 	}
@@ -61,7 +61,7 @@ func (s *savedGroupCommitSettings) operatorSettings(now db.GroupCommit) db.Group
 	return now
 }
 
-func loadCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger) *commitDelay {
+func loadCommitDelay(server db.GroupCommitConfigurer, stateDir string, log *slog.Logger) *commitDelay {
 	c := &commitDelay{server: server, path: filepath.Join(stateDir, commitDelayFile), log: log, wake: make(chan struct{}, 1)}
 	var saved savedGroupCommitSettings
 	if err := atomicfile.ReadJSON(c.path, &saved); err == nil {
@@ -134,7 +134,7 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 
 	want := saved.Original
 	if d > 0 {
-		want = db.GroupCommit{Wait: d.Truncate(time.Microsecond), Count: db.MaxGroupCommitCount}
+		want = db.GroupCommitSettings{Wait: d.Truncate(time.Microsecond), Count: db.MaxGroupCommitCount}
 		saved.Waits = append(slices.Clone(saved.Waits), want.Wait)
 		if err := atomicfile.WriteJSON(c.path, saved); err != nil {
 			return fmt.Errorf("save the group commit settings: %w", err)

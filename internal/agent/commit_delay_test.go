@@ -9,25 +9,27 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-type groupCommitServer struct{ now db.GroupCommit }
+type groupCommitServer struct{ now db.GroupCommitSettings }
 
-func (s *groupCommitServer) GroupCommit(context.Context) (db.GroupCommit, error) { return s.now, nil }
+func (s *groupCommitServer) GroupCommit(context.Context) (db.GroupCommitSettings, error) {
+	return s.now, nil
+}
 
-func (s *groupCommitServer) SetGroupCommit(_ context.Context, g db.GroupCommit) error {
+func (s *groupCommitServer) SetGroupCommit(_ context.Context, g db.GroupCommitSettings) error {
 	s.now = g
 	return nil
 }
 
 func TestCommitDelay_OriginalSettingIsRestoredAfterAgentRestart(t *testing.T) {
-	own := db.GroupCommit{Wait: time.Millisecond, Count: 5}
+	own := db.GroupCommitSettings{Wait: time.Millisecond, Count: 5}
 	for name, tt := range map[string]struct {
-		meanwhile func(*db.GroupCommit)
-		want      db.GroupCommit
+		meanwhile func(*db.GroupCommitSettings)
+		want      db.GroupCommitSettings
 	}{
-		"unchanged": {func(*db.GroupCommit) {}, own},
-		"the operator sets another wait": {func(g *db.GroupCommit) { g.Wait = 3 * time.Millisecond },
-			db.GroupCommit{Wait: 3 * time.Millisecond, Count: 5}},
-		"the server restarts": {func(g *db.GroupCommit) { *g = db.GroupCommit{} }, db.GroupCommit{}},
+		"unchanged": {func(*db.GroupCommitSettings) {}, own},
+		"the operator sets another wait": {func(g *db.GroupCommitSettings) { g.Wait = 3 * time.Millisecond },
+			db.GroupCommitSettings{Wait: 3 * time.Millisecond, Count: 5}},
+		"the server restarts": {func(g *db.GroupCommitSettings) { *g = db.GroupCommitSettings{} }, db.GroupCommitSettings{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server, dir, log := &groupCommitServer{own}, t.TempDir(), slog.New(slog.DiscardHandler)

@@ -38,8 +38,8 @@ func (h databaseMeasurements) LastWriteDuration() time.Duration {
 	return time.Duration(h.host.lastWriteDuration.Load())
 }
 
-func (h databaseMeasurements) ServerLoad(ctx context.Context) (db.Load, error) {
-	return h.host.database.Load(ctx)
+func (h databaseMeasurements) ServerLoad(ctx context.Context) (db.LoadCounters, error) {
+	return h.host.database.LoadCounters(ctx)
 }
 
 // serviceMeasurements implements healthcheck.Host for a service. A service has no data directory
@@ -51,6 +51,6 @@ func (serviceMeasurements) IsPrimary() bool                  { return false }
 func (serviceMeasurements) Disk() *detect.DiskState          { return nil }
 func (serviceMeasurements) LastWriteDuration() time.Duration { return 0 }
 
-func (serviceMeasurements) ServerLoad(context.Context) (db.Load, error) {
-	return db.Load{}, errors.ErrUnsupported
+func (serviceMeasurements) ServerLoad(context.Context) (db.LoadCounters, error) {
+	return db.LoadCounters{}, errors.ErrUnsupported
 }

@@ -52,7 +52,7 @@ func (frozenServer) ConnectionSettings(context.Context) (convergence.ServerLimit
 	return convergence.ServerLimits{}, errors.New("the server is frozen")
 }
 
-func (frozenServer) CountLogins(context.Context) ([]convergence.Login, error) {
+func (frozenServer) CountClientsByUserAndHost(context.Context) ([]convergence.Login, error) {
 	return []convergence.Login{{User: "shop", Host: "10.0.0.9", Connections: 2}}, nil
 }
 

@@ -35,7 +35,7 @@ func (a *Agent) listLocalClientLogins(ctx context.Context) convergence.NodeLogin
 	var all []convergence.Login
 	h, err := a.localDatabase()
 	if err == nil {
-		all, err = h.database.CountLogins(ctx)
+		all, err = h.database.CountClientsByUserAndHost(ctx)
 	}
 	if err != nil {
 		return convergence.NodeLogins{Node: a.Config.Node, ReadError: err.Error()}

@@ -163,7 +163,7 @@ func (h *databaseHost) recreateBatonSchema(ctx context.Context, a *Agent, epoch 
 
 // probeWrite runs one write probe, and inspects the host if the write did not complete.
 func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.ProbeResult,
-	classify func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.ProbeResult) {
+	classify func(db.ProbeOutcome) detect.WriteOutcome) (detect.WriteAttempt, db.ProbeResult) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w := detect.WriteAttempt{StartedAt: clock.Now()}
@@ -184,7 +184,7 @@ func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, pr
 
 // classifyBuiltinWriteProbe converts the result of Baton's own write probe to a
 // detect.WriteOutcome.
-func classifyBuiltinWriteProbe(v db.Verdict) detect.WriteOutcome {
+func classifyBuiltinWriteProbe(v db.ProbeOutcome) detect.WriteOutcome {
 	switch v {
 	case db.VerdictOK:
 		return detect.WriteDone
@@ -211,7 +211,7 @@ func classifyBuiltinWriteProbe(v db.Verdict) detect.WriteOutcome {
 // classifyCustomWriteProbe converts the result of the user-defined write statement to a
 // detect.WriteOutcome. Unlike in classifyBuiltinWriteProbe, a missing table counts as a refused
 // write: nothing was written, and the table is missing on the replicas too.
-func classifyCustomWriteProbe(v db.Verdict) detect.WriteOutcome {
+func classifyCustomWriteProbe(v db.ProbeOutcome) detect.WriteOutcome {
 	if v == db.VerdictNoSchema {
 		return detect.WriteRefused
 	}

@@ -10,7 +10,7 @@ import (
 // Only a write that completed, or that was rejected on purpose, shows that the server works. A
 // rejection because of the account or the statement is not evidence of a server failure.
 func TestClassifyWrite_MapsEveryProbeResultToOutcome(t *testing.T) {
-	for verdict, want := range map[db.Verdict][2]detect.WriteOutcome{
+	for verdict, want := range map[db.ProbeOutcome][2]detect.WriteOutcome{
 		db.VerdictOK:                 {detect.WriteDone, detect.WriteDone},
 		db.VerdictAckWait:            {detect.WriteAwaitsAck, detect.WriteAwaitsAck},
 		db.VerdictLockWait:           {detect.WriteLocked, detect.WriteLocked},

@@ -33,7 +33,7 @@ type Server interface {
 	Prober
 	TransactionInspector
 	ConnectivityChecker
-	GroupCommitter
+	GroupCommitConfigurer
 
 	// Session opens the single connection on which failover and switchover steps run. It first
 	// kills any session that this or an earlier agent left open, and waits until that session's
@@ -63,10 +63,10 @@ type Server interface {
 	// Activity returns the work in the server that can delay commits or a change to read-only.
 	Activity(ctx context.Context) (ServerActivity, error)
 
-	// ListBlockers lists the client sessions whose locks block replication or Baton's own sessions,
+	// ListBlockingSessions lists the client sessions whose locks block replication or Baton's own sessions,
 	// as far as the server reports them. If includePossible is true, it lists every session that
 	// could hold a blocking lock.
-	ListBlockers(ctx context.Context, all bool) (BlockingSessions, error)
+	ListBlockingSessions(ctx context.Context, includePossible bool) (BlockingSessions, error)
 	// KillSession kills a client session. It returns nil if the session has already ended.
 	KillSession(ctx context.Context, thread uint64) error
 
@@ -81,24 +81,24 @@ type Observer interface {
 	Identify(ctx context.Context) (Identity, error)
 	// Observe returns the server's current state, which it reads in one round trip.
 	Observe(ctx context.Context) (Observation, error)
-	// Load returns the server's connection and lock wait counters. It does not wait for locks.
-	Load(ctx context.Context) (Load, error)
+	// LoadCounters returns the server's connection and lock wait counters. It does not wait for locks.
+	LoadCounters(ctx context.Context) (LoadCounters, error)
 	// ConnectionSettings returns the server's connection timeouts and related settings.
 	ConnectionSettings(ctx context.Context) (convergence.ServerLimits, error)
 	// AdditionalPorts returns the TCP ports besides its main port on which the server accepts clients:
 	// MariaDB's extra_port, and MySQL's admin_port and X Protocol port.
 	AdditionalPorts(ctx context.Context) ([]uint16, error)
-	// CountLogins counts the connected clients by user and host. It excludes Baton's sessions,
+	// CountClientsByUserAndHost counts the connected clients by user and host. It excludes Baton's sessions,
 	// replication sessions and system sessions.
-	CountLogins(ctx context.Context) ([]convergence.Login, error)
+	CountClientsByUserAndHost(ctx context.Context) ([]convergence.Login, error)
 	// IsEmpty reports whether the server has no user data. It ignores the schemas and accounts of a
 	// fresh installation, those of Baton, and the given accounts.
-	IsEmpty(ctx context.Context, accounts ...string) (bool, error)
+	IsEmpty(ctx context.Context, ignoredAccounts ...string) (bool, error)
 	// ListReplicas lists the replicas that are connected to this server.
-	ListReplicas(ctx context.Context) (Replicas, error)
+	ListReplicas(ctx context.Context) (ConnectedReplicas, error)
 	// CheckAccounts compares the privileges of Baton's accounts with the required ones. It reports
 	// missing privileges, and privileges that would let a probe write on a read-only server.
-	CheckAccounts(ctx context.Context) ([]AccountFinding, error)
+	CheckAccounts(ctx context.Context) ([]PrivilegeProblem, error)
 }
 
 // Prober runs health probes on a server. A probe always returns a result: a timeout is a result,
@@ -164,7 +164,7 @@ type PrimaryOps interface {
 	// for requiredAcks acknowledgements without a timeout. When it is turned off, the server
 	// confirms every waiting commit to its client, although no replica acknowledged the commit. The
 	// caller must therefore fence the clients first.
-	SetSourceSemiSync(ctx context.Context, on bool, k int) error
+	SetSourceSemiSync(ctx context.Context, on bool, requiredAcks int) error
 	// RotateLargeBinlog starts a new binary log file if the current file is large. A large file
 	// delays replicas: a server without a GTID index reads the file from its start for every
 	// replica that connects.
@@ -180,7 +180,7 @@ type PrimaryOps interface {
 	//
 	// The server refuses the marker if the account lacks the privilege or the schema does not exist
 	// yet. Then epochMarkerRefusal contains the reason, and the numbers are still skipped.
-	SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (markerRefusal string, err error)
+	SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (epochMarkerRefusal string, err error)
 
 	// OpenTransactions lists the open client transactions that Baton waits for when it drains the
 	// primary. The server refreshes its transaction list only if the list has not been read for
@@ -199,7 +199,7 @@ type PrimaryOps interface {
 	// KillAckWaiters kills the sessions whose commit is waiting for a semi-sync acknowledgement, so
 	// that their clients get no commit confirmation. The changes of these commits stay in this
 	// server's data. The caller must first ensure that no response can reach those clients.
-	KillAckWaiters(ctx context.Context) (released int, err error)
+	KillAckWaiters(ctx context.Context) (killed int, err error)
 
 	// KillRemoteSessions kills the sessions of clients on other hosts. Use it on a former primary,
 	// where privileged clients can write although the server is read-only.
@@ -210,11 +210,11 @@ type PrimaryOps interface {
 	// does not report which session holds the lock.
 	KillClientSessions(ctx context.Context) (ended int, err error)
 
-	// EnableEvents enables the scheduled events that were enabled on the previous primary. It runs
+	// EnableScheduledEvents enables the scheduled events that were enabled on the previous primary. It runs
 	// on the new, writable primary, as a replicated change. Events without a recorded state are
 	// left unchanged and returned in unknown.
-	EnableEvents(ctx context.Context) (enabled, unknown []string, err error)
-	// DisableEvents disables all scheduled events on a former primary, without writing to its
+	EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error)
+	// DisableScheduledEvents disables all scheduled events on a former primary, without writing to its
 	// binary log.
-	DisableEvents(ctx context.Context) (disabled []string, err error)
+	DisableScheduledEvents(ctx context.Context) (disabled []string, err error)
 }

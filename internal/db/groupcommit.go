@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// GroupCommit contains the settings that control how long a commit waits for other commits before
+// GroupCommitSettings contains the settings that control how long a commit waits for other commits before
 // the server writes the binary log.
-type GroupCommit struct {
+type GroupCommitSettings struct {
 	Wait  time.Duration `json:"wait"`
 	Count uint64        `json:"count"` // the commit delay ends when this many commits are waiting
 }
@@ -15,9 +15,9 @@ type GroupCommit struct {
 // MaxGroupCommitCount is the highest GroupCommit.Count that all flavors accept.
 const MaxGroupCommitCount = 100000
 
-// GroupCommitter reads and changes the server's group commit settings. A change lasts until the
+// GroupCommitConfigurer reads and changes the server's group commit settings. A change lasts until the
 // server restarts.
-type GroupCommitter interface {
-	GroupCommit(ctx context.Context) (GroupCommit, error)
-	SetGroupCommit(ctx context.Context, g GroupCommit) error
+type GroupCommitConfigurer interface {
+	GroupCommit(ctx context.Context) (GroupCommitSettings, error)
+	SetGroupCommit(ctx context.Context, g GroupCommitSettings) error
 }

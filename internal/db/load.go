@@ -1,7 +1,7 @@
 package db
 
-// Load contains a server's connection and lock wait counters.
-type Load struct {
+// LoadCounters contains a server's connection and lock wait counters.
+type LoadCounters struct {
 	Connections    int // number of open connections of all kinds
 	MaxConnections int
 	// FailedConnections counts the connections that were refused, failed or were aborted since the

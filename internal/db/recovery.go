@@ -57,9 +57,9 @@ type Rewinder interface {
 	// function can query rows inside the transaction. The transaction commits only if check returns
 	// nil.
 	UndoTransactions(ctx context.Context, events func(do func(statement string) error) error, check func(QueryFunc) error) error
-	// ApplyUnordered is like WaitApplied, but also applies transactions with lower sequence numbers
+	// ApplyOutOfOrder is like WaitApplied, but also applies transactions with lower sequence numbers
 	// than those already in the binary log. The server normally rejects them.
-	ApplyUnordered(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error
+	ApplyOutOfOrder(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error
 	// QueryRows runs a query and returns its rows.
 	QueryRows(ctx context.Context, query string) ([]map[string]string, error)
 	// BinlogState returns gtid_binlog_state, the GTID state of the server's binary logs.

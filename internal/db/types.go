@@ -162,11 +162,11 @@ type Statement struct {
 // BlockingSessions lists the client sessions that block replication or Baton's own sessions on a server.
 type BlockingSessions struct {
 	WaitingFor string // the lock that is being waited for; empty if nothing is blocked
-	Clients    []Client
+	Clients    []ClientSession
 }
 
-// Client is a session that does not belong to Baton, replication or the server itself.
-type Client struct {
+// ClientSession is a session that does not belong to Baton, replication or the server itself.
+type ClientSession struct {
 	Thread uint64
 	User   string
 	Host   string
@@ -174,7 +174,7 @@ type Client struct {
 	Query  string        // the running statement, if any
 }
 
-func (c Client) String() string {
+func (c ClientSession) String() string {
 	activity := "idle"
 	if c.Query != "" {
 		activity = fmt.Sprintf("running %q", redact.Statement(c.Query))
@@ -190,8 +190,8 @@ type AckWaiter struct {
 	Query  string
 }
 
-// Replicas lists the replicas that are connected to a server.
-type Replicas struct {
+// ConnectedReplicas lists the replicas that are connected to a server.
+type ConnectedReplicas struct {
 	// Streams lists the connections on which the server sends its binary log.
 	Streams []BinlogStream
 	// RegisteredReplicas lists the replicas that have registered their server ID. The server does
@@ -214,8 +214,8 @@ type RegisteredReplica struct {
 	Port int
 }
 
-// AccountFinding describes a missing or excess privilege of one of Baton's accounts.
-type AccountFinding struct {
+// PrivilegeProblem describes a missing or excess privilege of one of Baton's accounts.
+type PrivilegeProblem struct {
 	Account   string // account name in the format 'user'@'host'
 	Privilege string
 	// Excess is true if the account has a privilege that it must not have, and false if it lacks a

@@ -181,9 +181,9 @@ func (s adminSession) RotateLargeBinlog(ctx context.Context) error {
 func (adminSession) OpenTransactions(context.Context) ([]db.Transaction, error) { return nil, nil }
 func (adminSession) RunningStatements(context.Context) ([]db.Statement, error)  { return nil, nil }
 func (adminSession) CountPendingLogins(context.Context) (int, error)            { return 0, nil }
-func (adminSession) DisableEvents(context.Context) ([]string, error)            { return nil, nil }
+func (adminSession) DisableScheduledEvents(context.Context) ([]string, error)   { return nil, nil }
 
-func (adminSession) EnableEvents(context.Context) (enabled, unknown []string, err error) {
+func (adminSession) EnableScheduledEvents(context.Context) (enabled, unknown []string, err error) {
 	return nil, nil, nil
 }
 

@@ -181,7 +181,7 @@ func (h *Host) setReadOnlyInNewSession(ctx context.Context, killClientSessions b
 		return fmt.Errorf("enable read_only: %w", err)
 	}
 
-	if _, err := session.DisableEvents(ctx); err != nil {
+	if _, err := session.DisableScheduledEvents(ctx); err != nil {
 		h.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
 	return nil

@@ -29,9 +29,9 @@ type failingSession struct {
 	closed bool
 }
 
-func (s *failingSession) Close() error                                  { s.closed = true; return nil }
-func (*failingSession) KillAckWaiters(context.Context) (int, error)     { return 0, nil }
-func (*failingSession) DisableEvents(context.Context) ([]string, error) { return nil, nil }
+func (s *failingSession) Close() error                                           { s.closed = true; return nil }
+func (*failingSession) KillAckWaiters(context.Context) (int, error)              { return 0, nil }
+func (*failingSession) DisableScheduledEvents(context.Context) ([]string, error) { return nil, nil }
 
 func (s *failingSession) KillClientSessions(context.Context) (int, error) {
 	return 1, s.server.stage.record("end the sessions")

@@ -173,7 +173,7 @@ func (h *Host) applyRelayLog(ctx context.Context, session db.Session, s reconcil
 	var stopped *db.ApplierError
 	if undoing, can := session.(db.Rewinder); can && s.On && errors.As(err, &stopped) {
 		h.Log.Warn("applying the received transactions regardless of GTID sequence order", "err", err)
-		return undoing.ApplyUnordered(ctx, s.Position, progress)
+		return undoing.ApplyOutOfOrder(ctx, s.Position, progress)
 	}
 	return err
 }
@@ -302,7 +302,7 @@ func (h *Host) writeEpochMarker(ctx context.Context, epoch cluster.Epoch) (node.
 // restoreScheduledEvents enables on the new primary the scheduled events that were enabled on the
 // old one.
 func (h *Host) restoreScheduledEvents(ctx context.Context, session db.Session) (node.StepResult, error) {
-	enabled, unknown, err := session.EnableEvents(ctx)
+	enabled, unknown, err := session.EnableScheduledEvents(ctx)
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("enable the scheduled events: %w", err)
 	}

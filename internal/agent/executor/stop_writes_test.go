@@ -41,7 +41,7 @@ func (s *drainSession) SetReadOnly(_ context.Context, on bool, _ time.Duration) 
 	return nil
 }
 
-func (s *drainSession) DisableEvents(context.Context) ([]string, error) {
+func (s *drainSession) DisableScheduledEvents(context.Context) ([]string, error) {
 	return nil, s.record("events")
 }
 

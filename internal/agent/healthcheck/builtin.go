@@ -39,8 +39,8 @@ var errNoValue = errors.New("the health check has no value yet")
 type measurementRound struct {
 	*checker
 	health     config.Health
-	disk       *detect.DiskState       // state of the data directory's disk; nil if not known yet
-	serverLoad func() (db.Load, error) // queries the server at most once per round
+	disk       *detect.DiskState               // state of the data directory's disk; nil if not known yet
+	serverLoad func() (db.LoadCounters, error) // queries the server at most once per round
 }
 
 // previousCounters holds the counter values of the previous round, for the checks that compute a
@@ -50,7 +50,7 @@ type previousCounters struct {
 	disk    hoststat.DiskStats
 	diskAt  cluster.Instant // when the disk statistics were read; 0 if they are not valid
 	diskDir string          // the directory whose disk was read
-	load    db.Load
+	load    db.LoadCounters
 	loadAt  cluster.Instant // when the server's load counters were read; 0 if not yet in this epoch
 }
 

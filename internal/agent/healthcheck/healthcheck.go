@@ -31,7 +31,7 @@ type Host interface {
 	// LastWriteDuration returns how long the last write probe took, or 0 if none has succeeded in
 	// this epoch.
 	LastWriteDuration() time.Duration
-	ServerLoad(ctx context.Context) (db.Load, error)
+	ServerLoad(ctx context.Context) (db.LoadCounters, error)
 }
 
 // Options configures the health checks.
@@ -89,7 +89,7 @@ func (c *checker) runAllChecks(ctx context.Context, h config.Health, isPrimary b
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
 	defer cancel()
 	r := measurementRound{checker: c, health: h, disk: c.host.Disk(),
-		serverLoad: sync.OnceValues(func() (db.Load, error) { return c.host.ServerLoad(ctx) })}
+		serverLoad: sync.OnceValues(func() (db.LoadCounters, error) { return c.host.ServerLoad(ctx) })}
 	if !isPrimary {
 		c.previous.loadAt = 0
 	}

@@ -22,7 +22,7 @@ import (
 type fakeHost struct {
 	disk          *detect.DiskState
 	writeDuration time.Duration
-	load          db.Load
+	load          db.LoadCounters
 	loadErr       error
 	loadQueries   int
 }
@@ -31,7 +31,7 @@ func (h *fakeHost) IsPrimary() bool                  { return true }
 func (h *fakeHost) Disk() *detect.DiskState          { return h.disk }
 func (h *fakeHost) LastWriteDuration() time.Duration { return h.writeDuration }
 
-func (h *fakeHost) ServerLoad(context.Context) (db.Load, error) {
+func (h *fakeHost) ServerLoad(context.Context) (db.LoadCounters, error) {
 	h.loadQueries++
 	return h.load, h.loadErr
 }
@@ -80,7 +80,7 @@ func TestResourceChecks_RaiseAndClearThresholdBreaches(t *testing.T) {
 	}))
 
 	defer prometheus.Close()
-	host := &fakeHost{load: db.Load{Connections: 196, MaxConnections: 200, LockWaiters: 60},
+	host := &fakeHost{load: db.LoadCounters{Connections: 196, MaxConnections: 200, LockWaiters: 60},
 		disk: &detect.DiskState{Dir: "/d", Free: 5, Size: 100}, writeDuration: 3 * time.Second}
 	s := newChecker("db1", host)
 	s.readDiskStats = func(string) (hoststat.DiskStats, error) { return hoststat.DiskStats{}, nil }
@@ -163,7 +163,7 @@ func TestResourceChecks_MeasureDiskLatency(t *testing.T) {
 // The error rate is computed from the increase of failed connections since the previous
 // measurement.
 func TestResourceChecks_MeasureConnectionErrorRate(t *testing.T) {
-	host := &fakeHost{load: db.Load{FailedConnections: 1e6}}
+	host := &fakeHost{load: db.LoadCounters{FailedConnections: 1e6}}
 	s := newChecker("db1", host)
 	expect := func(what string, want bool) {
 		t.Helper()

@@ -28,7 +28,7 @@ func testListBlockers(t *testing.T, d Driver) {
 	defer bystander.Close()
 	listBlockers := func(all bool) db.BlockingSessions {
 		t.Helper()
-		found, err := db2.db.ListBlockers(testContext(t), all)
+		found, err := db2.db.ListBlockingSessions(testContext(t), all)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,8 +73,8 @@ func testListBlockers(t *testing.T, d Driver) {
 
 		// Any account with the required privilege could hold a global lock.
 		others := slices.DeleteFunc(slices.Clone(found.Clients),
-			func(c db.Client) bool { return c.Thread == id || c.User == "root" && lock.isGlobal })
-		if len(others) > 0 || !slices.ContainsFunc(found.Clients, func(c db.Client) bool { return c.Thread == id }) {
+			func(c db.ClientSession) bool { return c.Thread == id || c.User == "root" && lock.isGlobal })
+		if len(others) > 0 || !slices.ContainsFunc(found.Clients, func(c db.ClientSession) bool { return c.Thread == id }) {
 			t.Errorf("%s is held by connection %d of root, but ListBlockers returned %+v", lock.name, id, found)
 		}
 		if err := db2.db.KillSession(testContext(t), id); err != nil {

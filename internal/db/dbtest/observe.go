@@ -78,7 +78,7 @@ func testObserver(t *testing.T, d Driver) {
 			t.Fatal(err)
 		}
 		one := convergence.Login{User: "app", Host: "127.0.0.1", Connections: 1}
-		got, err := db1.db.CountLogins(testContext(t))
+		got, err := db1.db.CountClientsByUserAndHost(testContext(t))
 		if err != nil || !slices.Contains(got, one) {
 			t.Errorf("want one login of the app user; got %+v, %v", got, err)
 		}

@@ -214,20 +214,20 @@ func testScheduledEvents(t *testing.T, db1, db2 *testNode) {
 	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 	before := db1.executedGTIDs()
 	for range 2 {
-		db1.runStep(func(ctx context.Context, s db.Session) error { _, err := s.DisableEvents(ctx); return err })
+		db1.runStep(func(ctx context.Context, s db.Session) error { _, err := s.DisableScheduledEvents(ctx); return err })
 	}
 	if after := db1.executedGTIDs(); !after.Equal(before) {
 		t.Errorf("disabling events on the old primary wrote %s", after.Subtract(before))
 	}
 	if s := db2.openSession(); true {
-		if _, _, err := s.EnableEvents(testContext(t)); !errors.Is(err, db.ErrReadOnly) {
+		if _, _, err := s.EnableScheduledEvents(testContext(t)); !errors.Is(err, db.ErrReadOnly) {
 			t.Errorf("EnableEvents on a read-only server returned %v, want ErrReadOnly", err)
 		}
 	}
 	db2.promote()
 	var enabled, unknown []string
 	db2.runStep(func(ctx context.Context, s db.Session) (err error) {
-		enabled, unknown, err = s.EnableEvents(ctx)
+		enabled, unknown, err = s.EnableScheduledEvents(ctx)
 		return err
 	})
 	if !slices.Equal(enabled, []string{"app.runs"}) || !slices.Equal(unknown, []string{"app.late"}) {

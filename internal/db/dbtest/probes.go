@@ -28,7 +28,7 @@ func (n *testNode) runProbeWithShortTimeout(probeFunc func(context.Context) db.P
 
 // waitForVerdict repeats a blocked write probe until it does not time out, and checks its verdict.
 // On a busy machine, the probe can run out of time before it finds out why the write is blocked.
-func (n *testNode) waitForVerdict(what string, want db.Verdict) {
+func (n *testNode) waitForVerdict(what string, want db.ProbeOutcome) {
 	n.t.Helper()
 	var got db.ProbeResult
 	WaitUntil(n.t, func() bool {
@@ -38,7 +38,7 @@ func (n *testNode) waitForVerdict(what string, want db.Verdict) {
 	n.assertProbeVerdict(what, got, want)
 }
 
-func (n *testNode) assertProbeVerdict(what string, got db.ProbeResult, want db.Verdict) {
+func (n *testNode) assertProbeVerdict(what string, got db.ProbeResult, want db.ProbeOutcome) {
 	n.t.Helper()
 	if got.Verdict != want {
 		n.t.Errorf("%s: %s (%s), want %s", what, got.Verdict, got.Detail, want)
@@ -117,10 +117,10 @@ func testProbeBehindLock(t *testing.T, db1 *testNode) {
 // waitForLockWaiters waits until the given number of sessions are waiting for table locks.
 func (n *testNode) waitForLockWaiters(sessions int) {
 	n.t.Helper()
-	var got db.Load
+	var got db.LoadCounters
 	WaitUntil(n.t, func() bool {
 		var err error
-		if got, err = n.db.Load(testContext(n.t)); err != nil {
+		if got, err = n.db.LoadCounters(testContext(n.t)); err != nil {
 			n.t.Fatal(err)
 		}
 		return got.LockWaiters == sessions

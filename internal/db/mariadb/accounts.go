@@ -47,6 +47,6 @@ const (
 func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // CheckAccounts implements db.Observer.
-func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
+func (s *Server) CheckAccounts(ctx context.Context) ([]db.PrivilegeProblem, error) {
 	return s.Server.CheckAccounts(ctx, Privileges())
 }

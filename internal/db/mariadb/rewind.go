@@ -53,8 +53,8 @@ func (s *session) UndoTransactions(ctx context.Context, events func(func(string)
 	})
 }
 
-// ApplyUnordered implements db.Rewinder.
-func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
+// ApplyOutOfOrder implements db.Rewinder.
+func (s *session) ApplyOutOfOrder(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	return s.RunStep(ctx, "apply the received transactions with gtid_strict_mode off", func() error {
 		if err := s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 0"); err != nil {
 			return err

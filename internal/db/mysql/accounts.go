@@ -49,7 +49,7 @@ const setDefinerPrivilege = "SET_ANY_DEFINER"
 func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // CheckAccounts implements db.Observer.
-func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
+func (s *Server) CheckAccounts(ctx context.Context) ([]db.PrivilegeProblem, error) {
 	id, err := s.Identify(ctx)
 	if err != nil {
 		return nil, err

@@ -221,7 +221,7 @@ func TestEnableEvents_RestartsSchedulerStoppedBySuperReadOnly(t *testing.T) {
 	if err := session.SetReadOnly(ctx, false, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := session.EnableEvents(ctx); err != nil {
+	if _, _, err := session.EnableScheduledEvents(ctx); err != nil {
 		t.Fatal(err)
 	}
 	s.WaitForValue(t, "1", "SELECT COUNT(*) > "+runs+" FROM app.runs")

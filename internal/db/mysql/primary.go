@@ -91,12 +91,12 @@ func (s *Server) trustReadOnlyAgainWithin(d time.Duration) {
 	}
 }
 
-// EnableEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26, it also restarts the event
+// EnableScheduledEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26, it also restarts the event
 // scheduler. In those versions, the scheduler exits if an event is due while super_read_only is on,
 // although event_scheduler stays ON. Later versions restart the scheduler themselves, and on 5.7 it
 // keeps running.
-func (s *session) EnableEvents(ctx context.Context) (enabled, unknown []string, err error) {
-	enabled, unknown, err = s.Session.EnableEvents(ctx)
+func (s *session) EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error) {
+	enabled, unknown, err = s.Session.EnableScheduledEvents(ctx)
 	if err != nil || !flavor.IsMySQL80Before8026(s.Conn.Version) {
 		return enabled, unknown, err
 	}
@@ -109,10 +109,10 @@ func (s *session) EnableEvents(ctx context.Context) (enabled, unknown []string, 
 	})
 }
 
-// DisableEvents implements db.PrimaryOps. Scheduled events cannot be altered while super_read_only
+// DisableScheduledEvents implements db.PrimaryOps. Scheduled events cannot be altered while super_read_only
 // is on, so DisableEvents temporarily turns super_read_only off and leaves only read_only on.
 // During that time the agent and other administrators can write.
-func (s *session) DisableEvents(ctx context.Context) (disabled []string, err error) {
+func (s *session) DisableScheduledEvents(ctx context.Context) (disabled []string, err error) {
 	super, err := s.isSuperReadOnly(ctx)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (s *session) DisableEvents(ctx context.Context) (disabled []string, err err
 		}
 		defer func() { err = errors.Join(err, s.SetReadOnly(ctx, true, time.Second)) }()
 	}
-	return s.Session.DisableEvents(ctx)
+	return s.Session.DisableScheduledEvents(ctx)
 }
 
 func (s *session) isSuperReadOnly(ctx context.Context) (on bool, err error) {

@@ -85,8 +85,8 @@ func (p Privileges) agentPrivileges() []RequiredPrivilege {
 }
 
 // CheckAccounts compares the privileges of Baton's accounts with the required ones.
-func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountFinding, error) {
-	var found []db.AccountFinding
+func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.PrivilegeProblem, error) {
+	var found []db.PrivilegeProblem
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
 		account, has, err := queryGrants(ctx, l)
 		if err == nil { // set found only on success, because Use may retry this callback
@@ -109,7 +109,7 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountF
 	found = append(found, missingPrivileges(account, has, writerPrivileges())...)
 	for _, unbound := range p.ReadOnlyBypass {
 		if slices.Contains(has["*.*"], unbound) {
-			found = append(found, db.AccountFinding{
+			found = append(found, db.PrivilegeProblem{
 				Account: account, Privilege: unbound, Excess: true,
 				FixSQL: fmt.Sprintf("REVOKE %s ON *.* FROM %s", unbound, account),
 			})
@@ -136,7 +136,7 @@ func queryGrants(ctx context.Context, l *Connection) (account string, has map[st
 }
 
 // missingPrivileges returns a finding for each required privilege that the account lacks.
-func missingPrivileges(account string, has map[string][]string, needs []RequiredPrivilege) (found []db.AccountFinding) {
+func missingPrivileges(account string, has map[string][]string, needs []RequiredPrivilege) (found []db.PrivilegeProblem) {
 	for _, n := range needs {
 		if n.Optional {
 			continue
@@ -146,7 +146,7 @@ func missingPrivileges(account string, has map[string][]string, needs []Required
 			met = met || slices.Contains(has["*.*"], or)
 		}
 		if !met {
-			found = append(found, db.AccountFinding{Account: account, Privilege: n.Privilege,
+			found = append(found, db.PrivilegeProblem{Account: account, Privilege: n.Privilege,
 				FixSQL: fmt.Sprintf("GRANT %s ON %s TO %s", n.Privilege, n.scope(), account)})
 		}
 	}

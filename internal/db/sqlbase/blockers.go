@@ -16,7 +16,7 @@ const globalLockUsersSQL = `SELECT DISTINCT SUBSTRING_INDEX(grantee, '@', 1) AS 
 
 // processEntry is one session in the server's process list.
 type processEntry struct {
-	db.Client
+	db.ClientSession
 	command, state string
 	isInternal     bool // the session belongs to the server, replication or Baton
 }
@@ -28,11 +28,11 @@ func (c processEntry) isKillable() bool {
 	return !c.isInternal && !strings.HasPrefix(c.state, strings.TrimSuffix(AckWaitState, "%"))
 }
 
-// ListBlockers implements db.Server. The server reports which sessions wait for a lock, but reports
+// ListBlockingSessions implements db.Server. The server reports which sessions wait for a lock, but reports
 // the holder only for row locks. For other locks, the method returns the sessions that could hold
 // the lock; for a global lock there are few of them. If the caller asks for all possible holders,
 // it returns every client session for these other locks.
-func (s *Server) ListBlockers(ctx context.Context, all bool) (db.BlockingSessions, error) {
+func (s *Server) ListBlockingSessions(ctx context.Context, all bool) (db.BlockingSessions, error) {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return db.BlockingSessions{}, err
@@ -58,7 +58,7 @@ func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bo
 		holder := slices.IndexFunc(sessions, func(c processEntry) bool { return c.Thread == ParseNumber(row["holds"]) && c.isKillable() })
 		if holder >= 0 && isInternalThread(ParseNumber(row["waits"])) {
 			o.WaitingFor = "a row lock"
-			o.Clients = append(o.Clients, sessions[holder].Client)
+			o.Clients = append(o.Clients, sessions[holder].ClientSession)
 		}
 	}
 
@@ -78,7 +78,7 @@ func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bo
 
 	for _, c := range sessions {
 		if c.isKillable() && mayHoldLock(c) {
-			o.Clients = append(o.Clients, c.Client)
+			o.Clients = append(o.Clients, c.ClientSession)
 		}
 	}
 
@@ -97,7 +97,7 @@ func (s *Server) queryProcessList(ctx context.Context, l *Connection) ([]process
 	var all []processEntry
 	for _, row := range got {
 		c := processEntry{command: row["command"], state: row["state"],
-			Client: db.Client{Thread: ParseNumber(row["id"]), User: row["user"], Host: row["host"],
+			ClientSession: db.ClientSession{Thread: ParseNumber(row["id"]), User: row["user"], Host: row["host"],
 				Age: time.Duration(ParseNumber(row["time"])) * time.Second, Query: row["info"]}}
 		c.isInternal = slices.Contains(strings.Split(systemUsers, ", "), Quote(c.User)) ||
 			c.User == s.Agent.User || c.User == s.Writer.User ||

@@ -69,7 +69,7 @@ func IsConnectionBroken(err error) bool {
 
 // VerdictOf classifies an error by its cause, such as a lock wait, a full disk or a lost
 // connection.
-func VerdictOf(err error) db.Verdict {
+func VerdictOf(err error) db.ProbeOutcome {
 	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); refused || isAuthNegotiationError(err) {
 		return db.VerdictDenied
 	}

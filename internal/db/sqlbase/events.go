@@ -114,8 +114,8 @@ func (e scheduledEvent) isReplicaSideDisabled() bool {
 	return strings.HasSuffix(e.status, "SIDE_DISABLED")
 }
 
-// EnableEvents implements db.PrimaryOps.
-func (s *Session) EnableEvents(ctx context.Context) (enabled, unknown []string, err error) {
+// EnableScheduledEvents implements db.PrimaryOps.
+func (s *Session) EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	err = s.RunStep(ctx, "restore the status of scheduled events", func() error {
 		// Check read_only explicitly, because the agent's account bypasses it.
 		readOnly, err := s.Conn.QueryValue(ctx, "SELECT @@global.read_only")
@@ -159,8 +159,8 @@ func (s *Session) EnableEvents(ctx context.Context) (enabled, unknown []string, 
 	return enabled, unknown, err
 }
 
-// DisableEvents implements db.PrimaryOps.
-func (s *Session) DisableEvents(ctx context.Context) (disabled []string, err error) {
+// DisableScheduledEvents implements db.PrimaryOps.
+func (s *Session) DisableScheduledEvents(ctx context.Context) (disabled []string, err error) {
 	err = s.RunStep(ctx, "disable scheduled events", func() error {
 		events, err := listEvents(ctx, s.Conn)
 		if err != nil {

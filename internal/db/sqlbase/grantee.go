@@ -160,7 +160,7 @@ func (p Privileges) AccountScript(a db.Accounts) string {
 
 // MissingPrivileges returns the required privileges that the account lacks. has contains the
 // account's privileges by scope, such as *.* and baton.*.
-func (g Grantee) MissingPrivileges(has map[string][]string) []db.AccountFinding {
+func (g Grantee) MissingPrivileges(has map[string][]string) []db.PrivilegeProblem {
 	return missingPrivileges(g.String(), has, g.Required)
 }
 

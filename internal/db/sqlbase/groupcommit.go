@@ -9,22 +9,22 @@ import (
 )
 
 // GroupCommit implements db.GroupCommitter.
-func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommit, error) {
+func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommitSettings, error) {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
-		return db.GroupCommit{}, err
+		return db.GroupCommitSettings{}, err
 	}
 	defer l.Close()
 	rows, err := l.Query(ctx, fmt.Sprintf("SELECT @@global.%s AS wait_us, @@global.%s AS size",
 		s.dialect.GroupCommitWait, s.dialect.GroupCommitCount))
 	if err != nil {
-		return db.GroupCommit{}, fmt.Errorf("read %s: %w", s.dialect.GroupCommitWait, err)
+		return db.GroupCommitSettings{}, fmt.Errorf("read %s: %w", s.dialect.GroupCommitWait, err)
 	}
-	return db.GroupCommit{Wait: time.Duration(ParseNumber(rows[0]["wait_us"])) * time.Microsecond, Count: ParseNumber(rows[0]["size"])}, nil
+	return db.GroupCommitSettings{Wait: time.Duration(ParseNumber(rows[0]["wait_us"])) * time.Microsecond, Count: ParseNumber(rows[0]["size"])}, nil
 }
 
 // SetGroupCommit implements db.GroupCommitter.
-func (s *Server) SetGroupCommit(ctx context.Context, g db.GroupCommit) error {
+func (s *Server) SetGroupCommit(ctx context.Context, g db.GroupCommitSettings) error {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
 		return err

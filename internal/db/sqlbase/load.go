@@ -7,16 +7,16 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Load implements db.Observer: it reads the server's connection counts and lock waits. It uses the
+// LoadCounters implements db.Observer: it reads the server's connection counts and lock waits. It uses the
 // read probe's connection, so that a long process list does not delay Observe.
-func (s *Server) Load(ctx context.Context) (db.Load, error) {
-	var load db.Load
+func (s *Server) LoadCounters(ctx context.Context) (db.LoadCounters, error) {
+	var load db.LoadCounters
 	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {
 		maxConnections, err := l.QueryValue(ctx, "SELECT @@global.max_connections")
 		if err != nil {
 			return err
 		}
-		load = db.Load{MaxConnections: int(ParseNumber(maxConnections))}
+		load = db.LoadCounters{MaxConnections: int(ParseNumber(maxConnections))}
 		counters, err := l.Query(ctx, `SHOW GLOBAL STATUS WHERE Variable_name IN
 			('Threads_connected', 'Aborted_connects', 'Aborted_clients', 'Connection_errors_max_connections')`)
 		if err != nil {
@@ -47,7 +47,7 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 		return nil
 	})
 	if err != nil {
-		return db.Load{}, fmt.Errorf("read the load statistics of the server at %s: %w", s.Socket, err)
+		return db.LoadCounters{}, fmt.Errorf("read the load statistics of the server at %s: %w", s.Socket, err)
 	}
 	return load, nil
 }

@@ -94,7 +94,7 @@ func (s *Server) describeLockHolders(ctx context.Context) string {
 		return ""
 	}
 
-	slices.SortFunc(o.Clients, func(a, b db.Client) int {
+	slices.SortFunc(o.Clients, func(a, b db.ClientSession) int {
 		return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.Thread, b.Thread))
 	})
 	text := "session state: " + strings.ToLower(o.WaitingFor)

@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// CountLogins implements db.Observer.
-func (s *Server) CountLogins(ctx context.Context) ([]convergence.Login, error) {
+// CountClientsByUserAndHost implements db.Observer.
+func (s *Server) CountClientsByUserAndHost(ctx context.Context) ([]convergence.Login, error) {
 	var all []processEntry
 	err := s.ReadProbeConn.Use(ctx, func(l *Connection) (err error) {
 		all, err = s.queryProcessList(ctx, l)

@@ -10,7 +10,7 @@ import (
 
 func TestGroupLogins_CountsByUserAndHost(t *testing.T) {
 	client := func(user, host string) processEntry {
-		return processEntry{Client: db.Client{User: user, Host: host}, command: "Sleep"}
+		return processEntry{ClientSession: db.ClientSession{User: user, Host: host}, command: "Sleep"}
 	}
 	own, connecting := client("baton", "localhost"), client("unauthenticated user", "10.0.0.1:5000")
 	own.isInternal, connecting.command = true, "Connect"

@@ -83,7 +83,7 @@ func TestSavedScheduledEventStates_MatchPrimary(t *testing.T) {
 }
 
 func TestVerdictOf_ClassifiesDiskErrors(t *testing.T) {
-	for text, want := range map[string]db.Verdict{
+	for text, want := range map[string]db.ProbeOutcome{
 		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.VerdictDiskFull,
 		`Got error 28 from storage engine`:                                                   db.VerdictDiskFull,
 		`Error writing file './binlog.000003' (OS errno 28 - No space left on device)`:       db.VerdictDiskFull,

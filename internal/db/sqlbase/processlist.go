@@ -142,8 +142,8 @@ func ListSessionsInState(ctx context.Context, l *Connection, states ...string) (
 
 // ListReplicas implements db.Observer. It reads the binary log dump threads from the process list,
 // and the registered replicas with Dialect.ListReplicasSQL.
-func (s *Server) ListReplicas(ctx context.Context) (db.Replicas, error) {
-	var found db.Replicas
+func (s *Server) ListReplicas(ctx context.Context) (db.ConnectedReplicas, error) {
+	var found db.ConnectedReplicas
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
 		streams, err := l.Query(ctx, `SELECT id AS id, user AS user, host AS host, state AS state FROM information_schema.processlist
 			WHERE command LIKE 'Binlog Dump%' ORDER BY id`)
@@ -163,7 +163,7 @@ func (s *Server) ListReplicas(ctx context.Context) (db.Replicas, error) {
 		return err
 	})
 	if err != nil {
-		return db.Replicas{}, fmt.Errorf("list the replicas of the server at %s: %w", s.Socket, err)
+		return db.ConnectedReplicas{}, fmt.Errorf("list the replicas of the server at %s: %w", s.Socket, err)
 	}
 	return found, nil
 }

@@ -14,7 +14,7 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 	for _, tt := range []struct {
 		redact  func(error) error
 		err     *mysql.MySQLError
-		verdict db.Verdict
+		verdict db.ProbeOutcome
 	}{
 		{redactInternalSQLError, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
 		{redactInternalSQLError, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
@@ -32,7 +32,7 @@ func TestServerErrorText_ContainsNoRowValues(t *testing.T) {
 	for _, text := range []string{
 		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.toReplicaFact(noNode, nil, false).Error,
 		(&db.ApplierError{Code: 1062, Text: message}).Error(),
-		db.Client{Query: "UPDATE app.t SET v = 'private'"}.String(),
+		db.ClientSession{Query: "UPDATE app.t SET v = 'private'"}.String(),
 	} {
 		if strings.Contains(text, "private") || !strings.Contains(text, "app.t") {
 			t.Errorf("got %q, want the table and no value", text)

@@ -71,7 +71,7 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 	verified := &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: filepath.Join(dir, "ca.crt"), Addresses: []netip.Addr{loopback}}
 	for _, tt := range []struct {
 		tls  *dbtls.Client
-		want db.Verdict
+		want db.ProbeOutcome
 	}{{nil, db.VerdictTooManyConnections}, {verified, db.VerdictOK}} {
 		server, err := mariadb.Open(db.Config{Socket: s.Socket, ExtraPort: extra, TLS: tt.tls, Agent: db.Account{User: "baton"},
 			Writer: db.Account{User: "app"}, NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
