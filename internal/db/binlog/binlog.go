@@ -23,31 +23,31 @@ const (
 	FlagsOffset    = 17
 )
 
-// Kind is the type code of an event.
-type Kind byte
+// EventType is the type code of an event.
+type EventType byte
 
 // The event types that Baton uses. Type codes of 160 and higher exist only in MariaDB.
 const (
-	Query              Kind = 2
-	Stop               Kind = 3
-	Rotate             Kind = 4
-	FormatDescription  Kind = 15
-	Xid                Kind = 16
-	Incident           Kind = 26
-	GTID               Kind = 33 // MySQL's GTID event
-	AnonymousGTID      Kind = 34
-	PreviousGTIDs      Kind = 35
-	XAPrepare          Kind = 38
-	TransactionPayload Kind = 40 // an event that contains a whole compressed transaction
-	TaggedGTID         Kind = 42
-	MariaDBGTID        Kind = 162
-	GTIDList           Kind = 163
-	StartEncryption    Kind = 164 // all events after a StartEncryption event are encrypted
-	QueryCompressed    Kind = 165
+	Query              EventType = 2
+	Stop               EventType = 3
+	Rotate             EventType = 4
+	FormatDescription  EventType = 15
+	Xid                EventType = 16
+	Incident           EventType = 26
+	GTID               EventType = 33 // MySQL's GTID event
+	AnonymousGTID      EventType = 34
+	PreviousGTIDs      EventType = 35
+	XAPrepare          EventType = 38
+	TransactionPayload EventType = 40 // an event that contains a whole compressed transaction
+	TaggedGTID         EventType = 42
+	MariaDBGTID        EventType = 162
+	GTIDList           EventType = 163
+	StartEncryption    EventType = 164 // all events after a StartEncryption event are encrypted
+	QueryCompressed    EventType = 165
 )
 
 // BeginsTransaction reports whether an event of this type starts a transaction.
-func (k Kind) BeginsTransaction() bool {
+func (k EventType) BeginsTransaction() bool {
 	switch k {
 	case GTID, AnonymousGTID, TaggedGTID, MariaDBGTID:
 		return true
@@ -57,19 +57,19 @@ func (k Kind) BeginsTransaction() bool {
 
 // Header is the common header of all events.
 type Header struct {
-	Kind     Kind
+	Kind     EventType
 	ServerID uint32
 	Length   int64 // size of the whole event, in bytes
 }
 
-// ReadHeader parses the first HeaderLength bytes of an event.
-func ReadHeader(b []byte) Header {
-	return Header{Kind: Kind(b[KindOffset]), ServerID: binary.LittleEndian.Uint32(b[ServerIDOffset:]),
+// ParseHeader parses the first HeaderLength bytes of an event.
+func ParseHeader(b []byte) Header {
+	return Header{Kind: EventType(b[KindOffset]), ServerID: binary.LittleEndian.Uint32(b[ServerIDOffset:]),
 		Length: int64(binary.LittleEndian.Uint32(b[LengthOffset:]))}
 }
 
 // IsPlausible reports whether the header can belong to a valid event that fits into the remaining
 // bytes.
-func (h Header) IsPlausible(remaining int64) bool {
-	return h.Kind != 0 && h.Length >= HeaderLength && h.Length <= remaining
+func (h Header) IsPlausible(remainingBytes int64) bool {
+	return h.Kind != 0 && h.Length >= HeaderLength && h.Length <= remainingBytes
 }

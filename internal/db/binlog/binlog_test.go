@@ -9,7 +9,7 @@ import (
 func TestHeader_ParsesAndValidates(t *testing.T) {
 	// time 0, kind 33, server 0x01020304, length 65, end 0x10000, flags 0
 	b := []byte{0, 0, 0, 0, 33, 4, 3, 2, 1, 65, 0, 0, 0, 0, 0, 1, 0, 0, 0}
-	h := binlog.ReadHeader(b)
+	h := binlog.ParseHeader(b)
 	if want := (binlog.Header{Kind: binlog.GTID, ServerID: 0x01020304, Length: 65}); h != want {
 		t.Errorf("got %+v, want %+v", h, want)
 	}
@@ -30,11 +30,11 @@ func TestHeader_ParsesAndValidates(t *testing.T) {
 	}
 }
 
-func TestKind_OnlyGTIDEventsBeginTransactions(t *testing.T) {
-	begins := map[binlog.Kind]bool{binlog.GTID: true, binlog.AnonymousGTID: true,
+func TestEventType_OnlyGTIDEventsBeginTransactions(t *testing.T) {
+	begins := map[binlog.EventType]bool{binlog.GTID: true, binlog.AnonymousGTID: true,
 		binlog.TaggedGTID: true, binlog.MariaDBGTID: true}
 	for k := range 256 {
-		if got := binlog.Kind(k).BeginsTransaction(); got != begins[binlog.Kind(k)] {
+		if got := binlog.EventType(k).BeginsTransaction(); got != begins[binlog.EventType(k)] {
 			t.Errorf("kind %d: %v", k, got)
 		}
 	}

@@ -31,9 +31,9 @@ func ParseMySQLGTID(body []byte) (source string, number uint64, ok bool) {
 	return string(b), binary.LittleEndian.Uint64(body[17:]), true
 }
 
-// QueryText returns the default schema and the SQL statement of a query event. body must not
+// ParseQueryEvent returns the default schema and the SQL statement of a query event. body must not
 // include the event's checksum. Both results are empty if body is too short.
-func QueryText(body []byte) (schema, text string) {
+func ParseQueryEvent(body []byte) (schema, text string) {
 	const postHeaderLength = 4 + 4 + 1 + 2 + 2 // thread ID, run time, schema name length, error code, status length
 	if len(body) < postHeaderLength {
 		return "", ""

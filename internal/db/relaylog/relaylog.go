@@ -131,7 +131,7 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h := binlog.ReadHeader(head)
+		h := binlog.ParseHeader(head)
 		if !h.IsPlausible(info.Size() - s.offset) {
 			return errors.New("invalid event header in the relay log")
 		}
@@ -161,7 +161,7 @@ func (s *Scanner) readFormatDescription(file io.ReaderAt) error {
 		return errors.New("the file is encrypted or is not a relay log")
 	}
 	for rest := []byte(events); len(rest) >= binlog.HeaderLength; {
-		h := binlog.ReadHeader(rest)
+		h := binlog.ParseHeader(rest)
 		if !h.IsPlausible(int64(len(rest))) {
 			break
 		}
@@ -235,7 +235,7 @@ var ddlTablePattern = regexp.MustCompile(`(?is)^\s*(?:/\*.*?\*/\s*)*(?:(?:ALTER|
 	`CREATE\s+(?:\w+\s+)?INDEX\s+\S+\s+ON)\s+` + identifierPattern + `(?:\.` + identifierPattern + `)?`)
 
 func (s *Scanner) addStatement(body []byte) {
-	schema, text := binlog.QueryText(body)
+	schema, text := binlog.ParseQueryEvent(body)
 	if text == "" {
 		return
 	}

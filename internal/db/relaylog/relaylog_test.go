@@ -17,7 +17,7 @@ import (
 
 // The drivers' conformance suite tests this package with the logs of real servers.
 
-func buildEvent(kind binlog.Kind, body ...byte) []byte {
+func buildEvent(kind binlog.EventType, body ...byte) []byte {
 	head := make([]byte, binlog.HeaderLength)
 	head[binlog.KindOffset], head[binlog.ServerIDOffset] = byte(kind), 1
 	binary.LittleEndian.PutUint32(head[binlog.LengthOffset:], uint32(len(head)+len(body)))
@@ -82,7 +82,7 @@ func FuzzEvents(f *testing.F) {
 	f.Fuzz(func(t *testing.T, columns, rows []byte) {
 		s := &Scanner{inTransaction: true, tables: map[uint64]*tableInfo{}}
 		for _, e := range [][]byte{buildEvent(tableMapEvent, columns...), buildEvent(23, rows...), buildEvent(31, rows...), buildEvent(binlog.Query, rows...)} {
-			if err := s.addEvent(binlog.ReadHeader(e), e[binlog.HeaderLength:]); err != nil {
+			if err := s.addEvent(binlog.ParseHeader(e), e[binlog.HeaderLength:]); err != nil {
 				t.Fatal(err)
 			}
 		}

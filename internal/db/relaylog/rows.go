@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-const tableMapEvent binlog.Kind = 19
+const tableMapEvent binlog.EventType = 19
 
 // rowLayout is the structure of a row event.
 type rowLayout struct {
@@ -16,14 +16,14 @@ type rowLayout struct {
 
 // rowEventLayouts maps the event types for write, update and delete rows (versions 1 and 2) to
 // their layout.
-var rowEventLayouts = map[binlog.Kind]rowLayout{
+var rowEventLayouts = map[binlog.EventType]rowLayout{
 	23: {1, false}, 24: {2, false}, 25: {1, false},
 	30: {1, true}, 31: {2, true}, 32: {1, true},
 }
 
 // hasUndecodableRows reports whether an event contains rows that this package cannot decode:
 // MySQL's partial JSON updates and compressed transactions, and MariaDB's compressed row events.
-func hasUndecodableRows(k binlog.Kind) bool {
+func hasUndecodableRows(k binlog.EventType) bool {
 	return k == 39 || k == binlog.TransactionPayload || k >= 166 && k <= 171
 }
 

@@ -129,6 +129,6 @@ func queryText(body []byte, checksums bool) string {
 	if checksums && len(body) >= checksumLength {
 		body = body[:len(body)-checksumLength]
 	}
-	_, text := binlog.QueryText(body)
+	_, text := binlog.ParseQueryEvent(body)
 	return text
 }

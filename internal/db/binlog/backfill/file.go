@@ -71,7 +71,7 @@ func (f *eventReader) nextEvent() (binlog.Header, error) {
 		return binlog.Header{}, fmt.Errorf("read %s: %w", f.path, err)
 	}
 	f.readPos += binlog.HeaderLength
-	h := binlog.ReadHeader(f.header[:])
+	h := binlog.ParseHeader(f.header[:])
 	if !h.IsPlausible(left) {
 		f.eventEnd = f.readPos
 		return h, io.ErrUnexpectedEOF

@@ -15,7 +15,7 @@ import (
 )
 
 // buildEvent builds an event of the given type with server ID 3.
-func buildEvent(kind binlog.Kind, body ...byte) []byte {
+func buildEvent(kind binlog.EventType, body ...byte) []byte {
 	b := make([]byte, binlog.HeaderLength, binlog.HeaderLength+len(body))
 	b[binlog.KindOffset] = byte(kind)
 	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], 3)

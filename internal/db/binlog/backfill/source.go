@@ -245,7 +245,7 @@ func (s *ReplicationSource) streamEvents(ctx context.Context, c *replicaConn) er
 		if err != nil {
 			return fmt.Errorf("read the next backfill event: %w", err)
 		}
-		h := binlog.ReadHeader(head)
+		h := binlog.ParseHeader(head)
 		if h.Length < binlog.HeaderLength {
 			return fmt.Errorf("read the next backfill event: invalid length %d", h.Length)
 		}

@@ -145,7 +145,7 @@ func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset in
 		if _, err := io.ReadFull(r, header[:]); err != nil {
 			return 0, 0, ignoreEOF(err)
 		}
-		event := binlog.ReadHeader(header[:])
+		event := binlog.ParseHeader(header[:])
 		if event.Length < binlog.HeaderLength || event.Kind == binlog.StartEncryption {
 			return 0, 0, errUnparsableLog
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // buildLog builds a binary log with one 100-byte event for each given type.
-func buildLog(kinds ...binlog.Kind) []byte {
+func buildLog(kinds ...binlog.EventType) []byte {
 	b := []byte(binlog.Magic)
 	for _, k := range kinds {
 		e := make([]byte, 100)
@@ -183,8 +183,8 @@ func FuzzFindTransactionBoundary(f *testing.F) {
 			t.Fatal(err)
 		}
 		if found != 0 && (found < minOffset || first > found || first < 4 || found+19 > int64(len(log)) ||
-			!binlog.ReadHeader(log[found:]).Kind.BeginsTransaction() ||
-			!binlog.ReadHeader(log[first:]).Kind.BeginsTransaction()) {
+			!binlog.ParseHeader(log[found:]).Kind.BeginsTransaction() ||
+			!binlog.ParseHeader(log[first:]).Kind.BeginsTransaction()) {
 			t.Errorf("log of %d bytes: invalid first transaction at %d, or first one after %d at %d", len(log), first, minOffset, found)
 		}
 	})
