@@ -88,7 +88,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 		return f, contextCauseOrError(limited, err)
 	}
 	defer stream.Close()
-	in, err := backfill.Receive(stream)
+	in, err := backfill.NewTransactionReceiver(stream)
 	if err != nil {
 		return f, contextCauseOrError(limited, err)
 	}

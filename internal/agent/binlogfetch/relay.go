@@ -71,7 +71,7 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 		return fetched, err
 	}
 	defer stream.Close()
-	in, err := backfill.Receive(stream)
+	in, err := backfill.NewTransactionReceiver(stream)
 	if err != nil {
 		return fetched, err
 	}

@@ -32,8 +32,8 @@ var (
 	ErrUnreadable = errors.New("the log cannot be read")
 )
 
-// Tail describes the transactions at the end of a binary log that the receiving server lacks.
-type Tail struct {
+// MissingTransactions describes the transactions at the end of a binary log that the receiving server lacks.
+type MissingTransactions struct {
 	Transactions uint64   `json:"transactions"` // number of complete transactions
 	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of the complete transactions
 	Bytes        int64    `json:"bytes"`
@@ -64,10 +64,10 @@ type fileRange struct {
 // StatusMessage is a JSON line that SendMissingTransactions writes before the binary log events.
 // Any number of progress messages is followed by one message with the result or an error.
 type StatusMessage struct {
-	BytesScanned int64  `json:"looked,omitempty"` // bytes of the binary log scanned so far
-	Found        *Tail  `json:"found,omitempty"`
-	ErrorText    string `json:"why,omitempty"`
-	ErrorKind    string `json:"kind,omitempty"` // diverged, purged or unreadable; empty for other errors
+	BytesScanned int64                `json:"looked,omitempty"` // bytes of the binary log scanned so far
+	Found        *MissingTransactions `json:"found,omitempty"`
+	ErrorText    string               `json:"why,omitempty"`
+	ErrorKind    string               `json:"kind,omitempty"` // diverged, purged or unreadable; empty for other errors
 }
 
 var errorsByKind = map[string]error{"diverged": ErrDiverged, "purged": ErrPurged, "unreadable": ErrUnreadable}

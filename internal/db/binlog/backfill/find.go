@@ -26,29 +26,29 @@ type OfflineBinlog struct {
 // FindMissingTransactions returns the transactions in the log that the receiving server lacks.
 // replicaGTIDs is the receiving server's GTID set. If progress is not nil, FindMissingTransactions
 // calls it with the number of bytes read.
-func (l OfflineBinlog) FindMissingTransactions(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
+func (l OfflineBinlog) FindMissingTransactions(ctx context.Context, replicaGTIDs gtid.Set, progress func(int64)) (MissingTransactions, error) {
 	if len(l.Files) == 0 {
-		return Tail{}, unreadableError("no log files were found")
+		return MissingTransactions{}, unreadableError("no log files were found")
 	}
 	if progress == nil {
 		progress = func(int64) {}
 	}
 	if l.IsRelayLog {
-		return l.findInRelayLog(ctx, have, progress)
+		return l.findInRelayLog(ctx, replicaGTIDs, progress)
 	}
-	from, before, err := l.findStartFile(have)
+	from, before, err := l.findStartFile(replicaGTIDs)
 	if err != nil {
-		return Tail{}, err
+		return MissingTransactions{}, err
 	}
-	return l.scanFrom(ctx, from, &logScanner{log: l, receiverGTIDs: have, reportProgress: progress, scannedGTIDs: before})
+	return l.scanFrom(ctx, from, &logScanner{log: l, receiverGTIDs: replicaGTIDs, reportProgress: progress, scannedGTIDs: before})
 }
 
 // scanFrom scans the log files from l.Files[from] to the last one and returns the missing
 // transactions.
-func (l OfflineBinlog) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error) {
+func (l OfflineBinlog) scanFrom(ctx context.Context, from int, w *logScanner) (MissingTransactions, error) {
 	for i, path := range l.Files[from:] {
 		if err := w.scanFile(ctx, path, from+i == len(l.Files)-1); err != nil {
-			return Tail{}, err
+			return MissingTransactions{}, err
 		}
 	}
 	return w.finishScan()

@@ -103,7 +103,7 @@ func FuzzFind(f *testing.F) {
 		if err := l.SendMissingTransactions(t.Context(), have, &sent); err != nil {
 			t.Fatalf("Find succeeded but Send failed: %v", err)
 		}
-		in, err := Receive(&sent)
+		in, err := NewTransactionReceiver(&sent)
 		if err != nil || in.Tail.Transactions != tail.Transactions || !in.Tail.Set.Equal(tail.Set) {
 			t.Fatalf("sent %+v, but received %+v, %v", tail, in, err)
 		}
@@ -121,7 +121,7 @@ func FuzzReceive(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, input []byte) {
-		in, err := Receive(bytes.NewReader(input))
+		in, err := NewTransactionReceiver(bytes.NewReader(input))
 		if (in == nil) != (err != nil) {
 			t.Fatalf("Receive(%q) returned %+v, %v; want either a result or an error", input, in, err)
 		}

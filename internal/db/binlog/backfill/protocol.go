@@ -158,9 +158,9 @@ func (c *replicaConn) startTLS(config *tls.Config) ([]byte, error) {
 
 // handshake sends the server greeting and authenticates the replica. If tlsConfig is not nil, the
 // replica must use TLS.
-func (c *replicaConn) handshake(version, plugin, user, password string, nonce []byte, encryption *tls.Config) error {
+func (c *replicaConn) handshake(version, plugin, user, password string, nonce []byte, tlsConfig *tls.Config) error {
 	offered := uint16(capabilities & 0xffff)
-	if encryption != nil {
+	if tlsConfig != nil {
 		offered |= capabilityTLS
 	}
 	b := append([]byte{10}, version...)
@@ -175,8 +175,8 @@ func (c *replicaConn) handshake(version, plugin, user, password string, nonce []
 		return err
 	}
 	response, err := c.readPacket()
-	if err == nil && encryption != nil { // the client's first packet was a TLS request
-		response, err = c.startTLS(encryption)
+	if err == nil && tlsConfig != nil { // the client's first packet was a TLS request
+		response, err = c.startTLS(tlsConfig)
 	}
 	if err != nil {
 		return err

@@ -14,11 +14,11 @@ import (
 // findInRelayLog implements FindMissingTransactions for the relay log of a replica whose receiver
 // has stopped. A relay log file has no list of previous GTIDs. The search therefore starts at the
 // newest file that begins with a transaction that the receiving server has.
-func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
+func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (MissingTransactions, error) {
 	for from := len(l.Files) - 1; from >= 0; from-- {
 		head, err := l.readRelayFileStart(l.Files[from])
 		if err != nil {
-			return Tail{}, err
+			return MissingTransactions{}, err
 		}
 		if !head.startsWithKnownTransaction(have) {
 			continue
@@ -33,7 +33,7 @@ func (l OfflineBinlog) findInRelayLog(ctx context.Context, have gtid.Set, progre
 		}
 		return tail, err
 	}
-	return Tail{}, fmt.Errorf("%w: no relay log file begins with a transaction that both servers have", ErrPurged)
+	return MissingTransactions{}, fmt.Errorf("%w: no relay log file begins with a transaction that both servers have", ErrPurged)
 }
 
 // relayFileStart describes the start of a relay log file.

@@ -19,10 +19,10 @@ type logScanner struct {
 	receiverGTIDs  gtid.Set
 	reportProgress func(int64)
 
-	tail         Tail
-	scannedGTIDs gtid.Set   // the transactions in the log, up to the current position
-	pendingGTIDs []string   // GTIDs that are not merged into scannedGTIDs yet
-	tailGTIDs    gtidRanges // the GTIDs of the missing transactions
+	tail         MissingTransactions
+	scannedGTIDs gtid.Set         // the transactions in the log, up to the current position
+	pendingGTIDs []string         // GTIDs that are not merged into scannedGTIDs yet
+	tailGTIDs    gtidRangeBuilder // the GTIDs of the missing transactions
 
 	earlierFileBytes   int64 // total size of the files that are already scanned
 	reportedBytes      int64
@@ -119,7 +119,7 @@ func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error
 }
 
 // handleEvent processes one event and reports whether it ends a transaction.
-func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, err error) {
+func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (endsTransaction bool, err error) {
 	name := filepath.Base(f.path)
 	g := &w.currentTransaction
 	switch h.Kind {
@@ -250,27 +250,27 @@ func (w *logScanner) addMissingTransaction(f *eventReader) {
 
 // finishScan returns the missing transactions. It returns ErrDiverged if the receiving server has a
 // transaction that was never on the server whose log is scanned.
-func (w *logScanner) finishScan() (Tail, error) {
+func (w *logScanner) finishScan() (MissingTransactions, error) {
 	w.mergePendingGTIDs()
 	if beyond := w.receiverGTIDs.Subtract(w.scannedGTIDs.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {
-		return Tail{}, divergedError("the receiving server has the transactions %s, which the log does not contain", beyond)
+		return MissingTransactions{}, divergedError("the receiving server has the transactions %s, which the log does not contain", beyond)
 	}
 	var err error
 	if w.tail.Set, err = gtid.Parse(w.tailGTIDs.String()); err != nil {
-		return Tail{}, unreadableError("parse the GTIDs of the missing transactions: %v", err)
+		return MissingTransactions{}, unreadableError("parse the GTIDs of the missing transactions: %v", err)
 	}
 	return w.tail, nil
 }
 
-// gtidRanges collects GTIDs as ranges of consecutive sequence numbers from the same source.
-type gtidRanges struct {
+// gtidRangeBuilder collects GTIDs as ranges of consecutive sequence numbers from the same source.
+type gtidRangeBuilder struct {
 	closedRanges            []string
 	flavor                  string
 	gtidPrefix              string
 	firstNumber, lastNumber uint64
 }
 
-func (r *gtidRanges) add(source string, number uint64, flavor string) {
+func (r *gtidRangeBuilder) add(source string, number uint64, flavor string) {
 	if r.flavor = flavor; r.gtidPrefix == source && number == r.lastNumber+1 {
 		r.lastNumber = number
 		return
@@ -279,7 +279,7 @@ func (r *gtidRanges) add(source string, number uint64, flavor string) {
 	r.gtidPrefix, r.firstNumber, r.lastNumber = source, number, number
 }
 
-func (r *gtidRanges) closeRange() {
+func (r *gtidRangeBuilder) closeRange() {
 	if r.gtidPrefix == "" {
 		return
 	}
@@ -292,14 +292,14 @@ func (r *gtidRanges) closeRange() {
 }
 
 // first returns the first GTID or range that was added.
-func (r *gtidRanges) first() string {
+func (r *gtidRangeBuilder) first() string {
 	if len(r.closedRanges) > 0 {
 		return r.closedRanges[0]
 	}
 	return fmt.Sprintf("%s%d", r.gtidPrefix, r.firstNumber)
 }
 
-func (r *gtidRanges) String() string {
+func (r *gtidRangeBuilder) String() string {
 	r.closeRange()
 	return strings.Join(r.closedRanges, ",")
 }

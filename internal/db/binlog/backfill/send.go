@@ -18,11 +18,11 @@ import (
 // replicaGTIDs is the receiving server's GTID set. While it scans the log, SendMissingTransactions
 // writes progress as JSON lines (StatusMessage). It then writes one line with the result, followed
 // by the events as a replication source would send them. Its memory use is limited to one buffer.
-func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Set, w io.Writer) error {
+func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, replicaGTIDs gtid.Set, w io.Writer) error {
 	out := json.NewEncoder(w)
 	lastProgress := time.Now()
 	var writeErr error
-	tail, err := l.FindMissingTransactions(ctx, have, func(bytes int64) {
+	tail, err := l.FindMissingTransactions(ctx, replicaGTIDs, func(bytes int64) {
 		if writeErr == nil && time.Since(lastProgress) >= progressInterval {
 			lastProgress = time.Now()
 			writeErr = out.Encode(StatusMessage{BytesScanned: bytes})
@@ -51,7 +51,7 @@ func (l OfflineBinlog) SendMissingTransactions(ctx context.Context, have gtid.Se
 
 // sendRange writes one file range: a Rotate event with the file name, the format description, and
 // the events of the range. It omits the events that are meaningful only in the original file.
-func (t Tail) sendRange(ctx context.Context, p fileRange, w io.Writer) error {
+func (t MissingTransactions) sendRange(ctx context.Context, p fileRange, w io.Writer) error {
 	f, err := openEventReader(p.path)
 	if err != nil {
 		return err

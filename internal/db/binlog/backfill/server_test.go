@@ -126,7 +126,7 @@ func (n *testNode) binaryLog(t testing.TB) OfflineBinlog {
 }
 
 // backfillFrom transfers the missing transactions from a dead server's log to this node.
-func (n *testNode) backfillFrom(t testing.TB, log OfflineBinlog) Tail {
+func (n *testNode) backfillFrom(t testing.TB, log OfflineBinlog) MissingTransactions {
 	t.Helper()
 	r, w := io.Pipe()
 	have := n.executedGTIDs(t)
@@ -139,7 +139,7 @@ func (n *testNode) backfillFrom(t testing.TB, log OfflineBinlog) Tail {
 		sending <- err
 	}()
 
-	in, err := Receive(r)
+	in, err := NewTransactionReceiver(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +236,7 @@ func checkFind(t *testing.T, log OfflineBinlog, had, has gtid.Set) {
 		stray = gtid.MustParse("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5")
 	}
 	all := has.Subtract(had)
-	find := func(files []string, have gtid.Set, had gtid.Set) (Tail, error) {
+	find := func(files []string, have gtid.Set, had gtid.Set) (MissingTransactions, error) {
 		return OfflineBinlog{Flavor: log.Flavor, Files: files, LastKnownGTIDs: had}.FindMissingTransactions(t.Context(), have, nil)
 	}
 	if tail, err := find(log.Files, has, gtid.Set{}); err != nil || tail.Transactions != 0 || tail.Truncation != "" {

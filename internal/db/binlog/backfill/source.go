@@ -25,14 +25,14 @@ import (
 
 // TransactionReceiver reads the stream of missing transactions that SendMissingTransactions writes.
 type TransactionReceiver struct {
-	Tail   Tail
+	Tail   MissingTransactions
 	events *bufio.Reader
 }
 
-// Receive reads the status messages that precede the events in r, and returns a TransactionReceiver
+// NewTransactionReceiver reads the status messages that precede the events in r, and returns a TransactionReceiver
 // for the events. If the sender reported ErrDiverged, ErrPurged or ErrUnreadable, the returned
 // error wraps the same error.
-func Receive(r io.Reader) (*TransactionReceiver, error) {
+func NewTransactionReceiver(r io.Reader) (*TransactionReceiver, error) {
 	in := &TransactionReceiver{events: bufio.NewReaderSize(r, 64<<10)}
 	for {
 		line, err := in.events.ReadBytes('\n')
@@ -312,13 +312,13 @@ func (s *ReplicationSource) peekGTID(h binlog.Header) (gtid.Set, error) {
 	return gtid.ParseTransaction(id)
 }
 
-func (s *ReplicationSource) recordSentTransaction(id gtid.Set, until int64) {
+func (s *ReplicationSource) recordSentTransaction(id gtid.Set, endOffset int64) {
 	if id.IsZero() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unappliedTransactions = append(s.unappliedTransactions, sentTransaction{id, until})
+	s.unappliedTransactions = append(s.unappliedTransactions, sentTransaction{id, endOffset})
 	s.sentGTIDs = s.sentGTIDs.Union(id)
 }
 
@@ -330,14 +330,14 @@ func (s *ReplicationSource) SentGTIDs() gtid.Set {
 }
 
 // isSendWindowFull reports whether more than MaxUnappliedBytes have been sent but not applied.
-func (s *ReplicationSource) isSendWindowFull(given int64) bool {
+func (s *ReplicationSource) isSendWindowFull(sentBytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.unappliedTransactions) > 0 && given-s.appliedBytes > MaxUnappliedBytes
+	return len(s.unappliedTransactions) > 0 && sentBytes-s.appliedBytes > MaxUnappliedBytes
 }
 
-func (s *ReplicationSource) waitForSendWindow(ctx context.Context, given int64) error {
-	for s.isSendWindowFull(given) {
+func (s *ReplicationSource) waitForSendWindow(ctx context.Context, sentBytes int64) error {
+	for s.isSendWindowFull(sentBytes) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
