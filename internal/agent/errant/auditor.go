@@ -132,7 +132,7 @@ func (a *auditor) findOrCreateReport(ctx context.Context, now nodeState) Transac
 	begun := time.Now()
 	job, err := a.newReportJob(ctx, now)
 	if err == nil {
-		found.Summary, err = txreport.Run(ctx, job, found.Dir)
+		found.Summary, err = txreport.WriteReport(ctx, job, found.Dir)
 	}
 	if found.err = err; err == nil {
 		a.Log.Warn("this server has errant transactions; a report was written", "gtids", now.errant.String(),
@@ -186,15 +186,15 @@ func ListTransactionReports(dir string) ([]TransactionReport, error) {
 // metadataQueryTimeout limits each query for binary log names or table definitions.
 const metadataQueryTimeout = 10 * time.Second
 
-func (a *auditor) newReportJob(ctx context.Context, now nodeState) (txreport.Job, error) {
+func (a *auditor) newReportJob(ctx context.Context, now nodeState) (txreport.ReportJob, error) {
 	call, cancel := context.WithTimeout(ctx, metadataQueryTimeout)
 	defer cancel()
 	files, err := a.Database.BinaryLogs(call)
 	if err != nil {
-		return txreport.Job{}, err
+		return txreport.ReportJob{}, err
 	}
 	acks, why := now.ackClassifier()
-	return txreport.Job{
+	return txreport.ReportJob{
 		DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
 		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditWarnings(),

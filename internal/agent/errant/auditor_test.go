@@ -112,7 +112,7 @@ func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {
 		if !strings.HasSuffix(got, "/"+want) {
 			t.Fatalf("%s, want %s", got, want)
 		}
-		if _, err := txreport.Run(t.Context(), txreport.Job{Flavor: flavor.MariaDB}, got); err != nil {
+		if _, err := txreport.WriteReport(t.Context(), txreport.ReportJob{Flavor: flavor.MariaDB}, got); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -236,7 +236,7 @@ func (d *crashBinlogArchive) copyBinlogTail(ctx context.Context, s nodeState, di
 	if err != nil {
 		return nil, nil, err
 	}
-	job := txreport.Job{DecoderProgram: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
+	job := txreport.ReportJob{DecoderProgram: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
 	from := len(logs) - 1
 	for _, held := range s.peerPositions {
 		files, known, err := job.LogFilesAfterGTIDs(ctx, held)
@@ -305,7 +305,7 @@ func (d *crashBinlogArchive) saveMetadata(dir string, metadata savedBinlog) erro
 // neither the restarted server nor the primary has.
 func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, metadata savedBinlog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriorityProcess, DroppedByRecovery: true, Notes: metadata.Notes,
+	job := txreport.ReportJob{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriorityProcess, DroppedByRecovery: true, Notes: metadata.Notes,
 		Cluster: a.Cluster, Node: metadata.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
 	for _, name := range metadata.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
@@ -331,7 +331,7 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all logged transactions were written in the crashed primary's epoch
 	job.AckStatusOf, job.AckReason = s.ackClassifier()
 	to := nextAuditDir(a.AuditDir, epoch)
-	sum, err := txreport.Run(ctx, job, to)
+	sum, err := txreport.WriteReport(ctx, job, to)
 	if err != nil {
 		return err
 	}

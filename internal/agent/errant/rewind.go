@@ -271,7 +271,7 @@ func (r *rewinder) restoreOldRowValues(ctx context.Context, undoing db.Rewinder,
 	if err := r.saveRewindState(in); err != nil {
 		return "", err
 	}
-	inverse := func(do func(string) error) error { return job.UndoStatements(ctx, found.Summary.UndoInfo, do) }
+	inverse := func(do func(string) error) error { return job.ForEachUndoStatement(ctx, found.Summary.UndoInfo, do) }
 	err = undoing.UndoTransactions(ctx, inverse, func(queryRows db.QueryFunc) error {
 		counts, err := countRowStates(rows, queryRows)
 		if err == nil && (counts.withNewValues > 0 || counts.modifiedRow != nil) {

@@ -42,8 +42,8 @@ func (t *transaction) isComplete() bool {
 	return t.ended || !t.hasBegin && t.rowCount == 0 && t.statementCount > 0
 }
 
-// trackBoundary updates the transaction's state if item is a BEGIN, COMMIT or ROLLBACK.
-func (t *transaction) trackBoundary(item any) {
+// trackBeginAndEnd updates the transaction's state if item is a BEGIN, COMMIT or ROLLBACK.
+func (t *transaction) trackBeginAndEnd(item any) {
 	switch item := item.(type) {
 	case beginItem:
 		t.hasBegin = true
@@ -60,10 +60,10 @@ type transactionSink interface {
 	endTransaction(*transaction) error
 }
 
-// collector selects the errant transactions from the binary logs and passes them to a
+// transactionCollector selects the errant transactions from the binary logs and passes them to a
 // transactionSink.
-type collector struct {
-	job     Job
+type transactionCollector struct {
+	job     ReportJob
 	sink    transactionSink
 	summary Summary
 
@@ -77,7 +77,7 @@ type collector struct {
 }
 
 // readFile processes one binary log file.
-func (c *collector) readFile(ctx context.Context, path string) error {
+func (c *transactionCollector) readFile(ctx context.Context, path string) error {
 	p := &parser{isTransactionWanted: func() bool { return c.currentTransaction != nil }}
 	p.visitItem = func(item any) error { return c.handleParsedItem(ctx, path, item) }
 	decoderError, err := c.job.decodeLogFile(ctx, path, p)
@@ -95,7 +95,7 @@ func (c *collector) readFile(ctx context.Context, path string) error {
 }
 
 // finishSummary adds the findings that are known only after all files have been read.
-func (c *collector) finishSummary() {
+func (c *transactionCollector) finishSummary() {
 	c.mergePendingGTIDs()
 	if c.job.Flavor == flavor.MySQL {
 		c.summary.Missing = c.job.ErrantGTIDs.Subtract(c.foundGTIDs)
@@ -113,21 +113,21 @@ func (c *collector) finishSummary() {
 	}
 }
 
-func (c *collector) handleParsedItem(ctx context.Context, path string, item any) error {
+func (c *transactionCollector) handleParsedItem(ctx context.Context, path string, item any) error {
 	switch item := item.(type) {
 	case previousGTIDsItem:
 		if before, err := gtid.Parse(item.gtids); err == nil && c.summary.Transactions == 0 {
 			c.gtidStateBefore = before
 		}
 	case gtidItem:
-		return c.handleBegin(path, item)
+		return c.handleGTIDItem(path, item)
 	}
 
 	t := c.currentTransaction
 	if t == nil {
 		return nil
 	}
-	t.trackBoundary(item)
+	t.trackBeginAndEnd(item)
 	switch item := item.(type) {
 	case rowChange:
 		return c.handleRow(ctx, item)
@@ -141,7 +141,7 @@ func (c *collector) handleParsedItem(ctx context.Context, path string, item any)
 	return nil
 }
 
-func (c *collector) handleBegin(path string, b gtidItem) error {
+func (c *transactionCollector) handleGTIDItem(path string, b gtidItem) error {
 	if t := c.currentTransaction; t != nil && !t.isComplete() {
 		// A new transaction begins before the previous one has ended. A crash cannot cause that,
 		// because the server would start a new log file. So the binlog decoder must have printed
@@ -200,14 +200,14 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 
 // mergePendingGTIDs merges the collected GTIDs into foundGTIDs, where consecutive ones become one
 // interval.
-func (c *collector) mergePendingGTIDs() {
+func (c *transactionCollector) mergePendingGTIDs() {
 	if set, err := gtid.Parse(strings.Join(c.pendingGTIDs, ",")); err == nil {
 		c.foundGTIDs = c.foundGTIDs.Union(set)
 	}
 	c.pendingGTIDs = c.pendingGTIDs[:0]
 }
 
-func (c *collector) handleRow(ctx context.Context, r rowChange) error {
+func (c *transactionCollector) handleRow(ctx context.Context, r rowChange) error {
 	t := c.currentTransaction
 	tbl, err := c.lookupTable(ctx, r.database, r.table)
 	if err != nil {
@@ -244,11 +244,11 @@ func (c *collector) handleRow(ctx context.Context, r rowChange) error {
 
 // checkSpatialRowsUndoable tests whether this version of mariadb-binlog can undo rows with spatial values.
 // Version 10.11 can, but 11.8 fails at the first such value.
-func (c *collector) checkSpatialRowsUndoable(ctx context.Context) error {
+func (c *transactionCollector) checkSpatialRowsUndoable(ctx context.Context) error {
 	if c.spatialTable == "" || c.summary.UndoInfo.Blocker != "" {
 		return nil
 	}
-	err := c.job.UndoStatements(ctx, c.summary.UndoInfo, func(string) error { return nil })
+	err := c.job.ForEachUndoStatement(ctx, c.summary.UndoInfo, func(string) error { return nil })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -269,7 +269,7 @@ func maxColumnNumber(r rowChange) int {
 	return most
 }
 
-func (c *collector) handleStatement(ctx context.Context, s loggedStatement) error {
+func (c *transactionCollector) handleStatement(ctx context.Context, s loggedStatement) error {
 	harmless, err := c.isHarmlessStatement(ctx, s)
 	if err != nil {
 		return err
@@ -286,7 +286,7 @@ func (c *collector) handleStatement(ctx context.Context, s loggedStatement) erro
 	return c.sink.addStatement(c.currentTransaction, s)
 }
 
-func (c *collector) finishTransaction() error {
+func (c *transactionCollector) finishTransaction() error {
 	t := c.currentTransaction
 	if t == nil {
 		return nil
@@ -308,7 +308,7 @@ func (c *collector) finishTransaction() error {
 // maxCachedTables is the maximum number of cached table definitions.
 const maxCachedTables = 10000
 
-func (c *collector) lookupTable(ctx context.Context, database, name string) (*namedTable, error) {
+func (c *transactionCollector) lookupTable(ctx context.Context, database, name string) (*namedTable, error) {
 	key := database + "\x00" + name
 	if t, ok := c.tableCache[key]; ok {
 		return t, nil

@@ -22,7 +22,7 @@ var errStopParsing = errors.New("parsing of the binary log stopped early")
 // decodeLogFile runs mysqlbinlog or mariadb-binlog on one file and parses the output. If the
 // program fails, its message is returned as text and not as an error, because a truncated log is an
 // expected case.
-func (j Job) decodeLogFile(ctx context.Context, file string, p *parser) (decoderError string, err error) {
+func (j ReportJob) decodeLogFile(ctx context.Context, file string, p *parser) (decoderError string, err error) {
 	scratch, err := os.MkdirTemp("", "baton-audit-") // mysqlbinlog extracts the files of LOAD DATA events here
 	if err != nil {
 		return "", fmt.Errorf("decode binary log %s: %w", file, err)
@@ -49,7 +49,7 @@ func (j Job) decodeLogFile(ctx context.Context, file string, p *parser) (decoder
 // runDecoder runs mysqlbinlog or mariadb-binlog and passes its output to read. It returns the
 // program's error output, and the error of read or of the program. A failure of the program is an
 // *exec.ExitError.
-func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader) error) (stderr string, err error) {
+func (j ReportJob) runDecoder(ctx context.Context, args []string, read func(io.Reader) error) (stderr string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, j.DecoderProgram, args...)
@@ -95,9 +95,9 @@ func (t *truncatingBuffer) String() string {
 	return strings.Join(strings.Fields(t.Buffer.String()), " ")
 }
 
-// relevantFiles returns the log files that can contain any of the errant transactions. It uses the
+// filesWithErrantGTIDs returns the log files that can contain any of the errant transactions. It uses the
 // list of previous GTIDs at the start of each file.
-func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err error) {
+func (j ReportJob) filesWithErrantGTIDs(ctx context.Context) (files, notes []string, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, known, err := j.gtidsBeforeFile(ctx, j.Files[i])
 		if err != nil {
@@ -116,7 +116,7 @@ func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err erro
 
 // gtidsBeforeFile returns the transactions that were logged before a file. known is false if the
 // start of the file cannot be read.
-func (j Job) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, known bool, err error) {
+func (j ReportJob) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, known bool, err error) {
 	j.skipRows = true
 	var gtids string
 	p := &parser{isTransactionWanted: func() bool { return false }, visitItem: func(item any) error {
@@ -160,7 +160,7 @@ func newLineReader(r io.Reader) *lineReader {
 
 // next returns the next line without its newline, and whether it was truncated. The line is valid
 // until the next call. After the last line, next returns io.EOF.
-func (l *lineReader) next() (line []byte, cut bool, err error) {
+func (l *lineReader) next() (line []byte, truncated bool, err error) {
 	l.buf = l.buf[:0]
 	if cap(l.buf) > 1<<20 {
 		l.buf = nil // release the buffer after a very long line
@@ -171,7 +171,7 @@ func (l *lineReader) next() (line []byte, cut bool, err error) {
 			return part[:len(part)-1], false, nil // the whole line is in the read buffer, so no copy is needed
 		}
 		if room := l.maxLineLength - len(l.buf); len(part) > room {
-			part, cut = part[:max(room, 0)], true
+			part, truncated = part[:max(room, 0)], true
 		}
 		l.buf = append(l.buf, part...)
 		switch {
@@ -179,10 +179,10 @@ func (l *lineReader) next() (line []byte, cut bool, err error) {
 			if n := len(l.buf); n > 0 && l.buf[n-1] == '\n' {
 				l.buf = l.buf[:n-1]
 			}
-			return l.buf, cut, nil
+			return l.buf, truncated, nil
 		case errors.Is(err, bufio.ErrBufferFull):
 		case errors.Is(err, io.EOF) && len(l.buf) > 0:
-			return l.buf, cut, nil
+			return l.buf, truncated, nil
 		default:
 			return nil, false, err
 		}

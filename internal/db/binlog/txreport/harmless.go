@@ -54,7 +54,7 @@ var tableDDLPattern, tableNamePattern = func() (*regexp.Regexp, *regexp.Regexp) 
 }()
 
 // isHarmlessStatement reports whether a statement changes no data, so that there is nothing to undo.
-func (c *collector) isHarmlessStatement(ctx context.Context, s loggedStatement) (bool, error) {
+func (c *transactionCollector) isHarmlessStatement(ctx context.Context, s loggedStatement) (bool, error) {
 	sql := strings.TrimSpace(s.sql)
 	for _, prefix := range maintenancePrefixes {
 		if len(sql) > len(prefix) && strings.EqualFold(sql[:len(prefix)], prefix) {
@@ -72,7 +72,7 @@ func (c *collector) isHarmlessStatement(ctx context.Context, s loggedStatement) 
 
 // isHarmlessDDL reports whether a DDL statement affects only system tables or leaves user tables
 // unchanged.
-func (c *collector) isHarmlessDDL(ctx context.Context, verb string, names [][]string, database, options string) (bool, error) {
+func (c *transactionCollector) isHarmlessDDL(ctx context.Context, verb string, names [][]string, database, options string) (bool, error) {
 	allSystem, innodb := true, true
 	for _, n := range names {
 		in, table := unquoteName(n[1], database), unquoteName(n[2], "")
@@ -98,7 +98,7 @@ func (c *collector) isHarmlessDDL(ctx context.Context, verb string, names [][]st
 
 // isMemoryTableReset reports whether the server generated the statement to log that a MEMORY table
 // is empty.
-func (c *collector) isMemoryTableReset(ctx context.Context, sql string) (bool, error) {
+func (c *transactionCollector) isMemoryTableReset(ctx context.Context, sql string) (bool, error) {
 	rest, deletes := strings.CutPrefix(sql, "DELETE FROM ")
 	if !deletes {
 		rest, _ = strings.CutPrefix(sql, "TRUNCATE TABLE ")
@@ -114,12 +114,12 @@ func (c *collector) isMemoryTableReset(ctx context.Context, sql string) (bool, e
 
 // unquoteName removes the backquotes from an identifier, if it has any. It returns defaultName for
 // an empty identifier.
-func unquoteName(written, otherwise string) string {
-	if written == "" {
-		return otherwise
+func unquoteName(identifier, defaultName string) string {
+	if identifier == "" {
+		return defaultName
 	}
-	if name, _, quoted := parseIdentifier([]byte(written)); quoted {
+	if name, _, quoted := parseIdentifier([]byte(identifier)); quoted {
 		return name
 	}
-	return written
+	return identifier
 }

@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// TestIsHarmless_ClassifiesStatementsOnSystemTables checks that a server's own statements on system tables are
+// TestIsHarmlessStatement_ClassifiesStatementsOnSystemTables checks that a server's own statements on system tables are
 // harmless, and that similar statements from a user are not. The statements come from the logs of
 // real servers.
-func TestIsHarmless_ClassifiesStatementsOnSystemTables(t *testing.T) {
-	c := &collector{tableCache: map[string]*namedTable{}, job: Job{DescribeTable: func(_ context.Context, _, table string) (Table, error) {
+func TestIsHarmlessStatement_ClassifiesStatementsOnSystemTables(t *testing.T) {
+	c := &transactionCollector{tableCache: map[string]*namedTable{}, job: ReportJob{DescribeTable: func(_ context.Context, _, table string) (Table, error) {
 		return Table{Engine: map[string]string{"t": "InnoDB", "old": "MyISAM"}[table]}, nil
 	}}}
 	for _, tt := range []struct {

@@ -67,7 +67,7 @@ func (w *reportWriter) writeJSONRow(tbl *namedTable, r rowChange) {
 
 // jsonValue encodes numbers as JSON numbers and text as JSON strings. Other values become an object
 // whose key names the encoding.
-func jsonValue(v Value, c *Column) string {
+func jsonValue(v DecodedValue, c *Column) string {
 	switch v.format {
 	case notationNull:
 		return "null"

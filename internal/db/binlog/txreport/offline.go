@@ -69,7 +69,7 @@ func splitLogName(path string) (base string, n uint64, ok bool) {
 // LogFilesAfterGTIDs returns the log files that can contain transactions that are not in
 // knownGTIDs. isComplete is false if some of those transactions may have been logged before the
 // oldest available file.
-func (j Job) LogFilesAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (files []string, known bool, err error) {
+func (j ReportJob) LogFilesAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (files []string, isComplete bool, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, hasList, err := j.gtidsBeforeFile(ctx, j.Files[i])
 		if err != nil {
@@ -94,7 +94,7 @@ type LoggedTransactions struct {
 
 // TransactionsAfterGTIDs returns the complete transactions in the job's logs that are not in knownGTIDs.
 // An incomplete transaction was not committed on any server.
-func (j Job) TransactionsAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (l LoggedTransactions, err error) {
+func (j ReportJob) TransactionsAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (l LoggedTransactions, err error) {
 	j.skipRows = true
 	var current *transaction
 	end := func() {
@@ -113,7 +113,7 @@ func (j Job) TransactionsAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) (l
 			}
 		}
 		if current != nil {
-			current.trackBoundary(item)
+			current.trackBeginAndEnd(item)
 			if _, is := item.(loggedStatement); is {
 				current.statementCount++
 			}

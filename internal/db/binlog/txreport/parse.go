@@ -27,7 +27,7 @@ type (
 	}
 	// rowChange is one inserted, updated or deleted row.
 	rowChange struct {
-		op            Op
+		op            RowOperation
 		database      string
 		table         string
 		before, after []ColumnValue
@@ -48,14 +48,14 @@ type (
 	warningItem struct{ text string }
 )
 
-// Op is the type of a row change.
-type Op string
+// RowOperation is the type of a row change.
+type RowOperation string
 
 // The types of row changes.
 const (
-	Insert Op = "insert"
-	Update Op = "update"
-	Delete Op = "delete"
+	Insert RowOperation = "insert"
+	Update RowOperation = "update"
+	Delete RowOperation = "delete"
 )
 
 // parser parses the output that mysqlbinlog or mariadb-binlog prints with --verbose and
@@ -101,12 +101,12 @@ func (p *parser) parse() error {
 	}
 }
 
-func (p *parser) parseLine(line []byte, cut bool) error {
+func (p *parser) parseLine(line []byte, truncated bool) error {
 	if p.stmt != nil {
-		return p.parseStatementLine(line, cut)
+		return p.parseStatementLine(line, truncated)
 	}
 	if bytes.HasPrefix(line, []byte("### ")) {
-		return p.parseRowLine(line[4:], cut)
+		return p.parseRowLine(line[4:], truncated)
 	}
 	if err := p.endRow(); err != nil {
 		return err
@@ -247,7 +247,7 @@ func (p *parser) parsePreviousGTIDs() error {
 // parseStatementLine adds one line to the current statement. A statement can contain any text, and
 // ends when the delimiter appears on its own line. The statement's session settings come before it,
 // one per line.
-func (p *parser) parseStatementLine(line []byte, cut bool) error {
+func (p *parser) parseStatementLine(line []byte, truncated bool) error {
 	if p.stmt.Len() == 0 {
 		if s, ok := parseSettingLine(line); ok {
 			if name, is := parseUseStatement(s); is {
@@ -266,7 +266,7 @@ func (p *parser) parseStatementLine(line []byte, cut bool) error {
 		p.stmtTruncated = true
 		return nil
 	}
-	p.stmtTruncated = p.stmtTruncated || cut
+	p.stmtTruncated = p.stmtTruncated || truncated
 	p.stmt.Write(line)
 	p.stmt.WriteByte('\n')
 	return nil
@@ -310,7 +310,7 @@ func parseUseStatement(s string) (string, bool) {
 }
 
 // parseRowLine parses one line of a row event.
-func (p *parser) parseRowLine(line []byte, cut bool) error {
+func (p *parser) parseRowLine(line []byte, truncated bool) error {
 	if len(line) > 0 && line[0] != ' ' {
 		switch word := string(bytes.TrimSpace(line)); {
 		case word != "SET" && word != "WHERE":
@@ -327,7 +327,7 @@ func (p *parser) parseRowLine(line []byte, cut bool) error {
 	if p.currentRow == nil || p.currentRowImage == nil {
 		return nil
 	}
-	c, ok := parseColumnValue(line, p.flavor, cut)
+	c, ok := parseColumnValue(line, p.flavor, truncated)
 	if !ok {
 		p.currentRow.truncated = true
 		return p.visitItem(warningItem{"unreadable column value"})
@@ -341,7 +341,7 @@ func (p *parser) beginRow(line []byte) error {
 	if err := p.endRow(); err != nil {
 		return err
 	}
-	for prefix, op := range map[string]Op{"INSERT INTO ": Insert, "UPDATE ": Update, "DELETE FROM ": Delete} {
+	for prefix, op := range map[string]RowOperation{"INSERT INTO ": Insert, "UPDATE ": Update, "DELETE FROM ": Delete} {
 		rest, ok := bytes.CutPrefix(line, []byte(prefix))
 		if !ok {
 			continue

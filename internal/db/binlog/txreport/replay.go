@@ -52,9 +52,9 @@ func (w *reportWriter) writeReplayTransactionStart(t *transaction) {
 	w.inTransaction = false
 }
 
-// openTransaction writes START TRANSACTION before the first row. DDL statements are not wrapped in
+// writeStartTransactionOnce writes START TRANSACTION before the first row. DDL statements are not wrapped in
 // a transaction.
-func (w *reportWriter) openTransaction() {
+func (w *reportWriter) writeStartTransactionOnce() {
 	if !w.inTransaction {
 		w.replayFile.printf("START TRANSACTION;\n")
 		w.inTransaction = true
@@ -76,7 +76,7 @@ func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChan
 		return
 	}
 
-	w.openTransaction()
+	w.writeStartTransactionOnce()
 	if len(roundedColumns) > 0 {
 		f.printf("-- these columns have approximate values (about six digits): %s\n", sanitizeForComment(strings.Join(roundedColumns, ", ")))
 	}

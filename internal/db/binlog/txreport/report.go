@@ -56,7 +56,7 @@ func (w *reportWriter) writeTextRow(tbl *namedTable, r rowChange) {
 		return
 	}
 
-	after := map[int]Value{}
+	after := map[int]DecodedValue{}
 	for _, c := range r.after {
 		after[c.Column] = c.Value
 	}
@@ -84,7 +84,7 @@ const maxDisplayedValueBytes = 1000
 
 // displayValue formats a value for the text report: on one line, without terminal control
 // characters, and truncated if it is long.
-func displayValue(v Value, c *Column) string {
+func displayValue(v DecodedValue, c *Column) string {
 	text, exact := v.sqlLiteral(c)
 	if len(text) > maxDisplayedValueBytes {
 		cut := text[:maxDisplayedValueBytes]

@@ -47,13 +47,13 @@ var ErrNoPrimaryKey = errors.New("no primary key")
 // including rows in Baton's schema. It fails if there are more than maxRows rows. cannotUndoReason
 // explains why the changes cannot be undone with the current table definitions, or is empty if they
 // can.
-func (j Job) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, blocker string, err error) {
-	files, _, err := j.relevantFiles(ctx)
+func (j ReportJob) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, cannotUndoReason string, err error) {
+	files, _, err := j.filesWithErrantGTIDs(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	r := &rowTracker{maxRows: maxRows, indexByKey: map[string]int{}}
-	c := &collector{job: j, sink: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
+	c := &transactionCollector{job: j, sink: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	for _, f := range files {
 		if err := c.readFile(ctx, f); err != nil {
 			return nil, c.summary.UndoInfo.Blocker, fmt.Errorf("list the changed rows: %w", err)
@@ -110,7 +110,7 @@ func (b *rowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error 
 
 // recordChange records that a row changed from one image to another. A nil image means that the row
 // does not exist.
-func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, was, became []ColumnValue) error {
+func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, before, after []ColumnValue) error {
 	id := tbl.database + "\x00" + tbl.name + "\x00" + key
 	i, known := b.indexByKey[id]
 	if !known {
@@ -120,11 +120,11 @@ func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, w
 		i = len(b.rows)
 		b.indexByKey[id] = i
 		b.rows = append(b.rows, ChangedRow{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
-			Name: tbl.name, BeforeCondition: tbl.rowImageCondition(was)})
+			Name: tbl.name, BeforeCondition: tbl.rowImageCondition(before)})
 	}
 
 	row := &b.rows[i]
-	row.AfterCondition = tbl.rowImageCondition(became)
+	row.AfterCondition = tbl.rowImageCondition(after)
 	if len(row.GTIDs) < 10 && !slices.Contains(row.GTIDs, t.id) {
 		row.GTIDs = append(row.GTIDs, t.id)
 	}
@@ -164,7 +164,7 @@ func (t *namedTable) rowImageCondition(image []ColumnValue) string {
 
 // equalsCondition returns an SQL condition that compares a column with the decoded value. If
 // mysqlbinlog rounds values of this type, the column is rounded in the same way.
-func (v Value) equalsCondition(name string, c *Column) string {
+func (v DecodedValue) equalsCondition(name string, c *Column) string {
 	text, _ := v.sqlLiteral(c)
 	switch {
 	case v.format == notationNull:
@@ -183,7 +183,7 @@ func (v Value) equalsCondition(name string, c *Column) string {
 		return name + " <=> " + text
 	}
 
-	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.paddedText(c)))) + "'"
+	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.textWithBinaryPadding(c)))) + "'"
 	if v.hasControlChars {
 		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(escapeAsMariaDBBinlog(v.text)))) + "'"
 		return "(" + exact + " OR " + raw + ")"

@@ -135,9 +135,9 @@ func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 }
 
 // jobSince returns a Job for the transactions that were written after since.
-func (s *testServer) jobSince(t testing.TB, since gtid.Set) Job {
+func (s *testServer) jobSince(t testing.TB, since gtid.Set) ReportJob {
 	t.Helper()
-	return Job{
+	return ReportJob{
 		DecoderProgram: s.toolPath("mariadb-binlog", "mysqlbinlog"), Flavor: s.flavor, Files: s.BinaryLogs(t),
 		ErrantGTIDs: s.executedGTIDs(t).Subtract(since),
 		Cluster:     "shop", Node: "db1", Primary: "db2", Epoch: 7, At: time.Unix(1700000000, 0), DescribeTable: s.describeTable,
@@ -182,10 +182,10 @@ func (s *testServer) queryRowState(query string) ([]map[string]string, error) {
 	return all, rows.Err()
 }
 
-func runReport(t testing.TB, j Job) (Summary, string) {
+func runReport(t testing.TB, j ReportJob) (Summary, string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "lost", "shop", "7")
-	s, err := Run(t.Context(), j, dir)
+	s, err := WriteReport(t.Context(), j, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -452,7 +452,7 @@ func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 		t.Fatal(err)
 	}
 	inverse, statements := "SET sql_log_bin = 0; BEGIN;\n", 0
-	err = j.UndoStatements(t.Context(), sum.UndoInfo, func(statement string) error {
+	err = j.ForEachUndoStatement(t.Context(), sum.UndoInfo, func(statement string) error {
 		statements++
 		inverse += statement + ";\n"
 		return nil
@@ -604,7 +604,7 @@ func testOnlyRequestedTransactions(t *testing.T, p serverPair) {
 	s.mustRun(t, "UPDATE app.plain SET v = 'afterwards' WHERE id = 1")
 	j := s.jobSince(t, before)
 	j.ErrantGTIDs = wanted
-	files, _, err := j.relevantFiles(t.Context())
+	files, _, err := j.filesWithErrantGTIDs(t.Context())
 	if err != nil || len(files) != 2 {
 		t.Errorf("%d of %d files are read, %v", len(files), len(j.Files), err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // sqlLiteral formats a value as an SQL literal and reports whether it is exactly the logged value.
 // mysqlbinlog and mariadb-binlog round FLOAT to six digits.
-func (v Value) sqlLiteral(c *Column) (sql string, exact bool) {
+func (v DecodedValue) sqlLiteral(c *Column) (sql string, exact bool) {
 	switch v.format {
 	case notationNull:
 		return "NULL", true
@@ -38,12 +38,12 @@ func (v Value) sqlLiteral(c *Column) (sql string, exact bool) {
 	case c != nil && c.Type == "uuid":
 		return v.uuidLiteral()
 	}
-	return textLiteral(v.paddedText(c), c), true
+	return textLiteral(v.textWithBinaryPadding(c), c), true
 }
 
-// paddedText returns the bytes of a string value. For BINARY(n), it restores the trailing zero
+// textWithBinaryPadding returns the bytes of a string value. For BINARY(n), it restores the trailing zero
 // bytes that the log omits.
-func (v Value) paddedText(c *Column) string {
+func (v DecodedValue) textWithBinaryPadding(c *Column) string {
 	if c == nil || c.Type != "binary" {
 		return v.text
 	}
@@ -56,12 +56,12 @@ func (v Value) paddedText(c *Column) string {
 
 // hasType reports whether the type that mysqlbinlog printed has the given name, ignoring
 // parameters. For example, DATETIME(6) has the type DATETIME.
-func (v Value) hasType(name string) bool {
+func (v DecodedValue) hasType(name string) bool {
 	rest, ok := strings.CutPrefix(v.typeName, name)
 	return ok && (rest == "" || rest[0] == '(' || rest[0] == ' ')
 }
 
-func (v Value) numberLiteral(c *Column) (string, bool) {
+func (v DecodedValue) numberLiteral(c *Column) (string, bool) {
 	signed, unsigned, both := strings.Cut(v.text, " (")
 	text := signed
 	if both && c != nil && c.Unsigned {
@@ -86,7 +86,7 @@ func (v Value) numberLiteral(c *Column) (string, bool) {
 
 // bitsToNumber converts a BIT or SET value to a number. mysqlbinlog prints BIT with the most
 // significant byte first, and SET with the least significant byte first.
-func (v Value) bitsToNumber() (uint64, bool) {
+func (v DecodedValue) bitsToNumber() (uint64, bool) {
 	text := v.text
 	if v.hasType("SET") {
 		var reversed strings.Builder
@@ -104,7 +104,7 @@ func (v Value) bitsToNumber() (uint64, bool) {
 
 // uuidLiteral formats a value of MariaDB's UUID type. UUIDs before version 6 are stored with their
 // five parts in reverse order.
-func (v Value) uuidLiteral() (string, bool) {
+func (v DecodedValue) uuidLiteral() (string, bool) {
 	b := []byte(v.text)
 	if len(b) > 16 {
 		return textLiteral(v.text, nil), false
@@ -178,7 +178,7 @@ func (t *namedTable) rowChangeSQL(r rowChange) (sql string, roundedColumns []str
 		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.whereClause(r.before)), roundedColumns
 	}
 
-	old := map[int]Value{}
+	old := map[int]DecodedValue{}
 	for _, c := range r.before {
 		old[c.Column] = c.Value
 	}

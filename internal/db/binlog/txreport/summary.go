@@ -29,15 +29,15 @@ type Summary struct {
 	At            string           `json:"at"`     // time of detection, in RFC 3339 format
 	Errant        gtid.Set         `json:"errant"` // the errant transactions that the report covers
 
-	Transactions int         `json:"transactions"`       // transactions found, including those in Baton's schema
-	BatonOnly    int         `json:"own"`                // transactions that changed only Baton's schema
-	Harmless     int         `json:"harmless,omitempty"` // transactions that changed no data, such as ANALYZE TABLE
-	Incomplete   int         `json:"incomplete"`         // transactions whose end is missing from the log
-	Rows         int         `json:"rows"`               // changed rows outside Baton's schema
-	Statements   int         `json:"statements"`         // statements logged as text, such as DDL
-	Tables       []TableRows `json:"tables,omitempty"`
-	First        string      `json:"first,omitempty"` // time of the first transaction
-	Last         string      `json:"last,omitempty"`
+	Transactions int              `json:"transactions"`       // transactions found, including those in Baton's schema
+	BatonOnly    int              `json:"own"`                // transactions that changed only Baton's schema
+	Harmless     int              `json:"harmless,omitempty"` // transactions that changed no data, such as ANALYZE TABLE
+	Incomplete   int              `json:"incomplete"`         // transactions whose end is missing from the log
+	Rows         int              `json:"rows"`               // changed rows outside Baton's schema
+	Statements   int              `json:"statements"`         // statements logged as text, such as DDL
+	Tables       []TableRowCounts `json:"tables,omitempty"`
+	First        string           `json:"first,omitempty"` // time of the first transaction
+	Last         string           `json:"last,omitempty"`
 
 	// Unacknowledged is the number of transactions for which it is certain that no client received
 	// a commit response.
@@ -56,8 +56,8 @@ type Summary struct {
 	UndoInfo UndoInfo `json:"undo"`
 }
 
-// TableRows counts the changed rows of one table.
-type TableRows struct {
+// TableRowCounts counts the changed rows of one table.
+type TableRowCounts struct {
 	Table    string `json:"table"`
 	Inserted int    `json:"inserted"`
 	Updated  int    `json:"updated"`
@@ -118,7 +118,7 @@ func pluralize(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-func newSummary(j Job) Summary {
+func newSummary(j ReportJob) Summary {
 	return Summary{SchemaVersion: SchemaVersion, Cluster: j.Cluster, Node: j.Node, Primary: j.Primary, Epoch: j.Epoch, Flavor: j.Flavor,
 		At: formatRFC3339(j.At), Errant: j.ErrantGTIDs, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
 }
@@ -144,15 +144,15 @@ func (s *Summary) setCannotUndoReason(format string, args ...any) {
 }
 
 // countRow adds one changed row to the totals.
-func (s *Summary) countRow(table string, op Op) {
+func (s *Summary) countRow(table string, op RowOperation) {
 	s.Rows++
-	i := slices.IndexFunc(s.Tables, func(t TableRows) bool { return t.Table == table })
+	i := slices.IndexFunc(s.Tables, func(t TableRowCounts) bool { return t.Table == table })
 	if i < 0 {
 		if len(s.Tables) == maxSummaryTables {
 			s.addFindings(fmt.Sprintf("more than %d tables were changed; rows of the remaining tables are in the report files but are not counted per table", maxSummaryTables))
 			return
 		}
-		s.Tables = append(s.Tables, TableRows{Table: table})
+		s.Tables = append(s.Tables, TableRowCounts{Table: table})
 		i = len(s.Tables) - 1
 	}
 

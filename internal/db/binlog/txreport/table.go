@@ -106,10 +106,10 @@ func (t *namedTable) whyCannotUndo(r rowChange) string {
 // mayChangeColumns reports whether an update changed, or may have changed, one of the given
 // columns. The result can be uncertain because some versions do not log generated columns.
 func (t *namedTable) mayChangeColumns(r rowChange, columns []string) bool {
-	value := func(image []ColumnValue, name string) (Value, bool) {
+	value := func(image []ColumnValue, name string) (DecodedValue, bool) {
 		i := slices.IndexFunc(image, func(c ColumnValue) bool { return strings.EqualFold(t.columnName(c.Column), name) })
 		if i < 0 {
-			return Value{}, false
+			return DecodedValue{}, false
 		}
 		return image[i].Value, true
 	}

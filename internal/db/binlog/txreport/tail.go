@@ -22,7 +22,7 @@ const reservedDiskBytes = 64 << 20
 // The copy is safe from changes that the server makes at its next start. If a log is too large,
 // CopyLogTail copies the file header, which is needed for decoding, and the last transactions that
 // fit. notes describes the parts that were not copied.
-func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (kept, notes []string, err error) {
+func CopyLogTail(ctx context.Context, logs []string, dir string, maxBytes int64) (copiedFiles, notes []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("create the directory for the binary log copy: %w", err)
 	}
@@ -30,9 +30,9 @@ func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (k
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return nil, nil, fmt.Errorf("check the free disk space for the binary log copy: %w", err)
 	}
-	if available := int64(disk.Bavail)*disk.Bsize - reservedDiskBytes; available < limit {
+	if available := int64(disk.Bavail)*disk.Bsize - reservedDiskBytes; available < maxBytes {
 		notes = append(notes, fmt.Sprintf("only %d MiB of disk space was available in %s", max(available, 0)>>20, filepath.Dir(dir)))
-		limit = available
+		maxBytes = available
 	}
 	for i, log := range slices.Backward(logs) {
 		to := filepath.Join(dir, filepath.Base(log))
@@ -40,7 +40,7 @@ func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (k
 		if err != nil {
 			return nil, nil, fmt.Errorf("copy the end of the binary log: %w", err)
 		}
-		n, from, err := copyTail(ctx, log, to, min(info.Size(), limit))
+		n, from, err := copyTail(ctx, log, to, min(info.Size(), maxBytes))
 		if err != nil {
 			return nil, nil, fmt.Errorf("copy the end of %s: %w", log, err)
 		}
@@ -50,8 +50,8 @@ func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (k
 			break
 		}
 
-		kept = append(kept, to)
-		if limit -= n; from > 0 {
+		copiedFiles = append(copiedFiles, to)
+		if maxBytes -= n; from > 0 {
 			notes = append(notes, fmt.Sprintf("%s was copied only from offset %d, because the rest exceeds the limit (rejoin.keep_log)", filepath.Base(log), from))
 			if i > 0 {
 				notes = append(notes, fmt.Sprintf("logs older than %s were not copied", filepath.Base(log)))
@@ -60,14 +60,14 @@ func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (k
 		}
 	}
 
-	slices.Reverse(kept)
-	return kept, notes, syncDir(dir)
+	slices.Reverse(copiedFiles)
+	return copiedFiles, notes, syncDir(dir)
 }
 
 // copyTail copies a whole log or, if it is larger than maxBytes, its header and the last
 // transactions that fit. It returns the number of bytes copied, which is 0 if no transaction starts
 // close enough to the end.
-func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int64, err error) {
+func copyTail(ctx context.Context, log, to string, maxBytes int64) (copiedBytes, tailOffset int64, err error) {
 	in, err := os.Open(log)
 	if err != nil {
 		return 0, 0, err
@@ -80,7 +80,7 @@ func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int6
 	size := info.Size() // the server is down, so the file size cannot change
 	head := size
 	if size > maxBytes {
-		if head, from, err = findTransactionBoundary(ctx, in, size-maxBytes); err != nil || from == 0 {
+		if head, tailOffset, err = findTransactionBoundary(ctx, in, size-maxBytes); err != nil || tailOffset == 0 {
 			return 0, 0, err
 		}
 	}
@@ -90,9 +90,9 @@ func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int6
 		return 0, 0, err
 	}
 	err = copyRange(ctx, out, in, 0, head)
-	if n = head; err == nil && from > 0 {
-		err = copyRange(ctx, out, in, from, size-from)
-		n += size - from
+	if copiedBytes = head; err == nil && tailOffset > 0 {
+		err = copyRange(ctx, out, in, tailOffset, size-tailOffset)
+		copiedBytes += size - tailOffset
 	}
 	if err == nil {
 		err = out.Sync()
@@ -100,7 +100,7 @@ func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int6
 	if err = errors.Join(err, out.Close()); err != nil {
 		return 0, 0, errors.Join(err, os.Remove(to))
 	}
-	return n, from, nil
+	return copiedBytes, tailOffset, nil
 }
 
 // copyRange copies a byte range of a file in chunks, so that it can stop when ctx ends.
@@ -128,7 +128,7 @@ var errUnparsableLog = errors.New("the log cannot be parsed (it may be encrypted
 // findTransactionBoundary returns the offset of a log's first transaction, and of the first
 // transaction at or after minOffset. Both are 0 if there is no such transaction. It reads only
 // event headers.
-func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset int64) (first, found int64, err error) {
+func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset int64) (firstOffset, boundaryOffset int64, err error) {
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return 0, 0, err
 	}
@@ -150,11 +150,11 @@ func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset in
 			return 0, 0, errUnparsableLog
 		}
 		if event.Kind.BeginsTransaction() {
-			if first == 0 {
-				first = pos
+			if firstOffset == 0 {
+				firstOffset = pos
 			}
 			if pos >= minOffset {
-				return first, pos, nil
+				return firstOffset, pos, nil
 			}
 		}
 

@@ -23,8 +23,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// Job describes the input for one report on errant transactions.
-type Job struct {
+// ReportJob describes the input for one report on errant transactions.
+type ReportJob struct {
 	DecoderProgram string   // mariadb-binlog or mysqlbinlog
 	Flavor         string   // MariaDB or MySQL
 	Files          []string // the server's binary logs, oldest first
@@ -78,9 +78,9 @@ const (
 	SavedBinlogDir   = "binlog"            // directory with copies of the binary logs
 )
 
-// Run writes the report files to a new directory. The directory appears atomically when it is
+// WriteReport writes the report files to a new directory. The directory appears atomically when it is
 // complete.
-func Run(ctx context.Context, j Job, dir string) (Summary, error) {
+func WriteReport(ctx context.Context, j ReportJob, dir string) (Summary, error) {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: the path already exists: %w", dir, errors.Join(err, fs.ErrExist))
 	}
@@ -103,8 +103,8 @@ func Run(ctx context.Context, j Job, dir string) (Summary, error) {
 }
 
 // writeFiles writes all report files to dir.
-func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
-	files, notes, err := j.relevantFiles(ctx)
+func (j ReportJob) writeFiles(ctx context.Context, dir string) (Summary, error) {
+	files, notes, err := j.filesWithErrantGTIDs(ctx)
 	if err != nil {
 		return Summary{}, err
 	}
@@ -113,7 +113,7 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 		return Summary{}, err
 	}
 	defer w.closeFiles()
-	c := &collector{job: j, sink: w, summary: newSummary(j), tableCache: map[string]*namedTable{}}
+	c := &transactionCollector{job: j, sink: w, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	c.summary.addFindings(j.Notes...)
 	c.summary.addFindings(notes...)
 	if j.DroppedByRecovery {

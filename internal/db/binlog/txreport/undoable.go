@@ -11,11 +11,11 @@ var errPartialRow = errors.New("not completely known")
 // RowsToUndo returns the rows that undoing the errant transactions (a rewind) would change, or the
 // reason why a rewind is not possible. The report and the rewind both call RowsToUndo, so they
 // cannot disagree.
-func (j Job) RowsToUndo(ctx context.Context) (rows []ChangedRow, blocker string, err error) {
-	rows, blocker, err = j.ChangedRows(ctx, j.MaxUndoRows)
+func (j ReportJob) RowsToUndo(ctx context.Context) (rows []ChangedRow, cannotUndoReason string, err error) {
+	rows, cannotUndoReason, err = j.ChangedRows(ctx, j.MaxUndoRows)
 	switch {
-	case blocker != "":
-		return nil, blocker, nil
+	case cannotUndoReason != "":
+		return nil, cannotUndoReason, nil
 	case errors.Is(err, ErrTooManyRows), errors.Is(err, ErrNoPrimaryKey), errors.Is(err, errPartialRow):
 		return nil, errors.Unwrap(err).Error(), nil
 	}
@@ -23,7 +23,7 @@ func (j Job) RowsToUndo(ctx context.Context) (rows []ChangedRow, blocker string,
 }
 
 // checkRowsUndoable records in the summary why a rewind would fail, if it would.
-func (c *collector) checkRowsUndoable(ctx context.Context) error {
+func (c *transactionCollector) checkRowsUndoable(ctx context.Context) error {
 	if c.job.MaxUndoRows == 0 || c.summary.UndoInfo.Blocker != "" {
 		return nil
 	}

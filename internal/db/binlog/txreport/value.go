@@ -18,8 +18,8 @@ const (
 	notationBits                 // a bit string such as b'0101'
 )
 
-// Value is the value of one column in a row image, as the binary log decoder printed it.
-type Value struct {
+// DecodedValue is the value of one column in a row image, as the binary log decoder printed it.
+type DecodedValue struct {
 	format valueNotation
 	// text contains the bytes of a string, the digits of a number, or the zeros and ones of a bit
 	// string.
@@ -35,12 +35,12 @@ type Value struct {
 // ColumnValue is a value in a row image, with its column number, counted from 1.
 type ColumnValue struct {
 	Column int
-	Value  Value
+	Value  DecodedValue
 }
 
 // parseColumnValue parses one line of a row image after its ### prefix, such as @1='x' /* STRING(5)
 // meta=… */.
-func parseColumnValue(line []byte, flavor string, cut bool) (ColumnValue, bool) {
+func parseColumnValue(line []byte, flavor string, truncated bool) (ColumnValue, bool) {
 	line = bytes.TrimLeft(line, " ")
 	if len(line) == 0 || line[0] != '@' {
 		return ColumnValue{}, false
@@ -54,11 +54,11 @@ func parseColumnValue(line []byte, flavor string, cut bool) (ColumnValue, bool) 
 		return ColumnValue{}, false
 	}
 	rest := line[eq+1:]
-	var v Value
+	var v DecodedValue
 
 	// Search from the end, because the type comment comes last and a string value can also contain
 	// "/*".
-	if i := bytes.LastIndex(rest, []byte(" /* ")); i >= 0 && bytes.HasSuffix(rest, []byte("*/")) && !cut {
+	if i := bytes.LastIndex(rest, []byte(" /* ")); i >= 0 && bytes.HasSuffix(rest, []byte("*/")) && !truncated {
 		v.typeName = string(rest[i+4 : len(rest)-2])
 		if at := strings.Index(v.typeName, " meta="); at >= 0 {
 			v.typeName = v.typeName[:at]
@@ -66,7 +66,7 @@ func parseColumnValue(line []byte, flavor string, cut bool) (ColumnValue, bool) 
 		rest = rest[:i]
 	}
 
-	if cut && len(rest) > 0 && rest[0] == '\'' {
+	if truncated && len(rest) > 0 && rest[0] == '\'' {
 		v.format, v.truncated = notationText, true
 		v.text, v.hasControlChars = unescape(rest[1:], flavor)
 		return ColumnValue{n, v}, true
@@ -75,7 +75,7 @@ func parseColumnValue(line []byte, flavor string, cut bool) (ColumnValue, bool) 
 	return ColumnValue{n, v}, v.parse(bytes.TrimRight(rest, " "), flavor)
 }
 
-func (v *Value) parse(b []byte, flavor string) bool {
+func (v *DecodedValue) parse(b []byte, flavor string) bool {
 	switch {
 	case string(b) == "NULL":
 		v.format = notationNull
@@ -114,7 +114,7 @@ func isNumber(b []byte) bool {
 // unescape reverses the string escaping of the binary log decoder. mysqlbinlog escapes control
 // characters and backslashes, so no information is lost. mariadb-binlog escapes only control
 // characters (according to its source code, and tested on 10.11).
-func unescape(b []byte, flavorName string) (s string, controls bool) {
+func unescape(b []byte, flavorName string) (s string, hasControlChars bool) {
 	if bytes.IndexByte(b, '\\') < 0 {
 		return string(b), false
 	}
@@ -126,7 +126,7 @@ func unescape(b []byte, flavorName string) (s string, controls bool) {
 		}
 		if b[i+1] == 'x' && i+3 < len(b) {
 			if c, err := strconv.ParseUint(string(b[i+2:i+4]), 16, 8); err == nil && (c < 0x20 || flavorName == flavor.MySQL) {
-				out, controls = append(out, byte(c)), true
+				out, hasControlChars = append(out, byte(c)), true
 				i += 3
 				continue
 			}
@@ -140,7 +140,7 @@ func unescape(b []byte, flavorName string) (s string, controls bool) {
 
 		out = append(out, b[i])
 	}
-	return string(out), controls && flavorName == flavor.MariaDB
+	return string(out), hasControlChars && flavorName == flavor.MariaDB
 }
 
 func decodeEscapeChar(c byte) (byte, bool) {

@@ -15,7 +15,7 @@ import (
 // reportWriter is a transactionSink that writes all files of one report in a single pass over the
 // transactions.
 type reportWriter struct {
-	job        Job
+	job        ReportJob
 	dir        string
 	textFile   *outputFile // the report body; the header is known only at the end
 	replayFile *outputFile
@@ -50,7 +50,7 @@ func (f *outputFile) syncAndClose() error {
 
 const reportBodyFile = "report.body"
 
-func newReportWriter(j Job, dir string) (*reportWriter, error) {
+func newReportWriter(j ReportJob, dir string) (*reportWriter, error) {
 	w := &reportWriter{job: j, dir: dir}
 	for name, into := range map[string]**outputFile{reportBodyFile: &w.textFile, ReplayFile: &w.replayFile, TransactionsFile: &w.jsonFile} {
 		f, err := createOutputFile(dir, name)
