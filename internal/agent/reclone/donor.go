@@ -35,7 +35,7 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		if err != nil {
 			return err
 		}
-		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.NewRateLimitedWriter(ctx, w, c.RateLimit))
+		return tool.SendBackup(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.NewRateLimitedWriter(ctx, w, c.RateLimit))
 	}))
 }
 
@@ -95,7 +95,7 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheckResult 
 	place, err := c.dataDir(ctx)
 	if err == nil {
 		h.Dir = string(place)
-		var l datadir.Info
+		var l datadir.DirInfo
 		if q.IsDonor {
 			var d donorDataInfo
 			if d, err = measureDonorData(place); err == nil {

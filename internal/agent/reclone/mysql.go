@@ -17,7 +17,7 @@ import (
 
 // fetchMySQLCopy makes a local MySQL server clone the donor's data into a directory next to the current
 // data, which stays unchanged.
-func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir, info datadir.Info) error {
+func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir, info datadir.DirInfo) error {
 	donor, err := c.queryDonor(ctx, s, dataDir, info)
 	if err != nil {
 		return err
@@ -38,10 +38,10 @@ func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir d
 	})
 	stop()
 	if err == nil {
-		err = dataDir.KeepHostFiles(c.hostFiles()) // this must follow the clone, which may add a key to the keyring
+		err = dataDir.CopyHostFilesToStaging(c.hostFiles()) // this must follow the clone, which may add a key to the keyring
 	}
 	if err == nil && server.helper != nil {
-		err = server.helper.KeepChangedFiles()
+		err = server.helper.CopyChangedHostFiles()
 	}
 	return errors.Join(err, server.close())
 }
@@ -56,7 +56,7 @@ type cloneServer struct {
 
 // openCloneServer returns the server that fetches the copy: this host's own server or, if that
 // cannot do it, a temporary one.
-func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info datadir.Info) (*cloneServer, error) {
+func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info datadir.DirInfo) (*cloneServer, error) {
 	own, can := c.Database.(db.Cloner)
 	if !can {
 		return nil, errors.New("this server does not support cloning")

@@ -47,7 +47,7 @@ func (c *Cloner) journal() datadir.RecloneJournal {
 	return datadir.RecloneJournal(filepath.Join(c.StateDir, "reclone.json"))
 }
 
-func (c *Cloner) hostFiles() datadir.HostFiles { return c.Server().KeepFiles }
+func (c *Cloner) hostFiles() datadir.HostFilePatterns { return c.Server().KeepFiles }
 
 // Agent-to-agent request paths for a reclone.
 const (
@@ -89,7 +89,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if err != nil {
 		return "", err
 	}
-	if at.IsUnmounted() {
+	if at.IsDataDirUnmounted() {
 		return "", errors.New(describeUnmountedDataDir(at))
 	}
 	if at.ID != "" && at.Dir.IsDataSwapIncomplete() {
@@ -135,7 +135,7 @@ func (c *Cloner) RecoverAtStartup() (holdReason string) {
 	switch {
 	case err != nil:
 		return err.Error()
-	case at.IsUnmounted():
+	case at.IsDataDirUnmounted():
 		return describeUnmountedDataDir(at)
 	case at.HasUnusableCopy():
 		return c.describeUnfinishedClone(at)
@@ -205,15 +205,15 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 }
 
 // checkRecipient returns an error if this host cannot receive a copy.
-func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir.Info, error) {
+func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir.DirInfo, error) {
 	switch {
 	case len(c.Server().Start) == 0:
-		return datadir.Info{}, fmt.Errorf("the configuration of %s has no command to start its server: set server.start, such as [systemctl, start, mariadb]", c.Self)
+		return datadir.DirInfo{}, fmt.Errorf("the configuration of %s has no command to start its server: set server.start, such as [systemctl, start, mariadb]", c.Self)
 	case len(c.Server().Stop) == 0:
-		return datadir.Info{}, fmt.Errorf("the configuration of %s has no command to stop its server: set server.stop, such as [systemctl, stop, mariadb]", c.Self)
+		return datadir.DirInfo{}, fmt.Errorf("the configuration of %s has no command to stop its server: set server.stop, such as [systemctl, stop, mariadb]", c.Self)
 	}
 	if err := c.checkTools(ctx, place, false); err != nil {
-		return datadir.Info{}, fmt.Errorf("on %s: %w", c.Self, err)
+		return datadir.DirInfo{}, fmt.Errorf("on %s: %w", c.Self, err)
 	}
 	return place.Inspect()
 }

@@ -56,7 +56,7 @@ const donorReadyTimeout = time.Minute
 // queryDonor requests the size of the donor's data, waiting for its server if necessary, and checks
 // that there is enough disk space.
 func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Dir,
-	info datadir.Info) (d donorDataInfo, err error) {
+	info datadir.DirInfo) (d donorDataInfo, err error) {
 	link := c.Link()
 	if link == nil {
 		return d, errors.New("there is no direct link to the other agents: configure tls")
@@ -78,7 +78,7 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 // fetchMariaDBCopy streams a copy of a MariaDB server and prepares it. It returns the GTID state that must
 // be set on the copy.
 func (c *Cloner) fetchMariaDBCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir,
-	info datadir.Info) (binlogState string, err error) {
+	info datadir.DirInfo) (binlogState string, err error) {
 	tool, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)
 	if err != nil {
 		return "", err
@@ -98,18 +98,18 @@ func (c *Cloner) fetchMariaDBCopy(ctx context.Context, s reconcile.Step, dataDir
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
 		c.ReportProgress(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
-	err = errors.Join(tool.Receive(ctx, counted, dataDir.StagedCopyPath()), stream.Close())
+	err = errors.Join(tool.ReceiveBackup(ctx, counted, dataDir.StagedCopyPath()), stream.Close())
 	stop()
 	if err != nil {
 		return "", fmt.Errorf("copy the data of node %s: %w", s.Node, err)
 	}
-	if err := dataDir.KeepHostFiles(c.hostFiles()); err != nil { // preparing an encrypted copy needs the key file
+	if err := dataDir.CopyHostFilesToStaging(c.hostFiles()); err != nil { // preparing an encrypted copy needs the key file
 		return "", err
 	}
 	c.ReportProgress("preparing the copy of " + string(s.Node))
 	var position string
 	err = runWithStallTimeout(ctx, dataDir.RecloneProgressBytes, func(ctx context.Context) (err error) {
-		position, err = tool.Prepare(ctx, dataDir.StagedCopyPath())
+		position, err = tool.PrepareBackup(ctx, dataDir.StagedCopyPath())
 		return err
 	})
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 type CloneHelper struct {
 	cmd    *exec.Cmd
 	dir    Dir
-	files  HostFiles
+	files  HostFilePatterns
 	exited chan struct{}
 }
 
@@ -48,7 +48,7 @@ const helperBufferPoolSize = 128 << 20
 // temporary server needs these files to get the same plugins, page size and character set as the
 // donor. It also gets a copy of the files that hostFiles selects, because it needs the keyring to
 // receive encrypted tablespaces. The function start is used to start each process.
-func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program []string, start func(*exec.Cmd) error) (*CloneHelper, error) {
+func (p Dir) StartCloneHelper(ctx context.Context, dirInfo DirInfo, hostFiles HostFilePatterns, program []string, start func(*exec.Cmd) error) (*CloneHelper, error) {
 	if len(program) == 0 {
 		return nil, errors.New("the server binary is not configured: set server.program")
 	}
@@ -68,10 +68,10 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program 
 		fmt.Sprintf("--innodb-buffer-pool-size=%d", int64(helperBufferPoolSize)),
 	}
 
-	initCmd := p.cloneServerCommand(ctx, l, program, append([]string{"--initialize-insecure"}, common...))
+	initCmd := p.cloneServerCommand(ctx, dirInfo, program, append([]string{"--initialize-insecure"}, common...))
 	err := os.Mkdir(p.cloneServerDataDir(), 0o700)
 	if err == nil {
-		err = os.Chown(p.cloneServerDataDir(), l.OwnerUID, l.OwnerGID)
+		err = os.Chown(p.cloneServerDataDir(), dirInfo.OwnerUID, dirInfo.OwnerGID)
 	}
 	if err == nil {
 		if err = start(initCmd); err == nil {
@@ -82,10 +82,10 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program 
 		return nil, fmt.Errorf("initialize the temporary MySQL server for the clone with %s: %w%s",
 			strings.Join(initCmd.Args, " "), err, p.cloneServerLogErrors())
 	}
-	if err := h.copyAll(string(p), p.cloneServerDataDir(), overwriteAlways); err != nil {
+	if err := hostFiles.copyAll(string(p), p.cloneServerDataDir(), overwriteAlways); err != nil {
 		return nil, err
 	}
-	s := &CloneHelper{dir: p, files: h, exited: make(chan struct{}), cmd: p.cloneServerCommand(ctx, l, program, append([]string{
+	s := &CloneHelper{dir: p, files: hostFiles, exited: make(chan struct{}), cmd: p.cloneServerCommand(ctx, dirInfo, program, append([]string{
 		"--socket=" + p.CloneHelperSocket(), "--pid-file=" + p.cloneServerPIDFile(), "--skip-networking", "--plugin-load-add=mysql_clone.so",
 	}, common...))}
 	if err := start(s.cmd); err != nil {
@@ -100,7 +100,7 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, h HostFiles, program 
 
 // cloneServerCommand returns a command that runs the temporary clone server as the system user of the
 // real server.
-func (p Dir) cloneServerCommand(ctx context.Context, l Info, program, args []string) *exec.Cmd {
+func (p Dir) cloneServerCommand(ctx context.Context, l DirInfo, program, args []string) *exec.Cmd {
 	args = append(program[1:len(program):len(program)], args...)
 	if l.OwnerUID == 0 {
 		args = append(args, "--user=root")
@@ -136,11 +136,11 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 	}
 }
 
-// KeepChangedFiles adds the host-specific files that the temporary clone server has changed or
+// CopyChangedHostFiles adds the host-specific files that the temporary clone server has changed or
 // created to the copy of the donor's data. This is needed because a clone encrypts the tablespace
 // keys with a master key, which it may add to the temporary server's keyring. Call it after
 // Dir.KeepHostFiles.
-func (s *CloneHelper) KeepChangedFiles() error {
+func (s *CloneHelper) CopyChangedHostFiles() error {
 	return s.files.copyAll(s.dir.cloneServerDataDir(), s.dir.StagedCopyPath(), overwriteIfNewer)
 }
 

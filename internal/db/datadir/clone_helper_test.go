@@ -12,13 +12,13 @@ import (
 )
 
 // newStagedDir creates a data directory with an empty staging directory.
-func newStagedDir(t *testing.T) (Dir, Info) {
+func newStagedDir(t *testing.T) (Dir, DirInfo) {
 	t.Helper()
 	p := Dir(filepath.Join(t.TempDir(), "data"))
 	if err := os.Mkdir(string(p), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	l := Info{OwnerUID: os.Getuid(), OwnerGID: os.Getgid()}
+	l := DirInfo{OwnerUID: os.Getuid(), OwnerGID: os.Getgid()}
 	if err := p.BeginCopy(l, false); err != nil {
 		t.Fatal(err)
 	}

@@ -35,8 +35,8 @@ func Resolve(dir string) Dir {
 	return Dir(filepath.Clean(dir))
 }
 
-// Info contains the size, free space and owner of a data directory.
-type Info struct {
+// DirInfo contains the size, free space and owner of a data directory.
+type DirInfo struct {
 	Bytes     int64 // total size of the files in the directory
 	FreeBytes int64 // free bytes on its file system
 	OwnerUID  int   // user and group that the server runs as
@@ -46,11 +46,11 @@ type Info struct {
 // stagingPath returns the directory in which a reclone builds its copy of the data. The copy is a
 // subdirectory of the staging directory, because the server's system user may lack write access to
 // the parent of its data directory.
-func (p Dir) stagingPath() string { return p.auxiliaryPath("reclone") }
+func (p Dir) stagingPath() string { return p.recloneWorkPath("reclone") }
 
-// auxiliaryPath returns a path for a reclone's own files. The path is on the same file system as
+// recloneWorkPath returns a path for a reclone's own files. The path is on the same file system as
 // the data directory, but is not part of the server's data.
-func (p Dir) auxiliaryPath(name string) string {
+func (p Dir) recloneWorkPath(name string) string {
 	if p.IsMountPoint() {
 		return filepath.Join(p.workDirPath(), "."+name)
 	}
@@ -63,30 +63,30 @@ func (p Dir) StagedCopyPath() string { return filepath.Join(p.stagingPath(), "da
 
 // Inspect returns information about the data directory, or an error that explains why it cannot be
 // replaced.
-func (p Dir) Inspect() (Info, error) {
+func (p Dir) Inspect() (DirInfo, error) {
 	dir := string(p)
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return Info{}, fmt.Errorf("the data directory %s does not exist: create it as an empty directory owned by the system user of the server",
+		return DirInfo{}, fmt.Errorf("the data directory %s does not exist: create it as an empty directory owned by the system user of the server",
 			dir)
 	case err != nil:
-		return Info{}, fmt.Errorf("inspect the data directory: %w", err)
+		return DirInfo{}, fmt.Errorf("inspect the data directory: %w", err)
 	case !info.IsDir():
-		return Info{}, fmt.Errorf("%s is not a directory: correct server.datadir", dir)
+		return DirInfo{}, fmt.Errorf("%s is not a directory: correct server.datadir", dir)
 	}
 
 	stat := info.Sys().(*syscall.Stat_t)
 	if p.IsMountPoint() {
-		if err := p.checkMovable(); err != nil {
-			return Info{}, err
+		if err := p.checkNoNestedMount(); err != nil {
+			return DirInfo{}, err
 		}
 	}
 	var fsys unix.Statfs_t
 	if err := unix.Statfs(dir, &fsys); err != nil {
-		return Info{}, fmt.Errorf("inspect the file system of %s: %w", dir, err)
+		return DirInfo{}, fmt.Errorf("inspect the file system of %s: %w", dir, err)
 	}
-	l := Info{FreeBytes: int64(fsys.Bavail) * fsys.Bsize, OwnerUID: int(stat.Uid), OwnerGID: int(stat.Gid)}
+	l := DirInfo{FreeBytes: int64(fsys.Bavail) * fsys.Bsize, OwnerUID: int(stat.Uid), OwnerGID: int(stat.Gid)}
 	l.Bytes, err = TotalBytes(dir)
 	return l, err
 }
@@ -94,19 +94,19 @@ func (p Dir) Inspect() (Info, error) {
 // BeginCopy removes the leftovers of an earlier attempt and creates the staging directory. If
 // createCopyDir is true, it also creates the directory for the copy; otherwise the server creates
 // it.
-func (p Dir) BeginCopy(l Info, createCopyDir bool) error {
+func (p Dir) BeginCopy(dirInfo DirInfo, createCopyDir bool) error {
 	if err := p.RemoveStaging(); err != nil {
 		return err
 	}
 	var err error
 	if p.IsMountPoint() {
-		err = p.createWorkDir(l)
+		err = p.createWorkDir(dirInfo)
 	}
 	if err == nil {
-		err = p.mkdir(p.stagingPath(), l)
+		err = p.createPrivateDir(p.stagingPath(), dirInfo)
 	}
 	if err == nil && createCopyDir {
-		err = p.mkdir(p.StagedCopyPath(), l)
+		err = p.createPrivateDir(p.StagedCopyPath(), dirInfo)
 	}
 	if err != nil {
 		return fmt.Errorf("create the staging directory for the copy of %s: %w", p, err)
@@ -114,12 +114,12 @@ func (p Dir) BeginCopy(l Info, createCopyDir bool) error {
 	return nil
 }
 
-// mkdir creates a private directory with the owner, default ACL and SELinux label of the data
+// createPrivateDir creates a private directory with the owner, default ACL and SELinux label of the data
 // directory.
-func (p Dir) mkdir(dir string, l Info) error {
+func (p Dir) createPrivateDir(dir string, dirInfo DirInfo) error {
 	err := os.Mkdir(dir, 0o700)
 	if err == nil {
-		err = os.Chown(dir, l.OwnerUID, l.OwnerGID)
+		err = os.Chown(dir, dirInfo.OwnerUID, dirInfo.OwnerGID)
 	}
 	if err == nil {
 		err = withOpenFiles(os.Open, string(p), openDir, dir, copyInheritedAttributes)
@@ -146,8 +146,8 @@ const copyMarkerFile = "baton-copy"
 // FinalizeCopy writes the reclone request ID into the copy of the data, gives the copy the
 // permissions of the data directory, and syncs it to disk. Host-specific files, such as
 // certificates and keyrings, keep their own permissions.
-func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
-	if err := os.WriteFile(filepath.Join(p.StagedCopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
+func (p Dir) FinalizeCopy(dirInfo DirInfo, hostFiles HostFilePatterns, requestID string) error {
+	if err := os.WriteFile(filepath.Join(p.StagedCopyPath(), copyMarkerFile), []byte(requestID), 0o600); err != nil {
 		return fmt.Errorf("write the marker file of the copied data directory: %w", err)
 	}
 	// If the donor's data directory is a mount point, mariadb-backup copies the donor's reclone
@@ -168,8 +168,8 @@ func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 		case err != nil:
 		case file == ".":
 			err = withOpenFiles(os.Open, string(p), openDir, path, copyPermissions)
-		case d.IsDir() || !h.includes(file):
-			err = restrictToServerUser(staged, file, l)
+		case d.IsDir() || !hostFiles.includes(file):
+			err = restrictToServerUser(staged, file, dirInfo)
 		}
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			err = atomicfile.Sync(path)
@@ -184,12 +184,12 @@ func (p Dir) FinalizeCopy(l Info, h HostFiles, id string) error {
 
 // ContainsClonedData reports whether the data copied for the given reclone request is in the data
 // directory or is being moved into it.
-func (p Dir) ContainsClonedData(id string) bool {
+func (p Dir) ContainsClonedData(requestID string) bool {
 	b, err := os.ReadFile(filepath.Join(p.incomingDataDir(), copyMarkerFile))
 	if err != nil {
 		b, err = os.ReadFile(filepath.Join(string(p), copyMarkerFile))
 	}
-	return err == nil && id != "" && string(b) == id
+	return err == nil && requestID != "" && string(b) == requestID
 }
 
 // RemoveCopyMarker removes the file that identifies the data as a reclone's copy, so that it counts
@@ -203,7 +203,7 @@ func (p Dir) RemoveCopyMarker() error {
 
 // OldDataPrefix returns the path prefix of the directories that keep the data from before a
 // reclone. OldDataPath appends a timestamp to it.
-func (p Dir) OldDataPrefix() string { return p.auxiliaryPath("before-reclone-") }
+func (p Dir) OldDataPrefix() string { return p.recloneWorkPath("before-reclone-") }
 
 // OldDataPath returns the path to which the old data is moved when a copy replaces it.
 func (p Dir) OldDataPath(now time.Time) string {
@@ -212,50 +212,50 @@ func (p Dir) OldDataPath(now time.Time) string {
 
 // InstallCopy replaces the server's data with the copy of the donor's data, and moves the replaced
 // data to oldDataPath. It can be called again after a crash.
-func (p Dir) InstallCopy(id, old string) error {
+func (p Dir) InstallCopy(requestID, oldDataPath string) error {
 	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
 	if p.IsMountPoint() {
-		if !p.ContainsClonedData(id) {
+		if !p.ContainsClonedData(requestID) {
 			if err := p.beginDataReplacement(p.StagedCopyPath(), p.incomingDataDir()); err != nil {
 				return err
 			}
 		}
-		return errors.Join(p.FinishDataSwap(old), p.RemoveStaging())
+		return errors.Join(p.FinishDataSwap(oldDataPath), p.RemoveStaging())
 	}
-	if !p.ContainsClonedData(id) {
+	if !p.ContainsClonedData(requestID) {
 		if err := unix.Renameat2(unix.AT_FDCWD, p.StagedCopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 			return fmt.Errorf("exchange %s with its copy (the file system must support RENAME_EXCHANGE): %w", p, err)
 		}
 	}
 	// The new data is now installed. Only the rename of the old data remains.
-	if err := os.Rename(p.StagedCopyPath(), old); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(p.StagedCopyPath(), oldDataPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("rename the old data directory: %w", err)
 	}
 	return errors.Join(p.RemoveStaging(), atomicfile.Sync(filepath.Dir(string(p))))
 }
 
 // RestoreOldData moves the old data back into the data directory and removes the copy.
-func (p Dir) RestoreOldData(old string) error {
+func (p Dir) RestoreOldData(oldDataPath string) error {
 	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
 	if p.IsMountPoint() {
-		if err := p.beginDataReplacement(old, p.pendingRestoreDir()); err != nil {
+		if err := p.beginDataReplacement(oldDataPath, p.pendingRestoreDir()); err != nil {
 			return err
 		}
-		return errors.Join(p.FinishDataSwap(old), p.RemoveStaging())
+		return errors.Join(p.FinishDataSwap(oldDataPath), p.RemoveStaging())
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
-		return fmt.Errorf("restore the old data from %s: %w", old, err)
+	if err := unix.Renameat2(unix.AT_FDCWD, oldDataPath, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+		return fmt.Errorf("restore the old data from %s: %w", oldDataPath, err)
 	}
 	// The swap of the two directories must be on disk before the copy of the donor's data is
 	// removed and the reclone journal is cleared.
 	if err := atomicfile.Sync(filepath.Dir(string(p))); err != nil {
-		return fmt.Errorf("restore the old data from %s: %w", old, err)
+		return fmt.Errorf("restore the old data from %s: %w", oldDataPath, err)
 	}
-	if err := os.RemoveAll(old); err != nil {
+	if err := os.RemoveAll(oldDataPath); err != nil {
 		return fmt.Errorf("remove the copied data directory: %w", err)
 	}
 	return nil

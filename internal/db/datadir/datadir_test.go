@@ -219,7 +219,7 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 		UnpackProgram: script("unpack", "cat > \"$3/got\"\n"),
 	}
 	var out bytes.Buffer
-	if err := tool.Send(t.Context(), BackupLogin{}, filepath.Join(dir, "scratch"), &out); err == nil ||
+	if err := tool.SendBackup(t.Context(), BackupLogin{}, filepath.Join(dir, "scratch"), &out); err == nil ||
 		!strings.Contains(err.Error(), "no privilege") || strings.Contains(err.Error(), "line one") {
 		t.Errorf("Send returned %v, want only the program's error line", err)
 	}
@@ -227,7 +227,7 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 		t.Error("the credentials file was not removed")
 	}
 	broken := errors.New("the connection broke")
-	if err := tool.Receive(t.Context(), io.MultiReader(strings.NewReader("some"), iotest.ErrReader(broken)),
+	if err := tool.ReceiveBackup(t.Context(), io.MultiReader(strings.NewReader("some"), iotest.ErrReader(broken)),
 		dir); !errors.Is(err, broken) {
 		t.Errorf("Receive returned %v, want the stream's error", err)
 	}
@@ -236,16 +236,16 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 	// can still fail.
 	tool.UnpackProgram = script("early", "head -c 4 > /dev/null\n")
 	late := io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<20)), iotest.ErrReader(broken))
-	if err := tool.Receive(t.Context(), late, dir); !errors.Is(err, broken) {
+	if err := tool.ReceiveBackup(t.Context(), late, dir); !errors.Is(err, broken) {
 		t.Errorf("Receive returned %v, want the error at the end of the stream", err)
 	}
 	tool.UnpackProgram = script("hidden", "echo 'mbstream: invalid filename .cache/db.opt' >&2\n")
-	if err := tool.Receive(t.Context(), strings.NewReader(""), dir); err == nil || !strings.Contains(err.Error(), ".cache") {
+	if err := tool.ReceiveBackup(t.Context(), strings.NewReader(""), dir); err == nil || !strings.Contains(err.Error(), ".cache") {
 		t.Errorf("Receive returned %v, want an error for the incomplete copy", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := tool.Receive(ctx, strings.NewReader(""), dir); err == nil {
+	if err := tool.ReceiveBackup(ctx, strings.NewReader(""), dir); err == nil {
 		t.Error("Receive succeeded with a canceled context")
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"strings"
 )
 
-// HostFiles selects the host-specific files in a data directory, such as certificates and keyrings.
+// HostFilePatterns selects the host-specific files in a data directory, such as certificates and keyrings.
 // The donor does not send these files, so a reclone must keep the local ones. The elements are the
 // operator's file name patterns, which apply in addition to defaultHostFiles.
 //
 // A pattern with a slash matches the path below the data directory. Any other pattern matches the
 // file's name in any directory.
-type HostFiles []string
+type HostFilePatterns []string
 
 var defaultHostFiles = []string{
 	"*.pem", "*.crt", "*.cer", "*.crl", "*.key", // certificates and RSA keys
@@ -36,7 +36,7 @@ var serverFilePattern = regexp.MustCompile(`^(ibdata|ib_|ibtmp|undo|aria_log|#|(
 	`\.(ibd|ibu|isl|frm|par|opt|sdi|MY[DI]|MA[DI]|MRG|CS[VM]|AR[ZM]|TR[GN]|info|index|state|idx|[0-9]{6,})$`)
 
 // includes reports whether a file is host-specific. The path is relative to the data directory.
-func (h HostFiles) includes(file string) bool {
+func (h HostFilePatterns) includes(file string) bool {
 	name := path.Base(file)
 	matches := func(pattern string) bool {
 		subject := name
@@ -49,9 +49,9 @@ func (h HostFiles) includes(file string) bool {
 	return !serverFilePattern.MatchString(name) && (slices.ContainsFunc(defaultHostFiles, matches) || slices.ContainsFunc(h, matches))
 }
 
-// KeepHostFiles copies the host-specific files, such as certificates and keyrings, from the data
+// CopyHostFilesToStaging copies the host-specific files, such as certificates and keyrings, from the data
 // directory into the copy of the donor's data.
-func (p Dir) KeepHostFiles(h HostFiles) error {
+func (p Dir) CopyHostFilesToStaging(h HostFilePatterns) error {
 	return h.copyAll(string(p), p.StagedCopyPath(), overwriteAlways)
 }
 
@@ -66,7 +66,7 @@ func overwriteIfNewer(source, target fs.FileInfo) bool {
 
 // copyAll copies the host-specific files, such as certificates and keyrings, from one data
 // directory to another.
-func (h HostFiles) copyAll(from, to string, overwrite overwriteRule) error {
+func (h HostFilePatterns) copyAll(from, to string, overwrite overwriteRule) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case isReservedName(file) && d != nil && d.IsDir():

@@ -24,7 +24,7 @@ func listFilePaths(t *testing.T, dir string) (files []string) {
 	return files
 }
 
-func beginEmptyCopy(t *testing.T, p Dir) Info {
+func beginEmptyCopy(t *testing.T, p Dir) DirInfo {
 	t.Helper()
 	info, err := p.Inspect()
 	if err == nil {
@@ -36,7 +36,7 @@ func beginEmptyCopy(t *testing.T, p Dir) Info {
 	return info
 }
 
-func TestKeepHostFiles_CopiesHostFilesButNoData(t *testing.T) {
+func TestCopyHostFilesToStaging_CopiesHostFilesButNoData(t *testing.T) {
 	kept := []string{".my.cnf", ".ssh/authorized_keys", "component_keyring_file", "keyfile.enc", "keyring", "mysqld-auto.cnf", "mysqld.my",
 		"scripts/backup.sh", "server-key.pem", "ssl/ca.crt", "vault.token"}
 	data := []string{"auto.cnf", "backup-my.cnf", "binlog.000001", "binlog.index", "ib_logfile0", "keyring-bin.000002", "master.info",
@@ -46,7 +46,7 @@ func TestKeepHostFiles_CopiesHostFilesButNoData(t *testing.T) {
 		writeTestFile(t, filepath.Join(string(p), file), file)
 	}
 	beginEmptyCopy(t, p)
-	if err := p.KeepHostFiles(HostFiles{"*.token", "scripts/*", "binlog.*"}); err != nil {
+	if err := p.CopyHostFilesToStaging(HostFilePatterns{"*.token", "scripts/*", "binlog.*"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := listFilePaths(t, p.StagedCopyPath()); !slices.Equal(got, kept) {
@@ -68,7 +68,7 @@ func TestFinalizeCopy_KeepsModesAndLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	info := beginEmptyCopy(t, p)
-	if err := p.KeepHostFiles(nil); err != nil {
+	if err := p.CopyHostFilesToStaging(nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.FinalizeCopy(info, nil, "r1"); err != nil {
@@ -88,7 +88,7 @@ func TestFinalizeCopy_KeepsModesAndLinks(t *testing.T) {
 
 // A keyring with an absolute path changes in the data directory, and one with a relative path
 // changes in the helper's directory. The copy needs the changed one.
-func TestKeepChangedFiles_PrefersChangedKeyring(t *testing.T) {
+func TestCloneHelper_ChangedKeyringReplacesOlderKeyringInCopy(t *testing.T) {
 	p := newOldDataDir(t)
 	changedIn := map[string]string{"keyring-absolute": string(p), "keyring-relative": p.cloneServerDataDir()}
 	for file := range changedIn {
@@ -99,16 +99,16 @@ func TestKeepChangedFiles_PrefersChangedKeyring(t *testing.T) {
 	}
 	beginEmptyCopy(t, p)
 	writeTestFile(t, filepath.Join(p.cloneServerDataDir(), "ibdata1"), "helper")
-	if err := HostFiles(nil).copyAll(string(p), p.cloneServerDataDir(), overwriteAlways); err != nil {
+	if err := HostFilePatterns(nil).copyAll(string(p), p.cloneServerDataDir(), overwriteAlways); err != nil {
 		t.Fatal(err)
 	}
 	for file, dir := range changedIn {
 		writeTestFile(t, filepath.Join(dir, file), "changed")
 	}
-	if err := p.KeepHostFiles(nil); err != nil {
+	if err := p.CopyHostFilesToStaging(nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := (&CloneHelper{dir: p}).KeepChangedFiles(); err != nil {
+	if err := (&CloneHelper{dir: p}).CopyChangedHostFiles(); err != nil {
 		t.Fatal(err)
 	}
 	for file := range changedIn {

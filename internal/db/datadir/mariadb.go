@@ -63,34 +63,34 @@ func isExecutable(path string) bool {
 // server.
 type BackupLogin struct{ Socket, User, Password string }
 
-// Send writes a copy of the running server's data to w, in mbstream format. Send creates and
+// SendBackup writes a copy of the running server's data to w, in mbstream format. Send creates and
 // removes the directory tempDir.
-func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w io.Writer) error {
-	if err := os.RemoveAll(scratch); err != nil {
+func (t BackupTool) SendBackup(ctx context.Context, login BackupLogin, tempDir string, w io.Writer) error {
+	if err := os.RemoveAll(tempDir); err != nil {
 		return fmt.Errorf("clear the temporary backup directory: %w", err)
 	}
-	if err := os.MkdirAll(scratch, 0o700); err != nil {
+	if err := os.MkdirAll(tempDir, 0o700); err != nil {
 		return fmt.Errorf("create the temporary backup directory: %w", err)
 	}
-	defer os.RemoveAll(scratch)
-	options := filepath.Join(scratch, "login.cnf") // an option file keeps the password off the command line
-	text := fmt.Sprintf("[mariadb-backup]\nsocket=%q\nuser=%q\npassword=%q\n", l.Socket, l.User, l.Password)
+	defer os.RemoveAll(tempDir)
+	options := filepath.Join(tempDir, "login.cnf") // an option file keeps the password off the command line
+	text := fmt.Sprintf("[mariadb-backup]\nsocket=%q\nuser=%q\npassword=%q\n", login.Socket, login.User, login.Password)
 	if err := os.WriteFile(options, []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write the credentials file for mariadb-backup: %w", err)
 	}
-	target := filepath.Join(scratch, "target")
+	target := filepath.Join(tempDir, "target")
 	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+options, "--backup", "--stream=xbstream",
-		"--target-dir="+target, "--tmpdir="+scratch)
+		"--target-dir="+target, "--tmpdir="+tempDir)
 	cmd.Stdout = w
 	return t.run(cmd, "copy the data with mariadb-backup")
 }
 
-// Receive unpacks the stream from Send into dir.
-func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error {
+// ReceiveBackup unpacks the stream from Send into dir.
+func (t BackupTool) ReceiveBackup(ctx context.Context, r io.Reader, dir string) error {
 	cmd := exec.CommandContext(ctx, t.UnpackProgram, "-x", "-C", dir)
 	// mbstream cannot tell a read error from the normal end of its input, so record how the stream
 	// ended.
-	in := &streamWatcher{reader: r}
+	in := &streamEndRecorder{reader: r}
 	cmd.Stdin = in
 	var output outputTail
 	err := t.runWithOutput(&output, cmd, "unpack the copy with mbstream")
@@ -107,14 +107,14 @@ func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error 
 	return err
 }
 
-// streamWatcher is a reader that records how its stream ended.
-type streamWatcher struct {
+// streamEndRecorder is a reader that records how its stream ended.
+type streamEndRecorder struct {
 	reader io.Reader
 	err    error
 	sawEOF bool
 }
 
-func (w *streamWatcher) Read(b []byte) (int, error) {
+func (w *streamEndRecorder) Read(b []byte) (int, error) {
 	n, err := w.reader.Read(b)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -125,9 +125,9 @@ func (w *streamWatcher) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Prepare makes the unpacked copy consistent, so that a server can start from it, and returns the
+// PrepareBackup makes the unpacked copy consistent, so that a server can start from it, and returns the
 // copy's GTID position.
-func (t BackupTool) Prepare(ctx context.Context, dir string) (gtid string, err error) {
+func (t BackupTool) PrepareBackup(ctx context.Context, dir string) (gtid string, err error) {
 	// The copy's own option file contains its table encryption settings.
 	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
 		"--prepare", "--target-dir="+dir)
@@ -185,12 +185,12 @@ func readBackupGTID(dir string) (string, error) {
 }
 
 // run runs a program. If it fails, the error includes the end of the program's output.
-func (t BackupTool) run(cmd *exec.Cmd, what string) error {
-	return t.runWithOutput(&outputTail{}, cmd, what)
+func (t BackupTool) run(cmd *exec.Cmd, action string) error {
+	return t.runWithOutput(&outputTail{}, cmd, action)
 }
 
 // runWithOutput is like run, but also stores the end of the program's output in output.
-func (t BackupTool) runWithOutput(output *outputTail, cmd *exec.Cmd, what string) error {
+func (t BackupTool) runWithOutput(output *outputTail, cmd *exec.Cmd, action string) error {
 	cmd.Stderr = output
 	if cmd.Stdout == nil {
 		cmd.Stdout = output
@@ -204,7 +204,7 @@ func (t BackupTool) runWithOutput(output *outputTail, cmd *exec.Cmd, what string
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w: %s", what, err, output.errorLines())
+		return fmt.Errorf("%s: %w: %s", action, err, output.errorLines())
 	}
 	return nil
 }

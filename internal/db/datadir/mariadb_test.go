@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// TestServerStartsFromCopy_AfterPreparedTransactionsRollBack checks that a server starts from a copy with prepared
+// TestServer_StartsFromCopyAfterPreparedTransactionsAreRolledBack checks that a server starts from a copy with prepared
 // transactions. Every copy of a parallel replica has some, and does not include the binary log that
 // decides their outcome.
-func TestServerStartsFromCopy_AfterPreparedTransactionsRollBack(t *testing.T) {
+func TestServer_StartsFromCopyAfterPreparedTransactionsAreRolledBack(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{})
 	s.Exec(t, "SET GLOBAL read_only = OFF", "GRANT ALL ON *.* TO writer@'%' IDENTIFIED BY 'of-the-writer'", "CREATE DATABASE shop",
 		"CREATE TABLE shop.t (id INT PRIMARY KEY) ENGINE=InnoDB", "INSERT INTO shop.t VALUES (1)",

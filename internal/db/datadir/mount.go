@@ -68,9 +68,9 @@ func mountPoints() (all []string) {
 	return all
 }
 
-// checkMovable returns an error if the data directory contains a mount point, which cannot be
+// checkNoNestedMount returns an error if the data directory contains a mount point, which cannot be
 // moved.
-func (p Dir) checkMovable() error {
+func (p Dir) checkNoNestedMount() error {
 	for _, mount := range mountPoints() {
 		if filepath.Dir(mount) == string(p) && mount != string(p) {
 			return fmt.Errorf("%s is a mount point inside the data directory and cannot be moved with the old data: mount it outside %s", mount, p)
@@ -92,14 +92,14 @@ func (p Dir) IsDataSwapIncomplete() bool {
 
 // FinishDataSwap completes an interrupted replacement of the data inside a mount point, if there is
 // one. It moves the replaced data to oldDataPath.
-func (p Dir) FinishDataSwap(old string) error {
+func (p Dir) FinishDataSwap(oldDataPath string) error {
 	if !p.IsDataSwapIncomplete() {
 		return nil
 	}
 	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
-	from, to := p.incomingDataDir(), old
+	from, to := p.incomingDataDir(), oldDataPath
 	if exists(p.pendingRestoreDir()) {
 		from, to = p.pendingRestoreDir(), p.rejectedDataDir()
 	}
@@ -204,7 +204,7 @@ func (p Dir) unblockServerStart(from string) error {
 // moveEntries moves a server's files, except for the system tablespace. If a name exists in both
 // directories, the entry in the data directory is removed. That entry was created by a server that
 // tried to start during the move. intoDataDir is true if the target is the data directory.
-func moveEntries(from, to string, inward bool) error {
+func moveEntries(from, to string, intoDataDir bool) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {
 		return err
@@ -215,7 +215,7 @@ func moveEntries(from, to string, inward bool) error {
 		case isReservedName(e.Name()) || e.Name() == systemTablespace:
 		case !exists(target):
 			err = os.Rename(source, target)
-		case !inward:
+		case !intoDataDir:
 			err = os.RemoveAll(source)
 		default:
 			if err = os.RemoveAll(target); err == nil {
@@ -230,9 +230,9 @@ func moveEntries(from, to string, inward bool) error {
 }
 
 // createWorkDir creates the work directory inside a mount point.
-func (p Dir) createWorkDir(l Info) error {
+func (p Dir) createWorkDir(l DirInfo) error {
 	if !exists(p.workDirPath()) {
-		if err := p.mkdir(p.workDirPath(), l); err != nil {
+		if err := p.createPrivateDir(p.workDirPath(), l); err != nil {
 			return err
 		}
 	}

@@ -92,7 +92,7 @@ func openDir(name string) (*os.File, error) {
 // restrictToServerUser makes the server's system user the owner of a copied file and removes the
 // permissions for "others". Other users may be allowed to enter the data directory, and must not be
 // able to access the file.
-func restrictToServerUser(dir *os.Root, file string, l Info) error {
+func restrictToServerUser(dir *os.Root, file string, l DirInfo) error {
 	const others = 0o007
 	info, err := dir.Lstat(file)
 	if err == nil && info.Mode().Type() != os.ModeSymlink && info.Mode()&others != 0 {
