@@ -58,26 +58,26 @@ func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress 
 
 // ensureApplierRunning starts a stopped applier, at most once. It returns an error if further
 // waiting cannot succeed.
-func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, started bool) (bool, error) {
+func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, alreadyStarted bool) (bool, error) {
 	held, r, err := s.readPosition(ctx)
 	switch {
 	case err != nil:
-		return started, err
+		return alreadyStarted, err
 	case held.Executed.Contains(want):
-		return started, nil
+		return alreadyStarted, nil
 	case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
-		return started, fmt.Errorf("%w: missing transactions: %s", db.ErrNotReceived, want.Subtract(held.Received))
+		return alreadyStarted, fmt.Errorf("%w: missing transactions: %s", db.ErrNotReceived, want.Subtract(held.Received))
 	case r.Delay > 0 && r.IsReceiverStopped() && r.IsApplierRunning():
 		// The caller cannot wait for the replication delay, so restart the applier without it.
 		if err := s.Exec(ctx, "STOP SLAVE SQL_THREAD"); err != nil {
-			return started, err
+			return alreadyStarted, err
 		}
 		return true, s.applyRelayLog(ctx, r)
 
 	case r.IsApplierRunning():
-		return started, nil
-	case started:
-		return started, &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
+		return alreadyStarted, nil
+	case alreadyStarted:
+		return alreadyStarted, &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
 	case !r.bothThreadsStopped():
 		return true, s.Exec(ctx, "START SLAVE SQL_THREAD")
 	}

@@ -17,7 +17,7 @@ import (
 // it restarts the receiver and returns true; the server keeps the relay log because the applier is
 // running. Otherwise it applies the remaining relay log. It skips both actions if source.KnownGTIDs
 // is set, because the relay log may then be discarded.
-func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.Source) (done bool, err error) {
+func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.Source) (receiverResumed bool, err error) {
 	if err := s.replica.StopReceiverIfRunning(ctx); err != nil {
 		return false, err
 	}

@@ -32,7 +32,7 @@ func TestOpen_ReportsAllConfigErrors(t *testing.T) {
 	}
 }
 
-func TestExtraPort_UsedAtConnectionLimit(t *testing.T) {
+func TestExtraPort_IsUsedAtConnectionLimit(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -82,4 +82,4 @@ func TestExtraPort_UsedAtConnectionLimit(t *testing.T) {
 	}
 }
 
-func TestConformance(t *testing.T) { driver.Run(t) }
+func TestServer_PassesDriverConformanceSuite(t *testing.T) { driver.Run(t) }

@@ -16,19 +16,19 @@ const largePartialTransactionBytes = 1 << 20
 
 // hasLargePartialTransaction reports whether the applier's only remaining work is a large,
 // partially received transaction.
-func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool {
+func (r replicaStatus) hasLargePartialTransaction(position db.ReplicaPosition) bool {
 	received := r.sourcePos
 	if r.sourceFile == r.appliedFile {
 		received -= min(received, r.appliedPos)
 	}
-	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialTransactionBytes
+	return r.usingGTID && r.IsApplierRunning() && position.Executed.Contains(position.Received) && received > largePartialTransactionBytes
 }
 
-// beginRollback sends STOP SLAVE SQL_THREAD, which rolls back the applier's partial transaction. It
+// startApplierRollback sends STOP SLAVE SQL_THREAD, which rolls back the applier's partial transaction. It
 // does not wait for the rollback, so the rollback runs during the election. It does wait until the
 // server is executing the statement, so that the statement cannot run after a later START SLAVE. A
 // failure only costs time, because the next step stops the applier in any case.
-func (s *session) beginRollback(ctx context.Context) error {
+func (s *session) startApplierRollback(ctx context.Context) error {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return nil

@@ -83,7 +83,7 @@ type binlogStartCache struct {
 // refresh reads the start of the oldest binary log again if the given gtid_binlog_state has a new
 // domain or does not contain the previous state.
 func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, l *sqlbase.Connection, state string) error {
-	if advanced, err := o.advance(state); advanced || err != nil {
+	if advanced, err := o.storeStateIfContinuous(state); advanced || err != nil {
 		return err
 	}
 	// On a busy server, another connection may have cached a newer gtid_binlog_state after the
@@ -93,7 +93,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
-	if advanced, err := o.advance(state); advanced || err != nil {
+	if advanced, err := o.storeStateIfContinuous(state); advanced || err != nil {
 		return err
 	}
 	logged, err := gtid.Parse(state)
@@ -125,9 +125,9 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	return nil
 }
 
-// advance stores the given gtid_binlog_state if it has the same domains as the previous state and
+// storeStateIfContinuous stores the given gtid_binlog_state if it has the same domains as the previous state and
 // contains all its transactions. It reports whether it stored the state.
-func (o *binlogStartCache) advance(state string) (bool, error) {
+func (o *binlogStartCache) storeStateIfContinuous(state string) (bool, error) {
 	domains := newestGTIDByDomain(state)
 	continues := o.loaded && len(domains) == len(o.domains)
 	for domain, p := range domains {

@@ -110,7 +110,7 @@ func TestRefetch_KeepsRelayLogIfReceiverStops(t *testing.T) {
 
 // Two connections can deliver their states out of order. The older state must not be taken for a
 // RESET MASTER, because reading the binary log again blocks every observation on a busy server.
-func TestExecutedGTIDs_OutdatedStateDoesNotReadBinaryLogAgain(t *testing.T) {
+func TestExecutedGTIDs_DoesNotRereadBinlogForOutdatedState(t *testing.T) {
 	t.Parallel()
 	source, replica, server := startSourceAndReplica(t)
 	replica.Exec(t, "START SLAVE SQL_THREAD")

@@ -161,7 +161,7 @@ func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int
 	if truncated || rowCount <= batchSize {
 		// If the relay log was missing when the server started, the server returns no rows for any
 		// file.
-		c.nextFile(rowCount == 0 && c.nextEventPos.pos == firstEventOffset)
+		c.moveToNextFile(rowCount == 0 && c.nextEventPos.pos == firstEventOffset)
 	}
 	return len(events), nil
 }
@@ -192,9 +192,9 @@ func relayLogNumber(file string) uint64 {
 	return sqlbase.ParseNumber(file[strings.LastIndexByte(file, '.')+1:])
 }
 
-// nextFile moves the scan to the next file. If the current file is missing, the scan is complete.
-func (c *relayScan) nextFile(missing bool) {
-	if missing {
+// moveToNextFile moves the scan to the next file. If the current file is missing, the scan is complete.
+func (c *relayScan) moveToNextFile(currentFileMissing bool) {
+	if currentFileMissing {
 		c.done = true
 		return
 	}

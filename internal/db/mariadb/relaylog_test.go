@@ -11,7 +11,7 @@ import (
 
 // The applier deletes each relay log file that it has finished. If that happens between the status
 // query and the scan, the missing file must not be taken for the end of the relay log.
-func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
+func TestReceivedGTIDs_AreCompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 	t.Parallel()
 	replica, server, last := startReplicaWithRelayLog(t, "--max-relay-log-size=4096")
 	check := func(err error) {

@@ -29,7 +29,7 @@ func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) 
 		if !r.hasLargePartialTransaction(held) {
 			return nil
 		}
-		return s.beginRollback(ctx)
+		return s.startApplierRollback(ctx)
 	})
 }
 
@@ -88,7 +88,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
-		if err := s.advanceSlavePos(ctx); err != nil {
+		if err := s.advanceGTIDSlavePos(ctx); err != nil {
 			return err
 		}
 		if err := s.setReceiverOptions(ctx, source); err != nil {
@@ -122,9 +122,9 @@ func (s *session) setReceiverOptions(ctx context.Context, source db.Source) erro
 	return err
 }
 
-// advanceSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
+// advanceGTIDSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
 // of which server wrote it. The change writes to a table, so a backup lock blocks it.
-func (s *session) advanceSlavePos(ctx context.Context) error {
+func (s *session) advanceGTIDSlavePos(ctx context.Context) error {
 	slavePos, binlogPos, err := s.readGTIDPositions(ctx)
 	if err != nil {
 		return err

@@ -122,13 +122,13 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 // waitForSourceData waits until the replica receives anything from its source, which shows that the
 // source has accepted the connection. Data has arrived when the status has a receive token that
 // differs from receiveToken.
-func (s *session) waitForSourceData(ctx context.Context, tick string) error {
+func (s *session) waitForSourceData(ctx context.Context, receiveToken string) error {
 	for {
 		r, err := queryReplicaStatus(ctx, s.Conn)
 		switch {
 		case err != nil:
 			return err
-		case r.Receiver == "Yes" && r.receiveToken != tick:
+		case r.Receiver == "Yes" && r.receiveToken != receiveToken:
 			return nil
 		case r.IsReceiverStopped():
 			return sqlbase.RefusalError("the replication receiver stopped: " + r.IOError)

@@ -30,7 +30,7 @@ import (
 // If the server refuses the epoch marker, the transaction is a logged statement instead. That
 // statement has no lasting effect and needs only the agent's privileges (BINLOG REPLAY, RELOAD).
 func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
-	node cluster.NodeName) (markerRefusal string, err error) {
+	node cluster.NodeName) (epochMarkerRefusal string, err error) {
 	err = s.RunStep(ctx, "skip GTID sequence numbers", func() error {
 		got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
 		if err != nil {
@@ -42,10 +42,10 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 		domain := sqlbase.ParseNumber(got[0]["domain"])
 		to := gtidSkipTransaction{domainGTID{domain, 0, newestGTIDByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
-			markerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to)
+			epochMarkerRefusal, err = s.skipGTIDsWithoutAckWait(ctx, to)
 			return err
 		}
-		if err := to.commit(ctx, s.Conn, func(reason string) { markerRefusal = reason }); err != nil {
+		if err := to.commit(ctx, s.Conn, func(reason string) { epochMarkerRefusal = reason }); err != nil {
 			return err
 		}
 		if reached, err := s.binlogHasReachedSequence(ctx, to.target); err != nil || reached {
@@ -53,7 +53,7 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 		}
 		return sqlbase.RefusalError(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
 	})
-	return markerRefusal, err
+	return epochMarkerRefusal, err
 }
 
 // gtidSkipTransaction describes a transaction that skips GTID sequence numbers.
@@ -102,14 +102,14 @@ func (s *session) binlogHasReachedSequence(ctx context.Context, next domainGTID)
 // semi-sync enabled, because the caller cannot wait for the acknowledgement. It returns as soon as
 // the transaction is in the binary log, where it gets its sequence number. The commit keeps waiting
 // inside the server, as a client's commit would.
-func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransaction) (markerRefusal string, err error) {
+func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, transaction gtidSkipTransaction) (markerRefusal string, err error) {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended, onMarkerRefused := make(chan error, 1), make(chan string, 1)
-	go func() { ended <- to.commit(ctx, l, func(reason string) { onMarkerRefused <- reason }) }()
+	go func() { ended <- transaction.commit(ctx, l, func(reason string) { onMarkerRefused <- reason }) }()
 	defer func() {
 		cancel()
 		<-ended
@@ -134,7 +134,7 @@ func (s *session) skipGTIDsWithoutAckWait(ctx context.Context, to gtidSkipTransa
 			return "", context.Cause(ctx)
 		}
 
-		reached, err := s.binlogHasReachedSequence(ctx, to.target)
+		reached, err := s.binlogHasReachedSequence(ctx, transaction.target)
 		switch {
 		case err != nil:
 			return "", err
