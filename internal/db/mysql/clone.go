@@ -89,8 +89,8 @@ func configureCloneTLS(ctx context.Context, l *sqlbase.Connection, source db.Sou
 
 // limitCloneBandwidth sets the speed limit for the next clone. It sets both the data limit and the
 // network limit on the receiving server, in whole MiB per second.
-func limitCloneBandwidth(ctx context.Context, l *sqlbase.Connection, rate int64) error {
-	mib := (rate + 1<<20 - 1) >> 20
+func limitCloneBandwidth(ctx context.Context, l *sqlbase.Connection, bytesPerSecond int64) error {
+	mib := (bytesPerSecond + 1<<20 - 1) >> 20
 	err := l.Exec(ctx, fmt.Sprintf("SET GLOBAL clone_max_data_bandwidth = %d", mib))
 	if err == nil {
 		err = l.Exec(ctx, fmt.Sprintf("SET GLOBAL clone_max_network_bandwidth = %d", mib))

@@ -27,9 +27,9 @@ var driver = dbtest.Driver{
 	},
 }
 
-// TestConformance runs the suite. On the versions that have both kinds of semi-sync plugins, the
+// TestServer_PassesDriverConformanceSuite runs the suite. On the versions that have both kinds of semi-sync plugins, the
 // cluster is mixed: on 8.0 the first primary has the old plugins, and on 8.4 its replica.
-func TestConformance(t *testing.T) {
+func TestServer_PassesDriverConformanceSuite(t *testing.T) {
 	_, version := dbtest.RequireServer(t, flavor.MySQL)
 	d := driver
 	switch number := serverbin.VersionNumber(version); {
@@ -70,9 +70,9 @@ func TestDriver_RejectsOtherFlavor(t *testing.T) {
 	}
 }
 
-// TestObserve_ReportsTooLowAckCount checks that a source that waits for too few replicas is
+// TestObserve_ReportsTooLowSemiSyncAckCount checks that a source that waits for too few replicas is
 // reported as weak, and that SetSourceSemiSync corrects it.
-func TestObserve_ReportsTooLowAckCount(t *testing.T) {
+func TestObserve_ReportsTooLowSemiSyncAckCount(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: flavor.MySQL})
 	agent := db.Account{User: "baton", Password: "a"}
@@ -137,7 +137,7 @@ func TestCloneFrom_SetsBandwidthLimit(t *testing.T) {
 	}
 }
 
-func TestAdminPort_UsedAtConnectionLimit(t *testing.T) {
+func TestAdminPort_IsUsedAtConnectionLimit(t *testing.T) {
 	skipOnMySQL57(t, "administrative port")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -193,7 +193,7 @@ func TestAdminPort_UsedAtConnectionLimit(t *testing.T) {
 
 // An event that is due while super_read_only is on stops the event scheduler. That happens on a
 // restarted primary, and during a switchover before the agent disables the events.
-func TestEnableEvents_RestartsSchedulerStoppedBySuperReadOnly(t *testing.T) {
+func TestEnableScheduledEvents_RestartsSchedulerStoppedBySuperReadOnly(t *testing.T) {
 	if _, version := dbtest.RequireServer(t, flavor.MySQL); !flavor.IsMySQL80Before8026(serverbin.VersionNumber(version)) {
 		t.Skip("only MySQL 8.0 before 8.0.26 leaves the event scheduler stopped")
 	}

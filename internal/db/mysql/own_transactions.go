@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// acceptOwnTransactions gives the server a temporary server_id if replication could otherwise skip
+// avoidSkippingOwnTransactions gives the server a temporary server_id if replication could otherwise skip
 // a transaction in the relay log or in incoming. It must run before a replication thread starts.
 //
 // Both replication threads silently skip events that have the server's own server_id. After a power
@@ -21,7 +21,7 @@ import (
 //
 // The temporary ID is random, because no existing transaction may have it. It lasts until the
 // server becomes writable or restarts, and the server cannot lose a transaction before then.
-func (s *session) acceptOwnTransactions(ctx context.Context, incoming gtid.Set) error {
+func (s *session) avoidSkippingOwnTransactions(ctx context.Context, incoming gtid.Set) error {
 	if !flavor.IsMySQL57(s.Conn.Version) {
 		return nil
 	}

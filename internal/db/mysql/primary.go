@@ -47,7 +47,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return err
 	}
 	if !sqlbase.IsOn(was) {
-		s.server.distrustReadOnlyFor(time.Hour)
+		s.server.distrustSuperReadOnlyFor(time.Hour)
 	}
 	// Setting super_read_only also sets read_only.
 	setErr := s.RunWithLockDiagnosis(ctx, lockWait, func() error {
@@ -58,10 +58,10 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return s.Exec(ctx, statement)
 	})
 	if sqlbase.IsConnectionBroken(setErr) {
-		s.server.trustReadOnlyAgainWithin(lockWait + 2*time.Second)
+		s.server.trustSuperReadOnlyAgainWithin(lockWait + 2*time.Second)
 		return setErr
 	}
-	s.server.trustReadOnlyAgainWithin(0)
+	s.server.trustSuperReadOnlyAgainWithin(0)
 	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
 		return err
 	}
@@ -75,15 +75,15 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	return nil
 }
 
-// distrustReadOnlyFor makes observations report the server as writable for the duration d.
-func (s *Server) distrustReadOnlyFor(d time.Duration) {
+// distrustSuperReadOnlyFor makes observations report the server as writable for the duration d.
+func (s *Server) distrustSuperReadOnlyFor(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache.readOnlyUnreliableUntil = time.Now().Add(d)
 }
 
-// trustReadOnlyAgainWithin makes observations trust super_read_only again after at most d.
-func (s *Server) trustReadOnlyAgainWithin(d time.Duration) {
+// trustSuperReadOnlyAgainWithin makes observations trust super_read_only again after at most d.
+func (s *Server) trustSuperReadOnlyAgainWithin(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if end := time.Now().Add(d); end.Before(s.cache.readOnlyUnreliableUntil) {
@@ -155,7 +155,7 @@ func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) 
 //
 // Semi-sync replicas that are already connected count immediately and do not need to reconnect
 // (tested on 9.7).
-func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
+func (s *session) SetSourceSemiSync(ctx context.Context, on bool, requiredAcks int) error {
 	return s.RunStep(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
 		if !on {
 			err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
@@ -164,24 +164,24 @@ func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 			}
 			return err
 		}
-		if k < 1 {
-			return sqlbase.RefusalError(fmt.Sprintf("%d acknowledgements were requested, but the minimum is 1", k))
+		if requiredAcks < 1 {
+			return sqlbase.RefusalError(fmt.Sprintf("%d acknowledgements were requested, but the minimum is 1", requiredAcks))
 		}
-		return s.enableSourceSemiSync(ctx, k)
+		return s.enableSourceSemiSync(ctx, requiredAcks)
 	})
 }
 
-func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
+func (s *session) enableSourceSemiSync(ctx context.Context, requiredAcks int) error {
 	const year = 365 * 24 * time.Hour // a timeout this long prevents the fallback to asynchronous replication
 	// Use a single statement, because this step delays a new primary's first write.
 	err := s.Exec(ctx, fmt.Sprintf(`SET GLOBAL rpl_semi_sync_source_timeout = %d, GLOBAL rpl_semi_sync_source_wait_point = AFTER_SYNC,
 		GLOBAL rpl_semi_sync_source_wait_no_replica = ON, GLOBAL rpl_semi_sync_source_wait_for_replica_count = %d,
-		GLOBAL rpl_semi_sync_source_enabled = ON`, year.Milliseconds(), k))
+		GLOBAL rpl_semi_sync_source_enabled = ON`, year.Milliseconds(), requiredAcks))
 	if err != nil {
 		return err
 	}
-	return s.withNames(func(n flavor.NameTranslator) error {
-		_, err := sqlbase.VerifySemiSync(ctx, s.Conn, k, strings.Fields(n.Translate(`rpl_semi_sync_source_enabled rpl_semi_sync_source_timeout
+	return s.runWithVersionSpecificNames(func(n flavor.NameTranslator) error {
+		_, err := sqlbase.VerifySemiSync(ctx, s.Conn, requiredAcks, strings.Fields(n.Translate(`rpl_semi_sync_source_enabled rpl_semi_sync_source_timeout
 			rpl_semi_sync_source_wait_point rpl_semi_sync_source_wait_no_replica rpl_semi_sync_source_wait_for_replica_count`))...)
 		return err
 	})
@@ -237,10 +237,10 @@ func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) 
 	return len(killed), err
 }
 
-// maxSemiSyncPause returns how long semi-sync may stay off while killed sessions end. The time is
+// maxSemiSyncOffDuration returns how long semi-sync may stay off while killed sessions end. The time is
 // limited because other sessions could meanwhile commit without an acknowledgement. On MySQL 5.7
 // the limit is reached in practice, because some killed statements may roll back for minutes.
-func (s *session) maxSemiSyncPause() time.Duration {
+func (s *session) maxSemiSyncOffDuration() time.Duration {
 	if flavor.IsMySQL57(s.Conn.Version) {
 		return 10 * time.Millisecond
 	}
@@ -259,7 +259,7 @@ func (s *session) releaseKilledSessions(ctx context.Context, killed []db.AckWait
 	if err := s.Exec(queries, "SET GLOBAL rpl_semi_sync_source_enabled = OFF"); err != nil {
 		return false, err
 	}
-	wait, stop := context.WithTimeout(ctx, s.maxSemiSyncPause())
+	wait, stop := context.WithTimeout(ctx, s.maxSemiSyncOffDuration())
 	defer stop()
 	for {
 		if haveEnded, err = s.haveSessionsEnded(queries, killed); err != nil || haveEnded || !clock.Sleep(wait, 2*time.Millisecond) {

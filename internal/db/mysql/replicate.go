@@ -111,7 +111,7 @@ func (s *session) waitUntilApplied(ctx context.Context, want gtid.Set, progress 
 		}
 		missing := want.Subtract(held.Executed)
 		if !missing.IsZero() && r.Configured && !r.IsApplierRunning() && !started {
-			if err := s.acceptOwnTransactions(ctx, gtid.Set{}); err != nil {
+			if err := s.avoidSkippingOwnTransactions(ctx, gtid.Set{}); err != nil {
 				return err
 			}
 		}
@@ -182,7 +182,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
-		if err := s.acceptOwnTransactions(ctx, source.ExpectedGTIDs); err != nil {
+		if err := s.avoidSkippingOwnTransactions(ctx, source.ExpectedGTIDs); err != nil {
 			return err
 		}
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.NetTimeoutSeconds(source))); err != nil {
@@ -193,7 +193,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		}
 
 		if r.autoPosition && r.IsApplierRunning() && r.Delay == 0 {
-			if done, err := s.repointReceiver(ctx, source); done || err != nil {
+			if done, err := s.switchReceiverToSource(ctx, source); done || err != nil {
 				return err
 			}
 		}
@@ -220,7 +220,7 @@ func (s *session) applyBacklog(ctx context.Context) error {
 	return s.waitUntilApplied(ctx, held.Received, nil)
 }
 
-// repointReceiver connects the receiver to another source while the applier keeps running on the
+// switchReceiverToSource connects the receiver to another source while the applier keeps running on the
 // same relay log. This is faster, which matters because clients are waiting for the first replica:
 // with a stopped applier, the server creates a new relay log (15 ms instead of 1.5 ms on 9.7).
 // Unapplied transactions stay in the relay log. The applier rolls back a partially received
@@ -229,7 +229,7 @@ func (s *session) applyBacklog(ctx context.Context) error {
 // It returns false in two cases, in which the caller must stop the applier. First, the server may
 // require a stopped applier. Second, the applier may be in the middle of a transaction while no
 // commit waits for this replica. The first event of a backfill would not end that transaction.
-func (s *session) repointReceiver(ctx context.Context, source db.Source) (done bool, err error) {
+func (s *session) switchReceiverToSource(ctx context.Context, source db.Source) (done bool, err error) {
 	owned, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_owned")
 	if err != nil || owned != "" && !source.Lagging && !source.SemiSync {
 		return false, err

@@ -65,8 +65,8 @@ var ownerThreadSuffix = regexp.MustCompile(`#\d+`)
 // gtid_executed. It is included because it is already in the binary log and has been sent to the
 // replicas, and a restart would complete it. On a replica, gtid_owned is ignored, because it lists
 // transactions that the applier has not applied yet.
-func (m *parsedGTIDCache) executedSet(executed, owned string, replica bool) (gtid.Set, error) {
-	if replica {
+func (m *parsedGTIDCache) executedSet(executed, owned string, isReplica bool) (gtid.Set, error) {
+	if isReplica {
 		owned = ""
 	}
 	if m.executedText == executed && m.ownedText == owned && !m.parsedSet.IsZero() {
@@ -87,12 +87,12 @@ func (m *parsedGTIDCache) executedSet(executed, owned string, replica bool) (gti
 const selectExecutedSQL = "SELECT @@global.gtid_executed AS executed, @@global.gtid_owned AS owned"
 
 // executedGTIDs returns the set of applied transactions.
-func (s *session) executedGTIDs(ctx context.Context, replica bool) (gtid.Set, error) {
+func (s *session) executedGTIDs(ctx context.Context, isReplica bool) (gtid.Set, error) {
 	got, err := s.Conn.Query(ctx, selectExecutedSQL)
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
 	}
-	return new(parsedGTIDCache).executedSet(got[0]["executed"], got[0]["owned"], replica)
+	return new(parsedGTIDCache).executedSet(got[0]["executed"], got[0]["owned"], isReplica)
 }
 
 // readPosition returns the server's applied and received transactions, up to the last complete
