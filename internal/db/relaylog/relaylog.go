@@ -76,7 +76,7 @@ func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 	for {
 		err := s.scanFile(ctx)
 		if errors.Is(err, io.EOF) {
-			err = s.nextFile()
+			err = s.advanceToNextFile()
 		}
 		switch {
 		case errors.Is(err, errTransactionEnd):
@@ -93,8 +93,8 @@ func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 	}
 }
 
-// nextFile moves to the next relay log file, because a transaction can span several files.
-func (s *Scanner) nextFile() error {
+// advanceToNextFile moves to the next relay log file, because a transaction can span several files.
+func (s *Scanner) advanceToNextFile() error {
 	suffix := strings.TrimPrefix(filepath.Ext(s.path), ".")
 	number, err := strconv.Atoi(suffix)
 	if err != nil {

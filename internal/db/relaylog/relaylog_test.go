@@ -62,7 +62,7 @@ func TestScan_SkipsAppliedTransactionsAndReadsSeveralFiles(t *testing.T) {
 	}
 }
 
-func TestScan_UnreadableLogGivesNoRowCount(t *testing.T) {
+func TestScan_ReportsNoRowCountForUnreadableLog(t *testing.T) {
 	for name, events := range map[string][]byte{
 		"encrypted":          slices.Concat(buildEvent(binlog.StartEncryption), gtidEvent(2), mapEvent, rowsEvent, commitEvent),
 		"compressed":         slices.Concat(gtidEvent(2), mapEvent, rowsEvent, buildEvent(166, 1, 2, 3), commitEvent),
