@@ -18,5 +18,5 @@ func (s *Server) SetNetTimeout(ctx context.Context, timeout time.Duration) error
 		return err
 	}
 	defer l.Close()
-	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.NetTimeoutSeconds(db.Source{NetTimeout: timeout})))
+	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.ReceiverTimeoutSeconds(db.Source{NetTimeout: timeout})))
 }

@@ -66,7 +66,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
 			Clients: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_clients"])),
 			Waiting: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_wait_sessions"])),
-			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(v["source_semi"]), map[string]string{
+			WeakSetting: sqlbase.DescribeUnsafeSemiSyncSettings(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
 			}, s.RequiredAcks),

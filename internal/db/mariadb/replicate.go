@@ -76,7 +76,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			}
 		}
 		applied, err := s.replica.RequireAllApplied(ctx, "CHANGE MASTER")
-		if err != nil && !sqlbase.CanSourceResendUnapplied(err, source) {
+		if err != nil && !sqlbase.CanSourceResendBacklog(err, source) {
 			return err
 		}
 		var discarded gtid.Set
@@ -117,7 +117,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 // setReceiverOptions sets the variables that the receiver reads when it connects.
 func (s *session) setReceiverOptions(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
-		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.NetTimeoutSeconds(source), source.SemiSync))
+		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.ReceiverTimeoutSeconds(source), source.SemiSync))
 	s.killTimeoutSet = err == nil
 	return err
 }
@@ -156,9 +156,9 @@ func changeMasterSQL(source db.Source) string {
 		"MASTER_USER = " + sqlbase.Quote(source.Account.User),
 		"MASTER_PASSWORD = " + sqlbase.Quote(source.Account.Password),
 		"MASTER_USE_GTID = slave_pos",
-		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatSeconds(source)),
+		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatIntervalSeconds(source)),
 		"MASTER_CONNECT_RETRY = 1",
 	}
-	options = append(options, sqlbase.TLSOptions(source.TLS, "MASTER")...)
+	options = append(options, sqlbase.ChangeMasterTLSOptions(source.TLS, "MASTER")...)
 	return "CHANGE MASTER TO " + strings.Join(options, ", ")
 }

@@ -85,7 +85,7 @@ func (to gtidSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection,
 // isEpochMarkerRefusal reports whether err means that the server is healthy but refused to write
 // the epoch marker.
 func isEpochMarkerRefusal(err error) bool {
-	switch sqlbase.VerdictOf(err) {
+	switch sqlbase.ProbeOutcomeOf(err) {
 	case db.VerdictDenied, db.VerdictNoSchema, db.VerdictLockWait, db.VerdictReadOnly, db.VerdictBadStatement, db.VerdictFailed:
 		return true
 	}

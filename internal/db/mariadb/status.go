@@ -31,7 +31,7 @@ type replicaStatus struct {
 const showReplicaStatusSQL = "SHOW ALL SLAVES STATUS"
 
 func parseReplicaStatus(status []map[string]string) replicaStatus {
-	common, row := sqlbase.ParseReplica(status, sqlbase.ReplicaColumns{Channel: "Connection_name", Source: "Master", Replica: "Slave"})
+	common, row := sqlbase.ParseReplicaStatus(status, sqlbase.ReplicaColumns{Channel: "Connection_name", Source: "Master", Replica: "Slave"})
 	r := replicaStatus{Replica: common}
 	if row == nil {
 		return r

@@ -41,7 +41,7 @@ func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.ObservationSample, error) {
 	s.superReadOnlyMu.RLock()
 	began := time.Now()
-	results, err := sqlbase.QueryBatch(ctx, l, l.Translate(observeSQL), 4)
+	results, err := sqlbase.QueryBatch(ctx, l, l.TranslateForServerVersion(observeSQL), 4)
 	s.superReadOnlyMu.RUnlock()
 	if err != nil {
 		return sqlbase.ObservationSample{}, err
@@ -71,7 +71,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			Clients:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_clients"])),
 			Waiting:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_wait_sessions"])),
 			WaitCount:   int(sqlbase.ParseNumber(semi["rpl_semi_sync_source_wait_for_replica_count"])),
-			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), reported, s.RequiredAcks),
+			WeakSetting: sqlbase.DescribeUnsafeSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), reported, s.RequiredAcks),
 		},
 	}
 	sample := sqlbase.ObservationSample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],

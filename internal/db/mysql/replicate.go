@@ -176,7 +176,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.replica.ReplicateFrom(ctx, source, func(r replicaStatus) (err error) {
 		if source.Lagging {
 			err = s.replica.StopReceiverAndVerify(ctx)
-		} else if _, err = s.replica.RequireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.CanSourceResendUnapplied(err, source) {
+		} else if _, err = s.replica.RequireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.CanSourceResendBacklog(err, source) {
 			err = nil
 		}
 		if err != nil {
@@ -185,7 +185,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err := s.avoidSkippingOwnTransactions(ctx, source.ExpectedGTIDs); err != nil {
 			return err
 		}
-		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.NetTimeoutSeconds(source))); err != nil {
+		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.ReceiverTimeoutSeconds(source))); err != nil {
 			return err
 		}
 		if err := s.setReplicaSemiSyncVariable(ctx, source.SemiSync); err != nil {
@@ -269,12 +269,12 @@ func (s *session) receiverOptions(source db.Source) []string {
 		fmt.Sprintf("SOURCE_PORT = %d", source.Port),
 		"SOURCE_USER = " + sqlbase.Quote(source.Account.User),
 		"SOURCE_PASSWORD = " + sqlbase.Quote(source.Account.Password),
-		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatSeconds(source)),
+		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatIntervalSeconds(source)),
 		"SOURCE_CONNECT_RETRY = 1",
 		"SOURCE_RETRY_COUNT = 0", // the receiver retries the connection forever
 	}
 	if !flavor.IsMySQL57(s.Conn.Version) {
 		options = append(options, "GET_SOURCE_PUBLIC_KEY = 1") // encrypts the password if TLS is not used
 	}
-	return append(options, sqlbase.TLSOptions(source.TLS, "SOURCE")...)
+	return append(options, sqlbase.ChangeMasterTLSOptions(source.TLS, "SOURCE")...)
 }

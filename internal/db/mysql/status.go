@@ -34,7 +34,7 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 	for i, row := range status {
 		status[i] = flavor.AddCurrentNameAliases(row)
 	}
-	common, row := sqlbase.ParseReplica(status, sqlbase.ReplicaColumns{Channel: "Channel_Name", Source: "Source", Replica: "Replica"})
+	common, row := sqlbase.ParseReplicaStatus(status, sqlbase.ReplicaColumns{Channel: "Channel_Name", Source: "Source", Replica: "Replica"})
 	r := replicaStatus{Replica: common}
 	if row == nil {
 		return r
@@ -48,7 +48,7 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 
 // queryReplicaStatus reads the replication status from the server.
 func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStatus, error) {
-	status, err := l.Query(ctx, l.Translate(showReplicaStatusSQL))
+	status, err := l.Query(ctx, l.TranslateForServerVersion(showReplicaStatusSQL))
 	if err != nil {
 		return replicaStatus{}, fmt.Errorf("read the replication status: %w", err)
 	}

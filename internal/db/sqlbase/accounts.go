@@ -71,8 +71,8 @@ func (p Privileges) ForVersion(version string) Privileges {
 // batonSchemaScope is the grant scope for all tables in Baton's schema.
 const batonSchemaScope = db.Schema + ".*"
 
-// writerPrivileges returns the privileges that the write probe's account needs.
-func writerPrivileges() (needs []RequiredPrivilege) {
+// writeProbePrivileges returns the privileges that the write probe's account needs.
+func writeProbePrivileges() (needs []RequiredPrivilege) {
 	for _, p := range []string{"CREATE", "DELETE", "INSERT", "SELECT", "UPDATE"} {
 		needs = append(needs, RequiredPrivilege{Privilege: p, On: batonSchemaScope})
 	}
@@ -106,7 +106,7 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.Privileg
 	if err != nil {
 		return found, fmt.Errorf("check the privileges of the write probe account: %w", err)
 	}
-	found = append(found, missingPrivileges(account, has, writerPrivileges())...)
+	found = append(found, missingPrivileges(account, has, writeProbePrivileges())...)
 	for _, unbound := range p.ReadOnlyBypass {
 		if slices.Contains(has["*.*"], unbound) {
 			found = append(found, db.PrivilegeProblem{
@@ -120,30 +120,30 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.Privileg
 }
 
 // queryGrants returns the account of a connection and its privileges, by scope.
-func queryGrants(ctx context.Context, l *Connection) (account string, has map[string][]string, err error) {
+func queryGrants(ctx context.Context, l *Connection) (account string, privilegesByScope map[string][]string, err error) {
 	const grantee = "CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))"
 	got, err := l.Query(ctx, `SELECT `+grantee+` AS who, '*.*' AS place, privilege_type AS p FROM information_schema.user_privileges WHERE grantee = `+grantee+`
 		UNION SELECT `+grantee+`, CONCAT(table_schema, '.*'), privilege_type FROM information_schema.schema_privileges WHERE grantee = `+grantee)
 	if err != nil {
 		return "", nil, err
 	}
-	has = map[string][]string{}
+	privilegesByScope = map[string][]string{}
 	for _, row := range got {
 		account = row["who"]
-		has[row["place"]] = append(has[row["place"]], row["p"])
+		privilegesByScope[row["place"]] = append(privilegesByScope[row["place"]], row["p"])
 	}
-	return account, has, nil
+	return account, privilegesByScope, nil
 }
 
 // missingPrivileges returns a finding for each required privilege that the account lacks.
-func missingPrivileges(account string, has map[string][]string, needs []RequiredPrivilege) (found []db.PrivilegeProblem) {
-	for _, n := range needs {
+func missingPrivileges(account string, privilegesByScope map[string][]string, required []RequiredPrivilege) (found []db.PrivilegeProblem) {
+	for _, n := range required {
 		if n.Optional {
 			continue
 		}
-		met := slices.Contains(has["*.*"], n.Privilege) || slices.Contains(has[n.scope()], n.Privilege)
+		met := slices.Contains(privilegesByScope["*.*"], n.Privilege) || slices.Contains(privilegesByScope[n.scope()], n.Privilege)
 		for _, or := range n.Alternatives {
-			met = met || slices.Contains(has["*.*"], or)
+			met = met || slices.Contains(privilegesByScope["*.*"], or)
 		}
 		if !met {
 			found = append(found, db.PrivilegeProblem{Account: account, Privilege: n.Privilege,

@@ -55,13 +55,13 @@ type LogPositions struct {
 
 // ReadLogPositions parses the log positions from a row of the replication status. columnPrefix is
 // the word that the flavor uses in the column names: "Master" or "Source".
-func ReadLogPositions(row map[string]string, source string) LogPositions {
+func ReadLogPositions(row map[string]string, columnPrefix string) LogPositions {
 	at := func(file, offset string) cluster.LogPosition {
 		return cluster.LogPosition{File: row[file], Offset: ParseNumber(row[offset])}
 	}
 	return LogPositions{
-		Received: at(source+"_Log_File", "Read_"+source+"_Log_Pos"),
-		Applied:  at("Relay_"+source+"_Log_File", "Exec_"+source+"_Log_Pos"),
+		Received: at(columnPrefix+"_Log_File", "Read_"+columnPrefix+"_Log_Pos"),
+		Applied:  at("Relay_"+columnPrefix+"_Log_File", "Exec_"+columnPrefix+"_Log_Pos"),
 		Relay:    at("Relay_Log_File", "Relay_Log_Pos"), RelayBytes: ParseNumber(row["Relay_Log_Space"]),
 	}
 }

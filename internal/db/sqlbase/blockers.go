@@ -41,7 +41,7 @@ func (s *Server) ListBlockingSessions(ctx context.Context, all bool) (db.Blockin
 	return s.listBlockingSessions(ctx, l, all)
 }
 
-func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bool) (db.BlockingSessions, error) {
+func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, includeAllClients bool) (db.BlockingSessions, error) {
 	sessions, err := s.queryProcessList(ctx, l)
 	if err != nil {
 		return db.BlockingSessions{}, fmt.Errorf("list the sessions: %w", ClassifyError(err))
@@ -50,7 +50,7 @@ func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bo
 		return slices.ContainsFunc(sessions, func(c processEntry) bool { return c.Thread == thread && c.isInternal })
 	}
 	var o db.BlockingSessions
-	rows, err := l.Query(ctx, l.Translate(s.dialect.RowLocksSQL))
+	rows, err := l.Query(ctx, l.TranslateForServerVersion(s.dialect.RowLocksSQL))
 	if err != nil {
 		return db.BlockingSessions{}, fmt.Errorf("list the sessions that hold row locks: %w", ClassifyError(err))
 	}
@@ -69,7 +69,7 @@ func (s *Server) listBlockingSessions(ctx context.Context, l *Connection, all bo
 	o.WaitingFor = sessions[blocked].state
 	mayHoldLock := func(processEntry) bool { return true }
 	switch {
-	case all:
+	case includeAllClients:
 	case strings.Contains(o.WaitingFor, "table"):
 		mayHoldLock, err = tableLockHolderFilter(ctx, l)
 	default:

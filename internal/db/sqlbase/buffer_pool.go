@@ -99,7 +99,7 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	if s.dialect.Flavor == flavor.MySQL {
 		table = "innodb_tablespaces"
 	}
-	rows, err := l.Query(ctx, l.Translate("SELECT SPACE AS number, NAME AS name FROM information_schema."+table))
+	rows, err := l.Query(ctx, l.TranslateForServerVersion("SELECT SPACE AS number, NAME AS name FROM information_schema."+table))
 	if err != nil {
 		return nil, fmt.Errorf("list the tablespaces: %w", err)
 	}

@@ -32,9 +32,9 @@ type Connection struct {
 // Close closes the connection.
 func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.Close()) }
 
-// Translate replaces the keywords and variable names in a statement with those that the server's
+// TranslateForServerVersion replaces the keywords and variable names in a statement with those that the server's
 // version accepts.
-func (l *Connection) Translate(statement string) string {
+func (l *Connection) TranslateForServerVersion(statement string) string {
 	return flavor.TranslatorForVersion(l.Version).Translate(statement)
 }
 
@@ -86,7 +86,7 @@ func (s *Server) newDialer(account db.Account, multiStatements bool, settings ma
 		defer func() { err = wrapAccountRefusedError(account.User, err) }()
 		account := s.withCurrentPassword(account)
 		l, err = connect(ctx, account, multiStatements, all, "unix", s.Socket, nil)
-		if err != nil && s.ExtraPort != 0 && VerdictOf(err) == db.VerdictTooManyConnections {
+		if err != nil && s.ExtraPort != 0 && ProbeOutcomeOf(err) == db.VerdictTooManyConnections {
 			extra := net.JoinHostPort("127.0.0.1", fmt.Sprint(s.ExtraPort))
 			if l, extraErr := connect(ctx, account, multiStatements, all, "tcp", extra, s.TLS); extraErr == nil {
 				return l, nil
@@ -227,7 +227,7 @@ func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 			return err
 		}
 		err = wrapAccountRefusedError(l.user, f(l))
-		if VerdictOf(err) == db.VerdictDenied {
+		if ProbeOutcomeOf(err) == db.VerdictDenied {
 			h.dropConn() // reconnect next time, because newly granted privileges apply only at login
 			return err
 		}
@@ -241,7 +241,7 @@ func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 	}
 }
 
-func (h *SharedConn) getOrDial(ctx context.Context) (l *Connection, fresh bool, err error) {
+func (h *SharedConn) getOrDial(ctx context.Context) (l *Connection, isNew bool, err error) {
 	h.mu.Lock()
 	l, closed := h.conn, h.closed
 	h.mu.Unlock()

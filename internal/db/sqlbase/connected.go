@@ -16,7 +16,7 @@ func (s *Server) readConnectedReplicas(ctx context.Context, l *Connection, f *cl
 	if f.SemiSyncSource.Clients == 0 {
 		return nil
 	}
-	rows, err := l.Query(ctx, l.Translate(s.dialect.ListReplicasSQL))
+	rows, err := l.Query(ctx, l.TranslateForServerVersion(s.dialect.ListReplicasSQL))
 	if ErrorCode(err) != 0 {
 		return nil
 	}

@@ -67,9 +67,9 @@ func IsConnectionBroken(err error) bool {
 	return false
 }
 
-// VerdictOf classifies an error by its cause, such as a lock wait, a full disk or a lost
+// ProbeOutcomeOf classifies an error by its cause, such as a lock wait, a full disk or a lost
 // connection.
-func VerdictOf(err error) db.ProbeOutcome {
+func ProbeOutcomeOf(err error) db.ProbeOutcome {
 	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); refused || isAuthNegotiationError(err) {
 		return db.VerdictDenied
 	}
@@ -140,7 +140,7 @@ func isAuthNegotiationError(err error) bool {
 // user. Other errors are returned unchanged.
 func wrapAccountRefusedError(user string, err error) error {
 	var known *db.AccountRefusedError
-	if VerdictOf(err) != db.VerdictDenied || errors.As(err, &known) {
+	if ProbeOutcomeOf(err) != db.VerdictDenied || errors.As(err, &known) {
 		return err
 	}
 	hint, _ := flavor.RemedyForAccountError(ErrorCode(err))
@@ -150,7 +150,7 @@ func wrapAccountRefusedError(user string, err error) error {
 // ClassifyError wraps err with db.ErrLockWait or db.ErrReadOnly if one applies, so that callers can
 // use errors.Is.
 func ClassifyError(err error) error {
-	switch VerdictOf(err) {
+	switch ProbeOutcomeOf(err) {
 	case db.VerdictLockWait:
 		return fmt.Errorf("%w: %w", db.ErrLockWait, err)
 	case db.VerdictReadOnly:

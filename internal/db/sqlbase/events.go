@@ -23,12 +23,12 @@ func (e scheduledEvent) String() string { return e.schema + "." + e.name }
 
 // alterSQL returns a statement that changes only the status of the event. It repeats the definer,
 // because otherwise the current user would become the definer.
-func (e scheduledEvent) alterSQL(to string) string {
+func (e scheduledEvent) alterSQL(statusClause string) string {
 	user, host := e.definer, ""
 	if i := strings.LastIndexByte(e.definer, '@'); i >= 0 {
 		user, host = e.definer[:i], e.definer[i+1:]
 	}
-	return fmt.Sprintf("ALTER DEFINER=%s@%s EVENT %s.%s %s", QuoteIdentifier(user), QuoteIdentifier(host), QuoteIdentifier(e.schema), QuoteIdentifier(e.name), to)
+	return fmt.Sprintf("ALTER DEFINER=%s@%s EVENT %s.%s %s", QuoteIdentifier(user), QuoteIdentifier(host), QuoteIdentifier(e.schema), QuoteIdentifier(e.name), statusClause)
 }
 
 func listEvents(ctx context.Context, l *Connection) ([]scheduledEvent, error) {
@@ -46,7 +46,7 @@ func listEvents(ctx context.Context, l *Connection) ([]scheduledEvent, error) {
 // readSavedEventStates returns the enabled state of each event, as recorded by the primary.
 func readSavedEventStates(ctx context.Context, l *Connection) (map[string]bool, error) {
 	got, err := l.Query(ctx, "SELECT schema_name, event_name, enabled FROM baton.events")
-	if err != nil && VerdictOf(err) != db.VerdictNoSchema {
+	if err != nil && ProbeOutcomeOf(err) != db.VerdictNoSchema {
 		return nil, fmt.Errorf("read which scheduled events were enabled: %w", err)
 	}
 	wasEnabled := map[string]bool{}

@@ -51,7 +51,7 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 		if host == "localhost" || a.Agent.Password != "" {
 			add(a.Agent, host, p.agentPrivileges()...)
 		}
-		add(a.Writer, host, writerPrivileges()...)
+		add(a.Writer, host, writeProbePrivileges()...)
 	}
 	for _, host := range a.ClientHosts {
 		add(a.Probe, host)
@@ -72,8 +72,8 @@ func quoteStatement(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
-// dynamicSQL returns the statements that evaluate an expression and execute the resulting SQL text.
-func dynamicSQL(expression string) []string {
+// dynamicSQLStatements returns the statements that evaluate an expression and execute the resulting SQL text.
+func dynamicSQLStatements(expression string) []string {
 	return []string{"SET @baton = " + expression, "PREPARE baton FROM @baton", "EXECUTE baton"}
 }
 
@@ -116,7 +116,7 @@ func (g Grantee) grantStatements() (statements []sqlStatement) {
 func (g Grantee) GrantSQL() (statements []string) {
 	for _, s := range g.grantStatements() {
 		if s.isExpression {
-			statements = append(statements, dynamicSQL(s.text)...)
+			statements = append(statements, dynamicSQLStatements(s.text)...)
 		} else {
 			statements = append(statements, s.text)
 		}
@@ -152,7 +152,7 @@ func (p Privileges) AccountScript(a db.Accounts) string {
 			if !s.isExpression {
 				s.text = quoteStatement(s.text)
 			}
-			statements = append(statements, strings.Join(dynamicSQL("IF(@baton_skip, 'DO 0', "+s.text+")"), "; "))
+			statements = append(statements, strings.Join(dynamicSQLStatements("IF(@baton_skip, 'DO 0', "+s.text+")"), "; "))
 		}
 	}
 	return "-- Creates Baton's accounts. Run it on each server after SET sql_log_bin = 0.\n" + strings.Join(statements, ";\n") + ";\n"

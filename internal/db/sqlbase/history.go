@@ -10,8 +10,8 @@ import (
 )
 
 // ParseGTIDHistory builds a db.GTIDHistory from the values of the server's variables.
-func ParseGTIDHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
-	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, BinlogIndexPath: index}
+func ParseGTIDHistory(logged, base, binlogIndexPath string, id db.Identity, channelCount int) (db.GTIDHistory, error) {
+	h := db.GTIDHistory{HasChannel: channelCount > 0, DataDir: id.DataDir, BinlogIndexPath: binlogIndexPath}
 	var errLogged, errBase error
 	h.Logged, errLogged = gtid.Parse(logged)
 	h.Base, errBase = gtid.Parse(base)

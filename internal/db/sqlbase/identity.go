@@ -122,14 +122,14 @@ func ReadPIDFile(file string) int {
 }
 
 // NonDurableSettings returns the settings under which a power loss can lose committed transactions.
-func NonDurableSettings(syncBinlog, flushLog string) (settings []string) {
+func NonDurableSettings(syncBinlog, flushLogAtCommit string) (settings []string) {
 	if syncBinlog != "1" {
 		settings = append(settings, "sync_binlog="+syncBinlog)
 	}
 	// On MariaDB, innodb_flush_log_at_trx_commit=3 is as durable as 1. The value 3 only adds a
 	// flush between prepare and commit.
-	if flushLog != "1" && flushLog != "3" {
-		settings = append(settings, "innodb_flush_log_at_trx_commit="+flushLog)
+	if flushLogAtCommit != "1" && flushLogAtCommit != "3" {
+		settings = append(settings, "innodb_flush_log_at_trx_commit="+flushLogAtCommit)
 	}
 	return settings
 }

@@ -32,7 +32,7 @@ func (s *Session) RunWithLockDiagnosis(ctx context.Context, limit time.Duration,
 	err := statement()
 	if ErrorCode(err) == ErStatementTimedOut || ErrorCode(err) == ErQueryInterrupted && time.Since(began) >= limit {
 		err = fmt.Errorf("%w: %w", db.ErrLockWait, err)
-	} else if VerdictOf(err) != db.VerdictLockWait {
+	} else if ProbeOutcomeOf(err) != db.VerdictLockWait {
 		return err
 	}
 	select {
@@ -99,10 +99,10 @@ func (s *Server) describeLockHolders(ctx context.Context) string {
 	})
 	text := "session state: " + strings.ToLower(o.WaitingFor)
 	if tables := tablesInUse(ctx, l); len(tables) > 0 {
-		text += "; tables in use: " + joinFirstItems(tables)
+		text += "; tables in use: " + joinFirstFewItems(tables)
 	}
 	if len(o.Clients) > 0 {
-		text += "; possible lock holders: " + joinFirstItems(o.Clients)
+		text += "; possible lock holders: " + joinFirstFewItems(o.Clients)
 	}
 	return text
 }
@@ -122,8 +122,8 @@ func tablesInUse(ctx context.Context, l *Connection) []string {
 	return tables
 }
 
-// joinFirstItems formats the first maxListedItems items, followed by the number of remaining items.
-func joinFirstItems[T any](all []T) string {
+// joinFirstFewItems formats the first maxListedItems items, followed by the number of remaining items.
+func joinFirstFewItems[T any](all []T) string {
 	var names []string
 	for _, one := range all[:min(len(all), maxListedItems)] {
 		names = append(names, fmt.Sprint(one))

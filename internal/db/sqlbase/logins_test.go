@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-func TestGroupLogins_CountsByUserAndHost(t *testing.T) {
+func TestCountClientsByUserAndHost_GroupsByUserAndHost(t *testing.T) {
 	client := func(user, host string) processEntry {
 		return processEntry{ClientSession: db.ClientSession{User: user, Host: host}, command: "Sleep"}
 	}

@@ -38,13 +38,13 @@ type StartOptions struct {
 
 // RestartOptions returns the options that are in effect after a restart. readOnlyOption is the name
 // of the flavor's read-only option.
-func (o StartOptions) RestartOptions(readOnly string) db.RestartOptions {
-	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
+func (o StartOptions) RestartOptions(readOnlyOption string) db.RestartOptions {
+	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnlyOption, "_", "-"))
 }
 
-// Options predicts the start options from the server's option files, command line and persisted
+// PredictOptions predicts the start options from the server's option files, command line and persisted
 // variables.
-func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
+func (n StartOptionsPredictor) PredictOptions() (o StartOptions, err error) {
 	command, err := ReadCommandLine(n.PID)
 	if err != nil {
 		return o, err

@@ -82,7 +82,7 @@ func TestSavedScheduledEventStates_MatchPrimary(t *testing.T) {
 	}
 }
 
-func TestVerdictOf_ClassifiesDiskErrors(t *testing.T) {
+func TestProbeOutcomeOf_ClassifiesDiskErrors(t *testing.T) {
 	for text, want := range map[string]db.ProbeOutcome{
 		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.VerdictDiskFull,
 		`Got error 28 from storage engine`:                                                   db.VerdictDiskFull,
@@ -94,7 +94,7 @@ func TestVerdictOf_ClassifiesDiskErrors(t *testing.T) {
 		`Duplicate entry '28' for key 'PRIMARY'`:                                             db.VerdictFailed,
 		`You have an error in your SQL syntax; check the manual for 'Errcode' near 'nought'`: db.VerdictFailed,
 	} {
-		if got := VerdictOf(&mysql.MySQLError{Number: 1026, Message: text}); got != want {
+		if got := ProbeOutcomeOf(&mysql.MySQLError{Number: 1026, Message: text}); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}

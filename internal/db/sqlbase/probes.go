@@ -17,7 +17,7 @@ import (
 func newProbeResult(began time.Time, err error) db.ProbeResult {
 	a := db.ProbeResult{Verdict: db.VerdictOK, Duration: time.Since(began)}
 	if err != nil {
-		a.Verdict, a.Detail = VerdictOf(err), err.Error()
+		a.Verdict, a.Detail = ProbeOutcomeOf(err), err.Error()
 	}
 	if a.Verdict == db.VerdictDenied || a.Verdict == db.VerdictBadStatement {
 		a.RefusalReason = a.Detail
@@ -76,7 +76,7 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 		// client's lock. If two connections map to the same row, the probe tries the next row.
 		row := l.ID % maxProbeRows
 		err := commitProbeRow(ctx, l, row)
-		if VerdictOf(err) == db.VerdictLockWait {
+		if ProbeOutcomeOf(err) == db.VerdictLockWait {
 			err = commitProbeRow(ctx, l, (row+1)%maxProbeRows)
 		}
 		return err
@@ -122,7 +122,7 @@ func (s *Server) runWriteProbe(ctx context.Context, w *writeProbe, write func(co
 }
 
 // getOrStartWrite returns the write in progress, or starts a new one if there is none.
-func (w *writeProbe) getOrStartWrite(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
+func (w *writeProbe) getOrStartWrite(write func(context.Context, *Connection) error) (p *pendingWrite, isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -152,7 +152,7 @@ func (w *writeProbe) runWrite(ctx context.Context, p *pendingWrite, write func(c
 		})
 	}
 	p.err = writeOn(w.conn, write)
-	if VerdictOf(p.err) == db.VerdictDenied && w.fallbackConn != nil {
+	if ProbeOutcomeOf(p.err) == db.VerdictDenied && w.fallbackConn != nil {
 		p.refusalErr = p.err
 		p.err = writeOn(w.fallbackConn, w.fallbackWrite)
 	}
@@ -269,7 +269,7 @@ func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *wri
 	})
 
 	switch {
-	case VerdictOf(err) == db.VerdictDenied:
+	case ProbeOutcomeOf(err) == db.VerdictDenied:
 		return newProbeResult(began, fmt.Errorf("the write probe is blocked, and querying its state failed: %w", err))
 	case err != nil:
 		a := newProbeResult(began, err)

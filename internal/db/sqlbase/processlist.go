@@ -96,8 +96,8 @@ func (s *Session) KillClientSessions(ctx context.Context) (ended int, err error)
 }
 
 // killSessions kills the authenticated client sessions for which match returns true.
-func (s *Session) killSessions(ctx context.Context, what string, match func(processEntry) bool) (ended int, err error) {
-	err = s.RunStep(ctx, what, func() error {
+func (s *Session) killSessions(ctx context.Context, stepName string, match func(processEntry) bool) (ended int, err error) {
+	err = s.RunStep(ctx, stepName, func() error {
 		all, err := s.server.queryProcessList(ctx, s.Conn)
 		for _, c := range all {
 			if c.isInternal || c.command == "Connect" || !match(c) {
@@ -154,7 +154,7 @@ func (s *Server) ListReplicas(ctx context.Context) (db.ConnectedReplicas, error)
 			found.Streams = append(found.Streams, db.BinlogStream{Thread: ParseNumber(row["id"]), User: row["user"],
 				Peer: row["host"], State: row["state"]})
 		}
-		registered, err := l.Query(ctx, l.Translate(s.dialect.ListReplicasSQL))
+		registered, err := l.Query(ctx, l.TranslateForServerVersion(s.dialect.ListReplicasSQL))
 		for _, row := range registered {
 			found.RegisteredReplicas = append(found.RegisteredReplicas,
 				db.RegisteredReplica{ID: uint32(ParseNumber(row["Server_id"] + row["Server_Id"])), Host: row["Host"],
@@ -172,7 +172,7 @@ func (s *Server) ListReplicas(ctx context.Context) (db.ConnectedReplicas, error)
 // sets. If Baton's schema is missing, it returns the result sets read so far, without an error.
 // "Access denied" after the required result sets is treated in the same way, because the server
 // reports a missing schema like this to an account without privileges on it.
-func QueryBatch(ctx context.Context, l *Connection, statements string, atLeast int) (results [][]map[string]string, err error) {
+func QueryBatch(ctx context.Context, l *Connection, statements string, minResults int) (results [][]map[string]string, err error) {
 	r, err := l.Conn.QueryContext(ctx, statements)
 	if err != nil {
 		return nil, err
@@ -187,15 +187,15 @@ func QueryBatch(ctx context.Context, l *Connection, statements string, atLeast i
 	}
 
 	if err := r.Err(); err != nil {
-		switch v := VerdictOf(err); {
-		case v == db.VerdictNoSchema, v == db.VerdictDenied && len(results) >= atLeast:
+		switch v := ProbeOutcomeOf(err); {
+		case v == db.VerdictNoSchema, v == db.VerdictDenied && len(results) >= minResults:
 		default:
 			return nil, err
 		}
 	}
 
-	if len(results) < atLeast {
-		return nil, fmt.Errorf("the server returned only %d of %d result sets", len(results), atLeast)
+	if len(results) < minResults {
+		return nil, fmt.Errorf("the server returned only %d of %d result sets", len(results), minResults)
 	}
 	return results, nil
 }

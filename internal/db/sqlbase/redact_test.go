@@ -21,8 +21,8 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 		{redactUserSQLError, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
 	} {
 		err := tt.redact(tt.err)
-		if strings.Contains(err.Error(), "private") || ErrorCode(err) != tt.err.Number || VerdictOf(err) != tt.verdict {
-			t.Errorf("%v became %v with code %d and verdict %s", tt.err, err, ErrorCode(err), VerdictOf(err))
+		if strings.Contains(err.Error(), "private") || ErrorCode(err) != tt.err.Number || ProbeOutcomeOf(err) != tt.verdict {
+			t.Errorf("%v became %v with code %d and verdict %s", tt.err, err, ErrorCode(err), ProbeOutcomeOf(err))
 		}
 	}
 }

@@ -38,9 +38,9 @@ type ReplicaColumns struct {
 	Replica string // prefix of the replica's columns: "Slave" or "Replica"
 }
 
-// ParseReplica parses the replication status, which has one row per channel. It also returns the
+// ParseReplicaStatus parses the replication status, which has one row per channel. It also returns the
 // row of the default channel, or nil if there is none.
-func ParseReplica(rows []map[string]string, c ReplicaColumns) (r Replica, defaultRow map[string]string) {
+func ParseReplicaStatus(rows []map[string]string, c ReplicaColumns) (r Replica, defaultRow map[string]string) {
 	for _, row := range rows {
 		host, port := row[c.Source+"_Host"], int(ParseNumber(row[c.Source+"_Port"]))
 		receiver, applier := row[c.Replica+"_IO_Running"], row[c.Replica+"_SQL_Running"]
@@ -51,7 +51,7 @@ func ParseReplica(rows []map[string]string, c ReplicaColumns) (r Replica, defaul
 		defaultRow = row
 		r.Configured = host != ""
 		r.Host, r.Port, r.Receiver, r.Applier = host, port, receiver, applier
-		r.User, r.TLS = row[c.Source+"_User"], ChannelTLS(row, c.Source)
+		r.User, r.TLS = row[c.Source+"_User"], ParseChannelTLS(row, c.Source)
 		r.SourceID = uint32(ParseNumber(row[c.Source+"_Server_Id"]))
 		r.Positions = ReadLogPositions(row, c.Source)
 		r.IOErrno, r.IOError = int(ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
@@ -111,9 +111,9 @@ func (r Replica) verifyReceiverStopped() error {
 	return nil
 }
 
-// CanSourceResendUnapplied reports whether err is an UnappliedTransactionsError and the given
+// CanSourceResendBacklog reports whether err is an UnappliedTransactionsError and the given
 // source has all of the unapplied transactions. The source will then send them again.
-func CanSourceResendUnapplied(err error, source db.Source) bool {
+func CanSourceResendBacklog(err error, source db.Source) bool {
 	var unapplied *db.UnappliedTransactionsError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
 }

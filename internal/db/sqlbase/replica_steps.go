@@ -28,19 +28,19 @@ type ReplicaSteps[R ReplicaStatus] struct {
 
 // StopReceiver runs the step that stops the receiver and returns the replica's position. If after
 // is not nil, it is called at the end of the step.
-func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.ReplicaPosition, R) error) (held db.ReplicaPosition, err error) {
+func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.ReplicaPosition, R) error) (position db.ReplicaPosition, err error) {
 	err = s.Session.RunStep(ctx, "stop the replication receiver", func() (err error) {
 		if err := s.StopReceiverIfRunning(ctx); err != nil {
 			return err
 		}
 		var r R
-		held, r, err = s.ReadPosition(ctx)
+		position, r, err = s.ReadPosition(ctx)
 		if err := errors.Join(err, r.commonStatus().verifyReceiverStopped()); err != nil || after == nil {
 			return err
 		}
-		return after(held, r)
+		return after(position, r)
 	})
-	return held, err
+	return position, err
 }
 
 // Detach runs the step that removes the replication source. It calls reset if replication is

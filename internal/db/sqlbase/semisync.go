@@ -13,10 +13,10 @@ import (
 // sets one year.
 const minSemiSyncTimeout = 24 * time.Hour
 
-// WeakSemiSyncSettings describes the source-side semi-sync settings that allow a commit to return
+// DescribeUnsafeSemiSyncSettings describes the source-side semi-sync settings that allow a commit to return
 // before acks replicas have acknowledged it. It accepts the variable names of MySQL and MariaDB. It
 // returns "" if all settings are safe or semi-sync is disabled.
-func WeakSemiSyncSettings(enabled bool, settings map[string]string, acks int) string {
+func DescribeUnsafeSemiSyncSettings(enabled bool, settings map[string]string, acks int) string {
 	if !enabled {
 		return ""
 	}
@@ -59,7 +59,7 @@ func VerifySemiSync(ctx context.Context, l *Connection, acks int, names ...strin
 			return nil, RefusalError("semi-sync was enabled, but the server still reports it as off, so commits do not wait")
 		}
 	}
-	if weak := WeakSemiSyncSettings(true, got[0], acks); weak != "" {
+	if weak := DescribeUnsafeSemiSyncSettings(true, got[0], acks); weak != "" {
 		return nil, RefusalError("semi-sync was configured, but " + weak)
 	}
 	return got[0], nil

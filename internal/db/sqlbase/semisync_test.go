@@ -2,7 +2,7 @@ package sqlbase
 
 import "testing"
 
-func TestWeakSemiSyncSettings_ReportsSettingsThatAllowDataLoss(t *testing.T) {
+func TestDescribeUnsafeSemiSyncSettings_ReportsSettingsThatAllowDataLoss(t *testing.T) {
 	strong := map[string]string{
 		"rpl_semi_sync_master_timeout": "31536000000", "rpl_semi_sync_master_wait_point": "AFTER_SYNC",
 		"rpl_semi_sync_master_wait_no_slave":          "ON",
@@ -37,7 +37,7 @@ func TestWeakSemiSyncSettings_ReportsSettingsThatAllowDataLoss(t *testing.T) {
 		if c.key != "" {
 			v[c.key] = c.value
 		}
-		if got := WeakSemiSyncSettings(c.on, v, 2); got != c.want {
+		if got := DescribeUnsafeSemiSyncSettings(c.on, v, 2); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}

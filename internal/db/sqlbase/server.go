@@ -95,13 +95,13 @@ func (s *Server) WriteEpochMarker(ctx context.Context, epoch cluster.Epoch, node
 	err := s.dialAndWriteEpochMarker(ctx, s.DialWithWriteProbeAccount, func(l *Connection) error {
 		return wrapAccountRefusedError(l.user, l.Exec(ctx, InsertEpochMarkerSQL, uint64(epoch), string(node)))
 	})
-	if VerdictOf(err) == db.VerdictDenied {
+	if ProbeOutcomeOf(err) == db.VerdictDenied {
 		// Fall back to the agent's account, so that the new primary does not have to wait for the
 		// operator to fix the writer account.
 		fallbackErr := s.dialAndWriteEpochMarker(ctx, s.DialWithAgentAccount, func(l *Connection) error {
 			return execIfWritable(ctx, l, insertEpochMarkerIfWritableSQL, uint64(epoch), string(node))
 		})
-		if VerdictOf(fallbackErr) != db.VerdictDenied {
+		if ProbeOutcomeOf(fallbackErr) != db.VerdictDenied {
 			err = fallbackErr
 		}
 	}
@@ -135,7 +135,7 @@ const (
 // ReadEpochMarker returns the highest epoch number that is recorded in the server's data.
 func ReadEpochMarker(ctx context.Context, l *Connection) (cluster.Epoch, error) {
 	v, err := l.QueryValue(ctx, SelectEpochMarkerSQL)
-	if err != nil && VerdictOf(err) != db.VerdictNoSchema {
+	if err != nil && ProbeOutcomeOf(err) != db.VerdictNoSchema {
 		return 0, fmt.Errorf("read the newest epoch marker: %w", err)
 	}
 	return cluster.Epoch(ParseNumber(v)), nil

@@ -82,24 +82,24 @@ func (s *Session) Close() error {
 // RunStep runs f as one step of a failover or switchover. If the session is already broken, it
 // returns an error instead. The session becomes broken if f fails with a connection error, or if f
 // fails and ctx has ended.
-func (s *Session) RunStep(ctx context.Context, what string, f func() error) error {
+func (s *Session) RunStep(ctx context.Context, stepName string, f func() error) error {
 	if s.brokenErr != nil {
-		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, s.brokenErr)
+		return fmt.Errorf("%s: %w: %w", stepName, db.ErrSessionBroken, s.brokenErr)
 	}
 	err := f()
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil, IsConnectionBroken(ignoreClientSideRefusal(err)):
+	case ctx.Err() != nil, IsConnectionBroken(ignoreDriverRefusal(err)):
 		s.brokenErr = err
-		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, err)
+		return fmt.Errorf("%s: %w: %w", stepName, db.ErrSessionBroken, err)
 	}
-	return fmt.Errorf("%s: %w", what, ClassifyError(err))
+	return fmt.Errorf("%s: %w", stepName, ClassifyError(err))
 }
 
-// ignoreClientSideRefusal returns nil if err is a refusal by the driver itself, which leaves the
+// ignoreDriverRefusal returns nil if err is a refusal by the driver itself, which leaves the
 // connection usable. Otherwise it returns err.
-func ignoreClientSideRefusal(err error) error {
+func ignoreDriverRefusal(err error) error {
 	var unapplied *db.UnappliedTransactionsError
 	var applier *db.ApplierError
 	var refused RefusalError

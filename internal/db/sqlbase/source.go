@@ -7,15 +7,15 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// NetTimeoutSeconds returns how many seconds the replication receiver waits for data before it
+// ReceiverTimeoutSeconds returns how many seconds the replication receiver waits for data before it
 // reconnects.
-func NetTimeoutSeconds(source db.Source) int {
-	return int(max(2, math.Ceil(orDefault(source.NetTimeout, 4*time.Second).Seconds())))
+func ReceiverTimeoutSeconds(source db.Source) int {
+	return int(max(2, math.Ceil(durationOrDefault(source.NetTimeout, 4*time.Second).Seconds())))
 }
 
-// HeartbeatSeconds returns the interval, in seconds, at which an idle source sends heartbeats.
-func HeartbeatSeconds(source db.Source) float64 {
-	return orDefault(source.Heartbeat, 500*time.Millisecond).Seconds()
+// HeartbeatIntervalSeconds returns the interval, in seconds, at which an idle source sends heartbeats.
+func HeartbeatIntervalSeconds(source db.Source) float64 {
+	return durationOrDefault(source.Heartbeat, 500*time.Millisecond).Seconds()
 }
 
 // BoolToInt returns 1 for true and 0 for false, as replication options require.
@@ -26,7 +26,7 @@ func BoolToInt(on bool) int {
 	return 0
 }
 
-func orDefault(d, otherwise time.Duration) time.Duration {
+func durationOrDefault(d, otherwise time.Duration) time.Duration {
 	if d <= 0 {
 		return otherwise
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// ChannelTLS reads the TLS options from a row of the replication status. prefix is the start of the
+// ParseChannelTLS reads the TLS options from a row of the replication status. prefix is the start of the
 // column names: "Master" or "Source".
-func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
+func ParseChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	column := func(name string) string { return row[prefix+"_SSL_"+name] }
 	if column("Allowed") != "Yes" {
 		return cluster.ChannelTLS{}
@@ -30,9 +30,9 @@ func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	return t
 }
 
-// TLSOptions returns the CHANGE MASTER options that configure t. Each option name starts with
+// ChangeMasterTLSOptions returns the CHANGE MASTER options that configure t. Each option name starts with
 // prefix.
-func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
+func ChangeMasterTLSOptions(t cluster.ChannelTLS, prefix string) []string {
 	options := []string{
 		fmt.Sprintf("%s_SSL = %d", prefix, BoolToInt(t.Enabled)),
 		fmt.Sprintf("%s_SSL_VERIFY_SERVER_CERT = %d", prefix, BoolToInt(t.Verify)),

@@ -289,7 +289,7 @@ func queryRows(ctx context.Context, pool *sql.DB, q string) ([]map[string]string
 // Such a denial shows how the server is configured. Other errors show only that the server did not
 // respond.
 func markUnreachable(err error) error {
-	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.VerdictOf(err) == db.VerdictDenied {
+	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.ProbeOutcomeOf(err) == db.VerdictDenied {
 		return err
 	}
 	return fmt.Errorf("%w: %w", config.ErrServerUnreachable, err)

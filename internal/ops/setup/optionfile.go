@@ -67,7 +67,7 @@ func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, next
 			o.text = generate.OptionFile(suffix, o.options)
 			next.File, next.Text = file, string(o.text)
 			var err error
-			if o.start, err = next.Options(); err != nil || o.start.ReadsFile {
+			if o.start, err = next.PredictOptions(); err != nil || o.start.ReadsFile {
 				if next.IncludeInMainFile {
 					o.includeIn = now.MainFile
 				}
@@ -82,7 +82,7 @@ func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, next
 // the main file included Baton's option file, that server would also start read-only.
 func (p *plan) sharesMainOptionFile(file string) bool {
 	return slices.ContainsFunc(p.servers, func(s discover.Server) bool {
-		other, err := sqlbase.StartOptionsPredictor{PID: s.PID}.Options()
+		other, err := sqlbase.StartOptionsPredictor{PID: s.PID}.PredictOptions()
 		return s.PID != p.serverState.process.PID && err == nil && file != "" && samePath(other.MainFile, file)
 	})
 }
@@ -129,7 +129,7 @@ func (p *plan) confirmOptionFileIsRead(ctx context.Context) error {
 // login.
 func (p *plan) checkHasOptionFile(about string) config.Findings {
 	basedir := map[string]string{"basedir": filepath.Dir(filepath.Dir(p.server.Program))}
-	if now, err := (sqlbase.StartOptionsPredictor{PID: p.server.PID, Variables: basedir}).Options(); err != nil || now.MainFile != "" {
+	if now, err := (sqlbase.StartOptionsPredictor{PID: p.server.PID, Variables: basedir}).PredictOptions(); err != nil || now.MainFile != "" {
 		return nil
 	}
 	return config.Findings{warningFinding(about, "it reads no option file, so Baton cannot configure it", noOptionFileRemedy)}
@@ -142,7 +142,7 @@ const noOptionFileRemedy = "create /etc/my.cnf with a [mysqld] section, and rest
 // Baton's file, or if a later option file, the command line or SET PERSIST overrides the option.
 func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
 	next := sqlbase.StartOptionsPredictor{PID: p.serverState.process.PID, Variables: p.serverState.variables, Persisted: p.serverState.persisted}
-	now, unknown := next.Options()
+	now, unknown := next.PredictOptions()
 	p.optionFile = p.placeOptionFile(own, wanted, next, now)
 	if found = p.planOptionFileWrite(p.optionFile); unknown != nil && p.optionFile.file != "" {
 		return found // the server's options could not be read; the agent's startup check reports that
