@@ -11,12 +11,12 @@ import (
 
 // Dial connects to a Unix socket path or a TCP host:port. Blocked reads and writes on the
 // connection return when ctx ends. The returned error does not include the address.
-func Dial(ctx context.Context, at string) (net.Conn, error) {
+func Dial(ctx context.Context, address string) (net.Conn, error) {
 	network := "tcp"
-	if strings.HasPrefix(at, "/") {
+	if strings.HasPrefix(address, "/") {
 		network = "unix"
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, at)
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		if op := (*net.OpError)(nil); errors.As(err, &op) {
 			err = op.Err

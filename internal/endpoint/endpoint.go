@@ -79,10 +79,10 @@ type Endpoint interface {
 // A PeriodicMaintainer is an Endpoint that needs periodic work while it points to the correct target, such
 // as restoring the normal DNS TTL some time after a failover or switchover.
 type PeriodicMaintainer interface {
-	// Maintain does the periodic work. It is called after every Observe call that confirms the
+	// DoPeriodicWork does the periodic work. It is called after every Observe call that confirms the
 	// given target. It must not change where the endpoint points, and it follows the same rules as
 	// Set.
-	Maintain(ctx context.Context, target Target) error
+	DoPeriodicWork(ctx context.Context, target Target) error
 }
 
 // A HostLocalEndpoint is an Endpoint that exists on every host and can point only to that host, such as a

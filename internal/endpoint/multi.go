@@ -11,10 +11,10 @@ import (
 // ForEachInstance calls the function do concurrently for the address of each instance of one
 // endpoint, such as several load balancers of the same kind. A failure on one instance does not
 // affect the others. kind names the type of the instances in error messages.
-func ForEachInstance(kind string, at []string, do func(i int, at string) error) error {
-	errs := make([]error, len(at))
+func ForEachInstance(kind string, addresses []string, do func(i int, at string) error) error {
+	errs := make([]error, len(addresses))
 	var all sync.WaitGroup
-	for i, where := range at {
+	for i, where := range addresses {
 		all.Go(func() {
 			if err := do(i, where); err != nil {
 				errs[i] = fmt.Errorf("%s at %s: %w", kind, where, err)
@@ -68,10 +68,10 @@ func (s *multiError) Unwrap() []error { return s.errs }
 
 // CommonTarget returns the target that all instances point to. If they differ, it returns a
 // WrongTargetError that names two of them.
-func CommonTarget(at []string, targets []Target) (Target, error) {
+func CommonTarget(addresses []string, targets []Target) (Target, error) {
 	for i, t := range targets {
 		if !t.HasSameNode(targets[0]) {
-			return Target{}, WrongTargetErrorf("%s points to %s, but %s points to %s", at[0], targets[0], at[i], t)
+			return Target{}, WrongTargetErrorf("%s points to %s, but %s points to %s", addresses[0], targets[0], addresses[i], t)
 		}
 	}
 	return targets[0], nil

@@ -78,7 +78,7 @@ func (r *Reconciler) SetTarget(target Target) {
 	if r.desiredTarget.Epoch == target.Epoch && r.desiredTarget.HasSameNode(target) {
 		if r.desiredTarget.Replicas.Sequence < target.Replicas.Sequence {
 			r.desiredTarget.Replicas = target.Replicas
-			signal(r.replicasChanged)
+			signalWithoutBlocking(r.replicasChanged)
 		}
 		return
 	}
@@ -86,10 +86,10 @@ func (r *Reconciler) SetTarget(target Target) {
 	if r.cancel != nil {
 		r.cancel()
 	}
-	signal(r.wakeup)
+	signalWithoutBlocking(r.wakeup)
 }
 
-func signal(c chan<- struct{}) {
+func signalWithoutBlocking(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -121,7 +121,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		if local, ok := r.Endpoint.(HostLocalEndpoint); want.Node != "" {
 			r.reconcileTarget(work, want)
 		} else if ok {
-			r.keepReadyButInactive(work, local)
+			r.keepOnStandby(work, local)
 		}
 		cancel()
 		select {
@@ -137,11 +137,11 @@ const staleAfter = 2 * time.Minute
 // reconcileTarget keeps the endpoint pointed at want until ctx ends.
 func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
-	pauses := newSchedule(r.Timing, r.Endpoint)
+	pauses := newCallSchedule(r.Timing, r.Endpoint)
 	var failingSince time.Time // time of the first Observe failure since the last success
 	var lastSequence int64     // This is the sequence number of the replica list in the previous attempt.
 	for {
-		r.takeNewestReplicas(&state)
+		r.adoptNewestReplicaList(&state)
 		want, before := state.Want, state
 		var setErr error
 		if !state.Converged {
@@ -163,7 +163,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 
 		state.Stale = state.Observed && !failingSince.IsZero() && time.Since(failingSince) >= staleAfter
 		if maintainer, isMaintainer := r.Endpoint.(PeriodicMaintainer); isMaintainer && state.Converged && state.Problem == nil {
-			state.Problem = r.callWithTimeout(ctx, "maintain endpoint", func(ctx context.Context) error { return maintainer.Maintain(ctx, want) })
+			state.Problem = r.callWithTimeout(ctx, "maintain endpoint", func(ctx context.Context) error { return maintainer.DoPeriodicWork(ctx, want) })
 			retryAfter = RetryAfter(state.Problem)
 		}
 		if ctx.Err() != nil {
@@ -206,9 +206,9 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	}
 }
 
-// keepReadyButInactive keeps a host-local endpoint on standby until ctx ends. On standby, the
+// keepOnStandby keeps a host-local endpoint on standby until ctx ends. On standby, the
 // endpoint routes no clients to this host but is ready to be set.
-func (r *Reconciler) keepReadyButInactive(ctx context.Context, local HostLocalEndpoint) {
+func (r *Reconciler) keepOnStandby(ctx context.Context, local HostLocalEndpoint) {
 	state := State{Name: r.Name, Kind: r.Kind}
 	for pause := r.Timing.RetryDelay; ; pause = min(2*pause, r.Timing.PollInterval) {
 		before := state
@@ -242,9 +242,9 @@ func (r *Reconciler) waitForNextCall(ctx context.Context, total, requested time.
 	return ctx.Err() == nil
 }
 
-// takeNewestReplicas copies the newest list of replicas into state.Want, and skips any intermediate
+// adoptNewestReplicaList copies the newest list of replicas into state.Want, and skips any intermediate
 // lists. The endpoint must then be set again. That Set call does not count as a repair.
-func (r *Reconciler) takeNewestReplicas(state *State) {
+func (r *Reconciler) adoptNewestReplicaList(state *State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	select {

@@ -288,7 +288,7 @@ func TestReconciler_CancelsWorkWhenTargetIsCleared(t *testing.T) {
 	})
 }
 
-func TestReconciler_StopsOnStaleEpoch(t *testing.T) {
+func TestReconciler_StopsIfEndpointHasNewerEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fakeEndpoint{setErr: &endpoint.StaleEpochError{Endpoint: "board", Requested: 1, Known: 2}}
 		r := startReconciler(t, b)
@@ -381,11 +381,11 @@ type fakeMaintainer struct {
 	maintainErr error
 }
 
-func (t *fakeMaintainer) Maintain(ctx context.Context, target endpoint.Target) error {
+func (t *fakeMaintainer) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	return t.call(ctx, &t.maintainErr, func() { t.maintained = append(t.maintained, target) })
 }
 
-func TestReconciler_MaintainsConvergedEndpoint(t *testing.T) {
+func TestReconciler_DoesPeriodicWorkAfterConverging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fakeMaintainer{fakeEndpoint: &fakeEndpoint{setErr: errors.New("the zone refuses updates")}}
 		r := startReconciler(t, b)

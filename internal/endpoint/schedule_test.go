@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-func TestReconciler_HonoursThrottledRead(t *testing.T) {
+func TestReconciler_WaitsAsRequestedAfterThrottledRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fakeStatusReporter{}
 		b.observeErr = retryAfterError{40 * time.Second}
@@ -77,7 +77,7 @@ func (*fakeMetered) RecheckDelays() []time.Duration {
 	return []time.Duration{2 * time.Second, 30 * time.Second}
 }
 
-func TestReconciler_ChecksMeteredEndpointRarely(t *testing.T) {
+func TestReconciler_PollsQuotaLimitedEndpointRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		got := callTimes(t, &fakeMetered{}, endpoint.CallObserve, endpoint.Timing{CallTimeout: time.Second, PollInterval: 5 * time.Minute,
 			RetryDelay: 100 * time.Millisecond, Jitter: func() float64 { return 0 }})

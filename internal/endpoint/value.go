@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Value is the JSON document that describes a target. Baton writes it to a key in any type of
+// TargetDocument is the JSON document that describes a target. Baton writes it to a key in any type of
 // key-value store.
-type Value struct {
+type TargetDocument struct {
 	Cluster string           `json:"cluster"`
 	Epoch   cluster.Epoch    `json:"epoch"`
 	Node    cluster.NodeName `json:"node"`
@@ -22,9 +22,9 @@ type Value struct {
 	ReplicaList
 }
 
-// NewValue returns the Value that routes the cluster's clients to target.
-func NewValue(cluster string, target Target) Value {
-	v := Value{Cluster: cluster, Epoch: target.Epoch, Node: target.Node, Port: target.Port, ReplicaList: target.Replicas}
+// NewTargetDocument returns the Value that routes the cluster's clients to target.
+func NewTargetDocument(cluster string, target Target) TargetDocument {
+	v := TargetDocument{Cluster: cluster, Epoch: target.Epoch, Node: target.Node, Port: target.Port, ReplicaList: target.Replicas}
 	if len(target.Addresses) > 0 {
 		v.Address = target.Addresses[0]
 	}
@@ -33,14 +33,14 @@ func NewValue(cluster string, target Target) Value {
 
 // NewTemplateData returns the template data for target. servers lists the servers of all data
 // nodes.
-func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error) {
-	value := NewValue(cluster, target)
+func NewTemplateData(cluster string, target Target, servers []tmpl.Server) (tmpl.Data, error) {
+	value := NewTargetDocument(cluster, target)
 	text, err := json.Marshal(value)
 	if err != nil {
 		return tmpl.Data{}, fmt.Errorf("encode the primary's address as JSON: %w", err)
 	}
 	primary := tmpl.Server{Node: target.Node, Address: value.Address, Port: target.Port}
-	d := tmpl.NewData(all, cluster, target.Epoch, primary, target.Planned)
+	d := tmpl.NewData(servers, cluster, target.Epoch, primary, target.Planned)
 	d.Value = string(text)
 	if target.Replicas.IsPublished() {
 		healthy := []tmpl.Server{}
@@ -53,7 +53,7 @@ func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Dat
 }
 
 // Target returns the target that the value points to.
-func (v Value) Target() Target {
+func (v TargetDocument) Target() Target {
 	t := Target{Epoch: v.Epoch, Node: v.Node, Port: v.Port, Replicas: v.ReplicaList}
 	if v.Address.IsValid() {
 		t.Addresses = []netip.Addr{v.Address}
@@ -62,18 +62,18 @@ func (v Value) Target() Target {
 }
 
 // satisfies reports whether the stored document v already matches want, and so needs no update.
-func (v Value) satisfies(want Value) bool {
+func (v TargetDocument) satisfies(want TargetDocument) bool {
 	return v.Cluster == want.Cluster && v.Epoch == want.Epoch && v.Node == want.Node && v.Address == want.Address &&
 		v.Port == want.Port && v.ReplicaList.Satisfies(want.ReplicaList)
 }
 
-// A CASValue is one value in an external key-value store, updated by compare-and-swap.
-type CASValue interface {
+// A CompareAndSwapKey is one value in an external key-value store, updated by compare-and-swap.
+type CompareAndSwapKey interface {
 	// Read returns the current value, or nil if there is none, and the revision to pass to Swap.
 	Read(ctx context.Context) (text []byte, revision int64, err error)
-	// Swap writes text if the key still has the given revision. It returns false if the key has
+	// CompareAndSwap writes text if the key still has the given revision. It returns false if the key has
 	// changed since that revision.
-	Swap(ctx context.Context, text []byte, revision int64) (bool, error)
+	CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error)
 }
 
 // CASEndpoint is an endpoint that writes its target as JSON to one key, by compare-and-swap. It
@@ -83,7 +83,7 @@ type CASEndpoint struct {
 	Name    string // endpoint name
 	Key     string // key name, for messages
 	Cluster string // Baton cluster name, written into the value
-	Store   CASValue
+	Store   CompareAndSwapKey
 }
 
 // Observe implements Endpoint. It returns the zero Target if the key has no value, and an
@@ -115,19 +115,19 @@ func (e *UnmanagedValueError) Error() string {
 // Unwrap returns ErrUnmanagedTarget and the reason why the value is invalid.
 func (e *UnmanagedValueError) Unwrap() []error { return []error{ErrUnmanagedTarget, e.Cause} }
 
-func (c *CASEndpoint) readValue(ctx context.Context) (v Value, revision int64, err error) {
+func (c *CASEndpoint) readValue(ctx context.Context) (v TargetDocument, revision int64, err error) {
 	text, revision, err := c.Store.Read(ctx)
 	switch {
 	case err != nil:
-		return Value{}, 0, fmt.Errorf("read %s: %w", c.Key, PreferContextError(ctx, err))
+		return TargetDocument{}, 0, fmt.Errorf("read %s: %w", c.Key, PreferContextError(ctx, err))
 	case text == nil:
-		return Value{}, revision, nil
+		return TargetDocument{}, revision, nil
 	}
 	if err := json.Unmarshal(text, &v); err != nil {
-		return Value{}, revision, &UnmanagedValueError{c.Key, string(text), err}
+		return TargetDocument{}, revision, &UnmanagedValueError{c.Key, string(text), err}
 	}
 	if v.Cluster != c.Cluster {
-		return Value{}, revision, &UnmanagedValueError{c.Key, string(text),
+		return TargetDocument{}, revision, &UnmanagedValueError{c.Key, string(text),
 			fmt.Errorf("the endpoint's value belongs to cluster %q, not %q", v.Cluster, c.Cluster)}
 	}
 	return v, revision, nil
@@ -135,7 +135,7 @@ func (c *CASEndpoint) readValue(ctx context.Context) (v Value, revision int64, e
 
 // Set implements Endpoint.
 func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
-	want := NewValue(c.Cluster, target)
+	want := NewTargetDocument(c.Cluster, target)
 	for ctx.Err() == nil {
 		have, revision, err := c.readValue(ctx)
 		var foreign *UnmanagedValueError
@@ -149,11 +149,11 @@ func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 			return nil
 		}
 
-		text, err := json.Marshal(NewValue(c.Cluster, target.WithSequenceAfter(have.Target())))
+		text, err := json.Marshal(NewTargetDocument(c.Cluster, target.WithReplicaSequenceAbove(have.Target())))
 		if err != nil {
 			return fmt.Errorf("encode the value of key %s: %w", c.Key, err)
 		}
-		done, err := c.Store.Swap(ctx, text, revision)
+		done, err := c.Store.CompareAndSwap(ctx, text, revision)
 		if err != nil {
 			return fmt.Errorf("write %s: %w", c.Key, PreferContextError(ctx, err))
 		}

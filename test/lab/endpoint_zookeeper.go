@@ -46,7 +46,7 @@ func (z zooKeeperEndpoint) endpoint() Endpoint {
 				if err != nil {
 					return err
 				}
-				done, err := e.Swap(ctx, z.endpointValueFor(to), version)
+				done, err := e.CompareAndSwap(ctx, z.endpointValueFor(to), version)
 				if err == nil && !done {
 					err = errors.New("another client changed the znode concurrently")
 				}
@@ -91,7 +91,7 @@ func (z zooKeeperEndpoint) withClient(host string, do func(*zookeeper.Endpoint) 
 // nodeFromValue parses a value from a configuration store and returns the node with that address.
 // It returns an error if the other fields of the value do not match that node.
 func (l *Layout) nodeFromValue(text []byte) (string, error) {
-	var v endpoint.Value
+	var v endpoint.TargetDocument
 	if err := json.Unmarshal(text, &v); err != nil {
 		return "", fmt.Errorf("parse %q: %w", text, err)
 	}
@@ -104,7 +104,7 @@ func (l *Layout) nodeFromValue(text []byte) (string, error) {
 
 // endpointValueFor returns a configuration store value that points to the node and has no epoch.
 func (l *Layout) endpointValueFor(node string) []byte {
-	b, err := json.Marshal(endpoint.Value{Cluster: l.ClusterName(), Node: cluster.NodeName(node),
+	b, err := json.Marshal(endpoint.TargetDocument{Cluster: l.ClusterName(), Node: cluster.NodeName(node),
 		Address: l.host(node).IPv4(), Port: l.publishedPort()})
 	if err != nil {
 		panic(err)

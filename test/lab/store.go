@@ -162,7 +162,7 @@ const appKey = "/app/primary"
 const AppEndpoint = "app-config"
 
 // AppPrimary returns the primary that applications read from the external etcd.
-func (s *Store) AppPrimary(ctx context.Context) (v endpoint.Value, err error) {
+func (s *Store) AppPrimary(ctx context.Context) (v endpoint.TargetDocument, err error) {
 	err = s.withClient(ctx, "", func(ctx context.Context, e *store.Etcd) error {
 		kv, err := e.Get(ctx, appKey)
 		if err != nil {

@@ -42,7 +42,7 @@ func (s *zoneFixture) takeOver(t *testing.T, target endpoint.Target) *cloud.DNSE
 func (s *zoneFixture) assertRejectsOldEpoch(t *testing.T, old endpoint.Target, known cluster.Epoch) {
 	t.Helper()
 	e := s.openOnNode(old.Node)
-	for _, err := range []error{e.Set(t.Context(), old), e.Maintain(t.Context(), old)} {
+	for _, err := range []error{e.Set(t.Context(), old), e.DoPeriodicWork(t.Context(), old)} {
 		if stale, ok := errors.AsType[*endpoint.StaleEpochError](err); !ok || stale.Known != known {
 			t.Errorf("a write of %s in epoch %d returned %v, want a rejection by epoch %d", old.Node, old.Epoch, err, known)
 		}

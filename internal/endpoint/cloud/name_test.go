@@ -82,7 +82,7 @@ func (s *zoneFixture) assertRecords(t *testing.T, want ...string) {
 // mustSetAndMaintain sets the name and then updates its TTL, as the reconciler does.
 func mustSetAndMaintain(t *testing.T, e *cloud.DNSEndpoint, to endpoint.Target) {
 	t.Helper()
-	if err := errors.Join(e.Set(t.Context(), to), e.Maintain(t.Context(), to)); err != nil {
+	if err := errors.Join(e.Set(t.Context(), to), e.DoPeriodicWork(t.Context(), to)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -136,7 +136,7 @@ func TestDNSName_WritesAddressAndEpochOnce(t *testing.T) {
 			t.Errorf("%d writes", s.zone.writes)
 		}
 		s.now = s.now.Add(10 * time.Minute)
-		if err := e.Maintain(t.Context(), db1Target()); err != nil {
+		if err := e.DoPeriodicWork(t.Context(), db1Target()); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
@@ -149,7 +149,7 @@ func TestDNSName_WritesAddressAndEpochOnce(t *testing.T) {
 		})
 
 		writes := s.zone.writes
-		if err := e.Maintain(t.Context(), db1Target()); err != nil || s.zone.writes != writes {
+		if err := e.DoPeriodicWork(t.Context(), db1Target()); err != nil || s.zone.writes != writes {
 			t.Errorf("repeated maintenance wrote to the zone again: %v", err)
 		}
 	})
@@ -397,7 +397,7 @@ func TestDNSName_ReportsStaleResolver(t *testing.T) {
 	s.now = s.now.Add(3 * time.Minute)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // without a deadline, the DNS library uses its own timeout
 	defer cancel()
-	if err := e.Maintain(ctx, db2Target()); err == nil ||
+	if err := e.DoPeriodicWork(ctx, db2Target()); err == nil ||
 		!strings.Contains(err.Error(), at.String()+" still returns 10.77.0.11 (db1)") {
 		t.Errorf("got %v", err)
 	}

@@ -23,12 +23,12 @@ func TargetWithReplicas(sequence int64, replicas ...cluster.NodeName) endpoint.T
 
 // delayingStore holds back a write, and tells the caller that it has timed out.
 type delayingStore struct {
-	endpoint.CASValue
+	endpoint.CompareAndSwapKey
 	deliver func() (bool, error)
 }
 
-func (s *delayingStore) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
-	s.deliver = func() (bool, error) { return s.CASValue.Swap(ctx, text, revision) }
+func (s *delayingStore) CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error) {
+	s.deliver = func() (bool, error) { return s.CompareAndSwapKey.CompareAndSwap(ctx, text, revision) }
 	return false, context.DeadlineExceeded
 }
 
@@ -50,7 +50,7 @@ func CheckReplicaLists(t *testing.T, e endpoint.CASEndpoint) {
 	expect("same list", e.Set(t.Context(), TargetWithReplicas(10, "db2")), primary+`,"sequence":10,`+db2)
 
 	// The replica fails and returns, and the write of the empty list arrives last.
-	slow, store := e, &delayingStore{CASValue: e.Store}
+	slow, store := e, &delayingStore{CompareAndSwapKey: e.Store}
 	slow.Store = store
 	if err := slow.Set(t.Context(), TargetWithReplicas(11)); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("delayed write: %v", err)

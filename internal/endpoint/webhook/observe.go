@@ -95,7 +95,7 @@ func (l *observer) extractPrimary(answer []byte) (string, error) {
 // parseTarget returns the node that text identifies. text is Baton's own JSON value, a node name,
 // or a node's address with or without the port.
 func (e *Endpoint) parseTarget(text string) (endpoint.Target, error) {
-	var v endpoint.Value
+	var v endpoint.TargetDocument
 	if err := json.Unmarshal([]byte(text), &v); err == nil && v.Cluster == e.o.Cluster {
 		return v.Target(), nil
 	}

@@ -18,7 +18,7 @@ func TestSet_SendsEachListOfReplicasOnce(t *testing.T) {
 		for range 2 {
 			err := e.Set(t.Context(), target)
 			got, readErr := e.Observe(t.Context())
-			if err = errors.Join(err, readErr, e.Maintain(t.Context(), target)); err != nil || !got.Replicas.Satisfies(target.Replicas) {
+			if err = errors.Join(err, readErr, e.DoPeriodicWork(t.Context(), target)); err != nil || !got.Replicas.Satisfies(target.Replicas) {
 				t.Fatalf("Observe() = %v, want %v; error: %v", got.Replicas, target.Replicas, err)
 			}
 		}
@@ -40,7 +40,7 @@ func TestMaintain_ResendsReplicasThatCannotBeReadBack(t *testing.T) {
 	}
 	for check := 1; check <= 3; check++ {
 		got, err := e.Observe(t.Context())
-		if err = errors.Join(err, e.Maintain(t.Context(), target)); err != nil || !got.ReplicasUnobservable {
+		if err = errors.Join(err, e.DoPeriodicWork(t.Context(), target)); err != nil || !got.ReplicasUnobservable {
 			t.Fatalf("Observe() = %+v, %v", got, err)
 		}
 		c.withLock(func() {

@@ -136,16 +136,16 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0) && have.Replicas.Satisfies(target.Replicas):
 			return nil
 		default:
-			target = target.WithSequenceAfter(have)
+			target = target.WithReplicaSequenceAbove(have)
 		}
 	}
 	return e.sendAll(ctx, target)
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, the
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, the
 // list of replicas cannot be verified. Maintain then sends the requests again, because an earlier
 // request may have been lost or delayed.
-func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	if e.hasJustSent.Swap(false) || !target.Replicas.IsPublished() || !e.mustResendReplicas.Load() {
 		return nil
 	}

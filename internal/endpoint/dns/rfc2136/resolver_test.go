@@ -50,11 +50,11 @@ func TestResolver_ReturnsNewAddressAfterTTL(t *testing.T) {
 		t.Errorf("the resolver returned %s with TTL %d s, want the cached old address", got, ttl)
 	}
 	// After one hour on the agent's clock, the cached record should have expired.
-	if err := e.Maintain(t.Context(), db2(2)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), db2(2)); err != nil {
 		t.Errorf("before the cache should expire: %v", err)
 	}
 	now.Add(int64(2 * time.Hour))
-	err = e.Maintain(t.Context(), db2(2))
+	err = e.DoPeriodicWork(t.Context(), db2(2))
 	if want := resolver.Addr.String() + " still returns 10.77.0.11 (db1), although its cache should have expired after 1h0m2s"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("after the cache should have expired: got %v, want an error containing %q", err, want)
 	}

@@ -238,7 +238,7 @@ func testEpochSurvivesRestart(t *testing.T, s *dnstest.Server, db string) {
 	late := open(t, testOptions(db, s.Addr))
 	for what, call := range map[string]func() error{
 		"set":      func() error { return late.Set(t.Context(), db1(8)) },
-		"maintain": func() error { return late.Maintain(t.Context(), db1(8)) },
+		"maintain": func() error { return late.DoPeriodicWork(t.Context(), db1(8)) },
 	} {
 		var old *endpoint.StaleEpochError
 		if err := call(); !errors.As(err, &old) || old.Known != 9 || old.Requested != 8 {
@@ -364,7 +364,7 @@ func testShortTTLAfterNewEpoch(t *testing.T, s *dnstest.Server, db string) {
 	o.Now = func() cluster.Instant { return cluster.Instant(now.Load()) }
 	ttl := func(e *rfc2136.Endpoint, target endpoint.Target, want string) {
 		t.Helper()
-		if err := e.Maintain(t.Context(), target); err != nil {
+		if err := e.DoPeriodicWork(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
 		if got := queryRecords(t, s, db, dns.TypeA); got != want {

@@ -65,8 +65,8 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, entries[0].Value...), entries[0].ModifyIndex, nil
 }
 
-// Swap implements endpoint.CASValue.
-func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
+// CompareAndSwap implements endpoint.CASValue.
+func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	answer, err := e.request(ctx, http.MethodPut, "cas="+strconv.FormatInt(revision, 10), text)
 	if err != nil {
 		return false, err

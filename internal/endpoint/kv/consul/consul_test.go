@@ -169,7 +169,7 @@ func TestSet_WritesPrimaryToKeyOnce(t *testing.T) {
 
 func TestSet_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 	s := startFakeConsul(t)
-	newer, err := json.Marshal(endpoint.NewValue("shop", targetAt("db2", 8, "10.77.0.12")))
+	newer, err := json.Marshal(endpoint.NewTargetDocument("shop", targetAt("db2", 8, "10.77.0.12")))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,8 +100,8 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, got.Kvs[0].Value...), got.Kvs[0].ModRevision, nil
 }
 
-// Swap implements endpoint.CASValue.
-func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
+// CompareAndSwap implements endpoint.CASValue.
+func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	client, err := e.getClient(ctx)
 	if err != nil {
 		return false, err

@@ -64,10 +64,10 @@ func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err er
 	return text, version, err
 }
 
-// Swap implements endpoint.CASValue. It creates a missing znode and its parents, if the user has
+// CompareAndSwap implements endpoint.CASValue. It creates a missing znode and its parents, if the user has
 // permission. If a user is configured, a new znode is readable by anyone and writable only by that
 // user. Otherwise anyone has all permissions.
-func (e *Endpoint) Swap(ctx context.Context, text []byte, version int64) (done bool, err error) {
+func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, version int64) (done bool, err error) {
 	err = e.withSession(ctx, func(s *session) error {
 		if version == noNodeVersion {
 			err = s.createZNode(e.o.Node, string(text), e.o.User != "")

@@ -201,7 +201,7 @@ func overwriteNode(ctx context.Context, path string, target endpoint.Target) err
 		return err
 	}
 	text := fmt.Appendf(nil, `{"cluster":"shop","epoch":%d,"node":%q}`, target.Epoch, target.Node)
-	if done, err := e.Swap(ctx, text, version); err != nil || !done {
+	if done, err := e.CompareAndSwap(ctx, text, version); err != nil || !done {
 		return fmt.Errorf("swapped: %v, %w", done, err)
 	}
 	return nil
@@ -234,11 +234,11 @@ func TestSet_WritesPrimaryToZNodeOnce(t *testing.T) {
 func TestSwap_FailsOnVersionMismatch(t *testing.T) {
 	requireServer(t)
 	e := open(uniquePath())
-	if done, err := e.Swap(t.Context(), []byte("new"), -1); err != nil || !done {
+	if done, err := e.CompareAndSwap(t.Context(), []byte("new"), -1); err != nil || !done {
 		t.Fatalf("a new node: %v, %v", done, err)
 	}
 	for name, version := range map[string]int64{"creating an existing znode": -1, "an old version": 3} {
-		if done, err := e.Swap(t.Context(), []byte("x"), version); err != nil || done {
+		if done, err := e.CompareAndSwap(t.Context(), []byte("x"), version); err != nil || done {
 			t.Errorf("%s: %v, %v", name, done, err)
 		}
 	}

@@ -32,11 +32,11 @@ const (
 	maxProbeBackoff     = 5 * time.Minute
 )
 
-// Maintain implements endpoint.PeriodicMaintainer. It connects to nginx as a client, and checks
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It connects to nginx as a client, and checks
 // that the first handshake packet (the greeting) of a database server arrives. The database server
 // counts clients that disconnect without logging in. Probing therefore stops after the first
 // success in each epoch, and failed probes are retried with increasing backoff.
-func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	if e.o.ProbeAddress == "" {
 		return nil
 	}

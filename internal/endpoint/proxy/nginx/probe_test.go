@@ -63,7 +63,7 @@ func TestProbe_ReadsGreetingThroughNginx(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		return e.Maintain(ctx, want)
+		return e.DoPeriodicWork(ctx, want)
 	}
 
 	for i := range 3 { // only one probe is sent per epoch
@@ -93,7 +93,7 @@ func TestProbe_ReadsGreetingThroughNginx(t *testing.T) {
 	p.stop()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if err := e.Maintain(ctx, targetOf("db1", at["db1"], 10)); err == nil ||
+	if err := e.DoPeriodicWork(ctx, targetOf("db1", at["db1"], 10)); err == nil ||
 		!strings.Contains(err.Error(), "connect through nginx at") {
 		t.Errorf("without nginx: %v", err)
 	}
@@ -122,7 +122,7 @@ func TestProbe_BacksOffWhileServerIsUnreachable(t *testing.T) {
 	var tried []time.Duration
 	for ; passed < time.Hour; passed += 10 * time.Second {
 		before := connections.Load()
-		err := e.Maintain(t.Context(), want)
+		err := e.DoPeriodicWork(t.Context(), want)
 		if err == nil || !strings.HasSuffix(err.Error(),
 			"nginx accepted the connection but could not reach a server (since 2026-11-20T10:00:00Z)") {
 			t.Fatalf("after %s: %v", passed, err)
@@ -138,13 +138,13 @@ func TestProbe_BacksOffWhileServerIsUnreachable(t *testing.T) {
 	}
 	greeting.Store(mysqlPacket("\x0a11.4.2-MariaDB\x00"))
 	passed += 5 * time.Minute
-	if err := e.Maintain(t.Context(), want); err != nil || !strings.HasPrefix(e.StatusText(), "received a server greeting through ") {
+	if err := e.DoPeriodicWork(t.Context(), want); err != nil || !strings.HasPrefix(e.StatusText(), "received a server greeting through ") {
 		t.Errorf("after the server recovered: %v, %q", err, e.StatusText())
 	}
 	before := connections.Load()
 	greeting.Store("")
 	want.Epoch++ // a new epoch is probed immediately, and the previous status is cleared
-	if err := e.Maintain(t.Context(), want); err == nil || connections.Load() == before || e.StatusText() != "" {
+	if err := e.DoPeriodicWork(t.Context(), want); err == nil || connections.Load() == before || e.StatusText() != "" {
 		t.Errorf("in a new epoch: %v, %q", err, e.StatusText())
 	}
 }

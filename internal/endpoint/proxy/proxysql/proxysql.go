@@ -199,10 +199,10 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.forEachAdminConn(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. It saves to disk any changes that were loaded to
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It saves to disk any changes that were loaded to
 // runtime but not saved. It returns an error if ProxySQL's monitor also manages the endpoint's
 // hostgroups.
-func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func TestSet_UpdatesMemoryRuntimeAndDiskAndKeepsSettings(t *testing.T) {
 	}
 	s.TakeWriteStatements()
 	mustRouteTo(t, e, targetOf("db2", 3))
-	if err := e.Maintain(t.Context(), targetOf("db2", 3)); err != nil || len(s.TakeWriteStatements()) > 0 {
+	if err := e.DoPeriodicWork(t.Context(), targetOf("db2", 3)); err != nil || len(s.TakeWriteStatements()) > 0 {
 		t.Errorf("a new epoch with the same primary changed something: %v", err)
 	}
 }
@@ -152,11 +152,11 @@ func TestSet_CompletesInterruptedChange(t *testing.T) {
 			}
 			again := proxysql.Open("proxysql", testOptions(s))
 			if routed { // the reconciler only runs maintenance if the target is correct
-				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
+				if err := again.DoPeriodicWork(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
 					t.Errorf("the failed save was not reported: %v", err)
 				}
 				s.InjectError(at, "")
-				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err != nil {
+				if err := again.DoPeriodicWork(t.Context(), targetOf("db2", 2)); err != nil {
 					t.Error(err)
 				}
 			} else {
@@ -359,16 +359,16 @@ func TestMaintain_WarnsIfProxySQLMonitorManagesSameHostgroups(t *testing.T) {
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	mustRouteTo(t, e, targetOf("db1", 1))
 	const wantText = "ProxySQL's monitor also moves servers between hostgroups 10 and 20 based on read_only (mysql_replication_hostgroups)"
-	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), wantText) {
+	if err := e.DoPeriodicWork(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), wantText) {
 		t.Errorf("unexpected error: %v", err)
 	}
 	s.Exec("UPDATE runtime_global_variables SET variable_value='false'")
-	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Errorf("with the monitor disabled: %v", err)
 	}
 	s.Exec("UPDATE runtime_global_variables SET variable_value='true'",
 		"DELETE FROM mysql_replication_hostgroups WHERE writer_hostgroup=10", "LOAD MYSQL SERVERS TO RUNTIME")
-	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Errorf("after deleting the row: %v", err)
 	}
 }

@@ -83,7 +83,7 @@ func BenchmarkHostDeath(b *testing.B) {
 				w.setAddressesPresent(b, true)
 				var took []time.Duration
 				for b.Loop() {
-					await(b, func() error { return e.Maintain(b.Context(), targetAtEpoch(1)) })
+					await(b, func() error { return e.DoPeriodicWork(b.Context(), targetAtEpoch(1)) })
 					if err := e.Set(b.Context(), targetAtEpoch(1)); err != nil {
 						b.Fatal(err)
 					}

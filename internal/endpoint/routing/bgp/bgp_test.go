@@ -197,7 +197,7 @@ func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
 		t.Fatal(err)
 	}
 	w.awaitRoutes(t, true)
-	if err := e.Maintain(t.Context(), targetAtEpoch(1)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), targetAtEpoch(1)); err != nil {
 		t.Errorf("Maintain with healthy sessions: %v", err)
 	}
 	if got := e.StatusText(); !strings.HasPrefix(got, "advertised to ") || !strings.Contains(got, ": 10.99.0.50; advertised to ") ||
@@ -311,19 +311,19 @@ func testRecoversFromPathLoss(t *testing.T, w testEnv) {
 	e := bgp.Open("another", w.another)
 	w.setAddressesPresent(t, true)
 	await(t, func() error {
-		return errors.Join(e.Set(t.Context(), targetAtEpoch(1)), e.Maintain(t.Context(), targetAtEpoch(1)))
+		return errors.Join(e.Set(t.Context(), targetAtEpoch(1)), e.DoPeriodicWork(t.Context(), targetAtEpoch(1)))
 	})
 	w.Router.AwaitRoute(t, service4, true)
 	w.Router.DropIncoming(t, true)
 	w.Router.AwaitRoute(t, service4, false)
 	await(t, func() error {
-		if err := e.Maintain(t.Context(), targetAtEpoch(1)); err == nil {
+		if err := e.DoPeriodicWork(t.Context(), targetAtEpoch(1)); err == nil {
 			return errors.New("Maintain did not report the router that drops our packets")
 		}
 		return nil
 	})
 
 	w.Router.DropIncoming(t, false)
-	await(t, func() error { return e.Maintain(t.Context(), targetAtEpoch(1)) })
+	await(t, func() error { return e.DoPeriodicWork(t.Context(), targetAtEpoch(1)) })
 	w.Router.AwaitRoute(t, service4, true)
 }

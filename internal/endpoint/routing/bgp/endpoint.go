@@ -88,9 +88,11 @@ func (e *Endpoint) checkAdvertised() error {
 	return nil
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable router out
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable router out
 // of several does not misroute clients, but the operator should know about it.
-func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.checkSessions(true) }
+func (e *Endpoint) DoPeriodicWork(context.Context, endpoint.Target) error {
+	return e.checkSessions(true)
+}
 
 // EnsureStandbyState implements endpoint.HostLocalEndpoint. It checks that the BGP sessions are up.
 // If this host has a VIP, the route is announced with the lowest preference, so that routers choose

@@ -50,7 +50,7 @@ func (w testEnv) testRouteFlood(t *testing.T, e *bgp.Endpoint, r bgptest.BIRD) {
 	if err := e.Set(t.Context(), targetAtEpoch(1)); err != nil {
 		t.Error(err)
 	}
-	await(t, func() error { return e.Maintain(t.Context(), targetAtEpoch(1)) })
+	await(t, func() error { return e.DoPeriodicWork(t.Context(), targetAtEpoch(1)) })
 }
 
 // BenchmarkFullTable measures the peak memory growth within ten seconds when a router sends 200,000

@@ -206,7 +206,7 @@ func TestBGPSpeaker_AppliesSessionOptions(t *testing.T) {
 				await(t, func() error { return checkContainsAll("FRR", v.frrRouteInBIRDFormat(t, frrs[v.multihop], a), want) })
 			}
 
-			if err := e.Maintain(t.Context(), targetAtEpoch(5)); err != nil {
+			if err := e.DoPeriodicWork(t.Context(), targetAtEpoch(5)); err != nil {
 				t.Errorf("Maintain with healthy sessions: %v", err)
 			}
 		})

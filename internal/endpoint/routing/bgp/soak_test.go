@@ -39,7 +39,7 @@ func BenchmarkSoak(b *testing.B) {
 			b.Cleanup(func() { stop(); running.Wait() })
 			w.setAddressesPresent(b, true)
 			e := bgp.Open("bgp", s)
-			await(b, func() error { return e.Maintain(b.Context(), targetAtEpoch(1)) })
+			await(b, func() error { return e.DoPeriodicWork(b.Context(), targetAtEpoch(1)) })
 			if err := e.Set(b.Context(), targetAtEpoch(1)); err != nil {
 				b.Fatal(err)
 			}
@@ -58,7 +58,7 @@ func BenchmarkSoak(b *testing.B) {
 						absent++
 					}
 				}
-				if e.Maintain(b.Context(), targetAtEpoch(1)) != nil {
+				if e.DoPeriodicWork(b.Context(), targetAtEpoch(1)) != nil {
 					unhealthy++
 				}
 			}

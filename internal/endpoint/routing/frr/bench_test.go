@@ -111,7 +111,7 @@ func BenchmarkHostDeath(b *testing.B) {
 			e := w.endpoint()
 			var took []time.Duration
 			for b.Loop() {
-				endpointtest.Eventually(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), targetDB1()) })
+				endpointtest.Eventually(b, 50*time.Millisecond, func() error { return e.DoPeriodicWork(b.Context(), targetDB1()) })
 				if err := e.Set(b.Context(), targetDB1()); err != nil {
 					b.Fatal(err)
 				}

@@ -173,7 +173,7 @@ func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
 	for _, a := range []netip.Addr{service4, service6} {
 		w.Router.AwaitRoute(t, a, true)
 	}
-	if err := e.Maintain(t.Context(), targetDB1()); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), targetDB1()); err != nil {
 		t.Errorf("Maintain with healthy sessions: %v", err)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !advertised.MatchString(e.StatusText()) {
@@ -253,7 +253,7 @@ func testReportsDownNeighbours(t *testing.T, w testEnv) {
 	if err := e.Set(t.Context(), targetDB1()); err != nil {
 		t.Errorf("with one of two routers: %v", err)
 	}
-	if err := e.Maintain(t.Context(), targetDB1()); err == nil {
+	if err := e.DoPeriodicWork(t.Context(), targetDB1()); err == nil {
 		t.Error("Maintain did not report the missing router")
 	}
 	alone := w.endpoint(func(o *frr.Options) { o.Neighbors = []netip.Addr{netip.MustParseAddr("10.79.1.5")} })

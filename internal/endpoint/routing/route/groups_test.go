@@ -121,11 +121,11 @@ func testUplinkGoesDown(t *testing.T, open func(testing.TB, route.Options) *rout
 	}
 	expectTarget(t, e, "db2")
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.12 dev x3 proto 183 metric 100")
-	if err := e.Maintain(t.Context(), newTarget("db2", 2)); err == nil || err.Error() != gone {
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db2", 2)); err == nil || err.Error() != gone {
 		t.Errorf("Maintain while the link is down: %v", err)
 	}
 	h.RunIP(t, "link set x2 up")
-	if err := e.Maintain(t.Context(), newTarget("db2", 2)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db2", 2)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 proto 183 metric 100 nexthop via 10.79.2.12 dev x2 weight 3 nexthop via 10.79.3.12 dev x3 weight 1")
@@ -146,7 +146,7 @@ func TestRoute_AvoidsUplinkWithoutCarrier(t *testing.T) {
 	})
 
 	expectTarget(t, e, "db1")
-	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err == nil ||
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db1", 1)); err == nil ||
 		err.Error() != "gateway 10.79.2.11: the interface is down or has no carrier" {
 		t.Errorf("Maintain while the link has no carrier: %v", err)
 	}
@@ -181,7 +181,7 @@ func TestRoute_RepairsExternalNexthopChanges(t *testing.T) {
 			mustSet(t, e, newTarget("db1", 1))
 			h.RunIP(t, changeCommand(h, route.FirstIDForOwner("shop/uplinks"), routeGroupID(t, h, mustParseAddr("10.99.0.50"), 100)))
 			if got, err := e.Observe(t.Context()); err == nil && got.Node == "db1" {
-				err = e.Maintain(t.Context(), newTarget("db1", 1)) // the target is correct, but the objects need repair
+				err = e.DoPeriodicWork(t.Context(), newTarget("db1", 1)) // the target is correct, but the objects need repair
 				if err != nil {
 					t.Error(err)
 				}
@@ -265,7 +265,7 @@ func TestMaintain_MigratesMultipathRoutesToGroups(t *testing.T) {
 	mustSet(t, openWithoutGroups(t, routerOptions(h)), newTarget("db1", 1))
 	e := openEndpoint(t, routerOptions(h))
 	expectTarget(t, e, "db1")
-	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db1", 1)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50",

@@ -92,9 +92,9 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
 }
 
-// Maintain implements endpoint.PeriodicMaintainer. It restores next hops that the kernel removed while
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It restores next hops that the kernel removed while
 // their interface was down.
-func (e *Endpoint) Maintain(_ context.Context, target endpoint.Target) error {
+func (e *Endpoint) DoPeriodicWork(_ context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
 }
 

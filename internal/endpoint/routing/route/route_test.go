@@ -175,12 +175,12 @@ func testFallsBackToHigherMetric(t *testing.T, open func(testing.TB, route.Optio
 	if got := e.StatusText(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
 		t.Errorf("unexpected status text %q", got)
 	}
-	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err == nil ||
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db1", 1)); err == nil ||
 		err.Error() != "gateway 10.79.2.11: the gateway is not on the network of any active interface" {
 		t.Errorf("Maintain while the link is down: %v", err)
 	}
 	h.RunIP(t, "link set x2 up")
-	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err != nil {
+	if err := e.DoPeriodicWork(t.Context(), newTarget("db1", 1)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.2.11 dev x2 proto 183 metric 100",

@@ -359,14 +359,14 @@ func TestTraffic_AvoidsUnresponsiveGateway(t *testing.T) {
 				t.Errorf("%d of %d packets used the gateway that responds", got, all)
 			}
 			expectTarget(t, e, "db1")
-			if err := e.Maintain(t.Context(), newTarget("db1", 1)); err == nil ||
+			if err := e.DoPeriodicWork(t.Context(), newTarget("db1", 1)); err == nil ||
 				err.Error() != "gateway "+gateway+": the gateway does not respond to ARP or neighbour discovery" {
 				t.Errorf("Maintain while the gateway does not respond: %v", err)
 			}
 
 			runOnDB1("nft delete table netdev deaf")
 			endpointtest.Eventually(t, time.Millisecond, func() error {
-				return errors.Join(e.Maintain(t.Context(), newTarget("db1", 1)), state("REACHABLE")())
+				return errors.Join(e.DoPeriodicWork(t.Context(), newTarget("db1", 1)), state("REACHABLE")())
 			})
 			n.mustSend(t, service, 100)
 			if got := n.receivedOnLink("db1", 1); got == 0 {
