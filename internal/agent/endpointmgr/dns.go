@@ -60,7 +60,7 @@ func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuff
 
 // newCloudDNSEndpoint returns the endpoint for a name in a cloud DNS zone. The argument err is the
 // error from reading the cloud credentials; if it is not nil, it is returned.
-func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
+func (o endpointParams) newCloudDNSEndpoint(n config.CloudDNSName, zone cloud.HostedZone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ type Address interface {
 	Attachments(ctx context.Context) ([]Attachment, error)
 	// Move attaches the address to the instance or interface with the given ID. It returns when the
 	// address is attached or ctx ends. The last argument is the latest result of Attachments.
-	Move(ctx context.Context, id string, have []Attachment) error
+	Move(ctx context.Context, id string, current []Attachment) error
 }
 
 // Attachment describes what a cloud IP address, or a route in one route table, is attached to.
@@ -140,7 +140,7 @@ func nonEmptyIDs(ids ...string) []string {
 
 // pollStep performs the next step of an asynchronous operation and reports whether the operation is
 // done. If it is not done, the string result describes what is still pending.
-type pollStep func(ctx context.Context) (done bool, waits string, err error)
+type pollStep func(ctx context.Context) (done bool, pending string, err error)
 
 // pollUntilDone calls next repeatedly, with a pause between calls, until next reports that the
 // operation is done or returns an error. It is for vendors that execute requests asynchronously. If

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestPollUntilDone_TimeoutNamesPendingState(t *testing.T) {
+func TestPollUntilDone_TimeoutErrorSaysWhatWasPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
 		defer cancel()

@@ -116,7 +116,7 @@ func forEachAddressKind(t *testing.T, do func(t *testing.T, s *addressFixture)) 
 	}
 }
 
-func TestAddress_Conformance(t *testing.T) {
+func TestAddress_PassesEndpointConformanceSuite(t *testing.T) {
 	for name, k := range addressKinds() {
 		t.Run(name, func(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
@@ -341,7 +341,7 @@ func TestAliyunHAVIP_AssociatedOnlyWithPrimary(t *testing.T) {
 	}
 }
 
-func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
+func TestAliyunHAVIP_ReportsAddressThatNoHostAnnounces(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aliyun_havip"])
 	s.attachTo(db1Instance)
 	e := s.endpoint()
@@ -412,7 +412,7 @@ func newTencentFixture(t *testing.T) *addressFixture {
 		}})
 }
 
-func TestTencentHAVIP_Conformance(t *testing.T) {
+func TestTencentHAVIP_PassesEndpointConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := newTencentFixture(t)
 		again := func() endpoint.Endpoint { return announcedHAVIP{s.endpoint(), s} }

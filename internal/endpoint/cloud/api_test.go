@@ -100,7 +100,7 @@ func vendorCalls(at string) map[string]func(context.Context) error {
 	}
 }
 
-func TestRoute53_SigningRegionPerPartition(t *testing.T) {
+func TestRoute53_ChoosesSigningRegionByAWSPartition(t *testing.T) {
 	for region, signingRegion := range map[string]string{"": "us-east-1", "eu-central-1": "us-east-1",
 		"cn-north-1": "cn-northwest-1", "us-gov-east-1": "us-gov-west-1"} {
 		s := cloudtest.Start(t, cloudtest.Vendor{

@@ -21,7 +21,7 @@ import (
 // DNSOptions configures a DNSEndpoint.
 type DNSOptions struct {
 	Name string // fully qualified domain name
-	Zone Zone
+	Zone HostedZone
 	// TTL is the normal time to live of the DNS record. After a failover or switchover, SwitchTTL
 	// is used instead for the duration SwitchFor.
 	TTL, SwitchTTL, SwitchFor time.Duration
@@ -36,23 +36,23 @@ type DNSOptions struct {
 	Now func() cluster.Instant
 }
 
-// A Zone is a DNS zone hosted by a cloud vendor.
-type Zone interface {
+// A HostedZone is a DNS zone hosted by a cloud vendor.
+type HostedZone interface {
 	// Records returns the zone's records for a name.
 	Records(ctx context.Context, name string) ([]Record, error)
 	// Apply makes the planned changes in the zone. It returns false if some changes are still to be
 	// made, or if another writer changed the records first. The caller must then read the records
 	// again.
-	Apply(ctx context.Context, p Plan) (done bool, err error)
+	Apply(ctx context.Context, p ZoneChanges) (done bool, err error)
 }
 
 // An atomicZone is a DNS zone that changes a name's records and its epoch TXT record in one
 // conditional request. It can also read both in one request.
 type atomicZone interface {
-	// listNameAndEpoch lists the records of the name and its epoch TXT record in one request. The
+	// listNameAndEpochRecords lists the records of the name and its epoch TXT record in one request. The
 	// result may also contain other records. If isComplete is false, some of the wanted records may
 	// be missing.
-	listNameAndEpoch(ctx context.Context, name string) (all []Record, isComplete bool, err error)
+	listNameAndEpochRecords(ctx context.Context, name string) (all []Record, isComplete bool, err error)
 }
 
 // recordsNamed returns the records that have the given name.
@@ -79,9 +79,9 @@ type Record struct {
 	raw any // the DNS record in the vendor's own format
 }
 
-// Plan describes the changes to make in a DNS zone. Every record ID in it identifies an existing
+// ZoneChanges describes the changes to make in a DNS zone. Every record ID in it identifies an existing
 // record.
-type Plan struct {
+type ZoneChanges struct {
 	// ToDelete lists the address and CNAME records of the name that must be deleted.
 	ToDelete []Record
 	// Address is the desired address record. If it has an ID, it replaces the record with that ID.
@@ -187,7 +187,7 @@ func (e *DNSEndpoint) writeRecords(ctx context.Context, want record.DesiredRecor
 		if isSatisfied(current) {
 			return nil
 		}
-		if done, err := e.options.Zone.Apply(ctx, buildPlan(e.options.Name, have, want)); done || err != nil {
+		if done, err := e.options.Zone.Apply(ctx, planZoneChanges(e.options.Name, have, want)); done || err != nil {
 			return err
 		}
 	}
@@ -214,7 +214,7 @@ type zoneRecords struct{ name, epoch []Record }
 // slow.
 func (e *DNSEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	if zone, isAtomic := e.options.Zone.(atomicZone); isAtomic && !e.isListTooLong.Load() {
-		all, isComplete, err := zone.listNameAndEpoch(ctx, e.options.Name)
+		all, isComplete, err := zone.listNameAndEpochRecords(ctx, e.options.Name)
 		if err != nil || isComplete {
 			return zoneRecords{recordsNamed(all, e.options.Name), recordsNamed(all, record.EpochTXTName(e.options.Name))}, err
 		}
@@ -265,15 +265,15 @@ func summarizeRecords(have zoneRecords) record.Records {
 	return h
 }
 
-// buildPlan returns the changes that turn the existing records into the desired ones. It updates
+// planZoneChanges returns the changes that turn the existing records into the desired ones. It updates
 // existing records where possible, because deleting and adding would leave a moment without a
 // record.
-func buildPlan(name string, have zoneRecords, want record.DesiredRecords) Plan {
+func planZoneChanges(name string, have zoneRecords, want record.DesiredRecords) ZoneChanges {
 	kind := "A"
 	if want.Address.Is6() {
 		kind = "AAAA"
 	}
-	p := Plan{
+	p := ZoneChanges{
 		Address:  Record{Name: name, Type: kind, Value: want.Address.String(), TTL: want.TTL},
 		EpochTXT: Record{Name: record.EpochTXTName(name), Type: "TXT", Value: want.EpochTXT.String(), TTL: want.TTL},
 	}
@@ -284,21 +284,21 @@ func buildPlan(name string, have zoneRecords, want record.DesiredRecords) Plan {
 		}
 	}
 
-	p.ToDelete, p.AddressUpToDate = reuseRecord(addressRecords, &p.Address)
+	p.ToDelete, p.AddressUpToDate = chooseRecordToReuse(addressRecords, &p.Address)
 	for _, r := range have.epoch {
 		if r.Type == "TXT" {
 			p.ExistingTXT = append(p.ExistingTXT, r)
 		}
 	}
 
-	p.StaleTXT, p.EpochUpToDate = reuseRecord(p.ExistingTXT, &p.EpochTXT)
+	p.StaleTXT, p.EpochUpToDate = chooseRecordToReuse(p.ExistingTXT, &p.EpochTXT)
 	return p
 }
 
-// reuseRecord chooses the existing record to update to want, preferably one with the same value,
+// chooseRecordToReuse chooses the existing record to update to want, preferably one with the same value,
 // and stores its ID in want. It returns the remaining records, and whether the chosen record is
 // already up to date. The TTL is compared only for address records.
-func reuseRecord(existing []Record, want *Record) (rest []Record, upToDate bool) {
+func chooseRecordToReuse(existing []Record, want *Record) (rest []Record, upToDate bool) {
 	kept := slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) && r.Value == want.Value })
 	if kept < 0 {
 		kept = slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) })
@@ -324,7 +324,7 @@ type recordWriter interface {
 // applyOneRecordAtATime makes the planned changes with one request per record. If the epoch TXT
 // record must change, it changes only that record and returns false. The caller then reads the
 // records again before the address is changed.
-func applyOneRecordAtATime(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
+func applyOneRecordAtATime(ctx context.Context, w recordWriter, p ZoneChanges) (done bool, err error) {
 	drop, put, upToDate, done := p.ToDelete, p.Address, p.AddressUpToDate, true
 	if !p.EpochUpToDate || len(p.StaleTXT) > 0 {
 		drop, put, upToDate, done = p.StaleTXT, p.EpochTXT, p.EpochUpToDate, false

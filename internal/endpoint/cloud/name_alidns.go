@@ -59,7 +59,7 @@ func (z *AliDNS) Records(ctx context.Context, name string) ([]Record, error) {
 }
 
 // Apply implements Zone.
-func (z *AliDNS) Apply(ctx context.Context, p Plan) (bool, error) {
+func (z *AliDNS) Apply(ctx context.Context, p ZoneChanges) (bool, error) {
 	return applyOneRecordAtATime(ctx, z, p)
 }
 

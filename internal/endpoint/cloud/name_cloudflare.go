@@ -33,9 +33,9 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 	return recordsNamed(all, name), err
 }
 
-// listNameAndEpoch implements atomicZone. One suffix filter finds both NAME and its epoch TXT
+// listNameAndEpochRecords implements atomicZone. One suffix filter finds both NAME and its epoch TXT
 // record, _baton.NAME.
-func (z *CloudflareZone) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
+func (z *CloudflareZone) listNameAndEpochRecords(ctx context.Context, name string) ([]Record, bool, error) {
 	all, err := z.list(ctx, "name.endswith", name)
 	return all, len(all) < cloudflarePageSize, err
 }
@@ -59,7 +59,7 @@ func (z *CloudflareZone) list(ctx context.Context, filter, name string) ([]Recor
 }
 
 // Apply implements Zone.
-func (z *CloudflareZone) Apply(ctx context.Context, p Plan) (bool, error) {
+func (z *CloudflareZone) Apply(ctx context.Context, p ZoneChanges) (bool, error) {
 	var batch struct {
 		Deletes []cloudflareRecord `json:"deletes,omitempty"`
 		Patches []cloudflareRecord `json:"patches,omitempty"`

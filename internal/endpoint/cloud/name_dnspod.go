@@ -108,7 +108,7 @@ func (z *DNSPod) appendNotYetListedRecords(ctx context.Context, name string, lis
 }
 
 // getByID fetches the current state of a record by its ID.
-func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool, err error) {
+func (z *DNSPod) getByID(ctx context.Context, r Record) (current Record, exists bool, err error) {
 	var answer struct {
 		RecordInfo struct {
 			RecordType, Value, RecordLine string
@@ -130,7 +130,7 @@ func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool,
 }
 
 // Apply implements Zone.
-func (z *DNSPod) Apply(ctx context.Context, p Plan) (bool, error) {
+func (z *DNSPod) Apply(ctx context.Context, p ZoneChanges) (bool, error) {
 	return applyOneRecordAtATime(ctx, z, p)
 }
 

@@ -17,9 +17,9 @@ type Route53 struct {
 	Zone string // hosted zone ID
 }
 
-// rrset is a Route 53 resource record set. It keeps its original XML, because a request to delete
+// resourceRecordSet is a Route 53 resource record set. It keeps its original XML, because a request to delete
 // the set must repeat that XML.
-type rrset struct {
+type resourceRecordSet struct {
 	Inner           string `xml:",innerxml"`
 	Name            string
 	Type            string
@@ -31,16 +31,16 @@ type rrset struct {
 
 // Records implements Zone.
 func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
-	all, _, err := z.listNameAndEpoch(ctx, name)
+	all, _, err := z.listNameAndEpochRecords(ctx, name)
 	return recordsNamed(all, name), err
 }
 
-// listNameAndEpoch implements atomicZone. Route 53 sorts names by their labels from right to left,
+// listNameAndEpochRecords implements atomicZone. Route 53 sorts names by their labels from right to left,
 // so the subdomains of NAME, including _baton.NAME, are listed directly after NAME.
-func (z *Route53) listNameAndEpoch(ctx context.Context, name string) ([]Record, bool, error) {
+func (z *Route53) listNameAndEpochRecords(ctx context.Context, name string) ([]Record, bool, error) {
 	var answer struct {
-		NextRecordName string  // the first name of the next page; empty on the last page
-		Sets           []rrset `xml:"ResourceRecordSets>ResourceRecordSet"`
+		NextRecordName string              // the first name of the next page; empty on the last page
+		Sets           []resourceRecordSet `xml:"ResourceRecordSets>ResourceRecordSet"`
 	}
 	// The API lists record sets in name order, starting at this name.
 	query := url.Values{"name": {name}, "maxitems": {"100"}}
@@ -86,14 +86,14 @@ func (c *route53Change) setRecord(r Record, value string) {
 }
 
 // Apply implements Zone.
-func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
+func (z *Route53) Apply(ctx context.Context, p ZoneChanges) (bool, error) {
 	batch := struct {
 		XMLName xml.Name        `xml:"https://route53.amazonaws.com/doc/2013-04-01/ ChangeResourceRecordSetsRequest"`
 		Changes []route53Change `xml:"ChangeBatch>Changes>Change"`
 	}{}
-	deleted := map[*rrset]bool{}
+	deleted := map[*resourceRecordSet]bool{}
 	for _, r := range slices.Concat(p.ToDelete, p.ExistingTXT) {
-		s := r.raw.(*rrset)
+		s := r.raw.(*resourceRecordSet)
 		// UPSERT replaces a record set that has the same type as the new address record and no
 		// routing policy, so such a set needs no DELETE.
 		if deleted[s] || s.Type == p.Address.Type && s.SetIdentifier == "" {

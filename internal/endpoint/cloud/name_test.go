@@ -93,7 +93,7 @@ func forEachDNSVendor(t *testing.T, do func(t *testing.T, s *zoneFixture)) {
 	}
 }
 
-func TestDNSName_Conformance(t *testing.T) {
+func TestDNSName_PassesEndpointConformanceSuite(t *testing.T) {
 	for name, v := range dnsVendors() {
 		t.Run(name, func(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
@@ -156,7 +156,7 @@ func TestDNSName_WritesAddressAndEpochOnce(t *testing.T) {
 }
 
 // DNSPod lists a new record only after half a minute. The endpoint must not wait for that.
-func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
+func TestDNSPod_DoesNotWaitUntilNewRecordIsListed(t *testing.T) {
 	for keys, denied := range map[string]bool{"credentials that allow DescribeRecord": false, "list-only credentials": true} {
 		t.Run(keys, func(t *testing.T) {
 			s := newZoneFixture(t, fakeDNSPod())

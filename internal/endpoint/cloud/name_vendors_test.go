@@ -26,7 +26,7 @@ const (
 // documentation.
 type dnsVendor struct {
 	start func(t *testing.T, s *fakeZone) *cloudtest.Server
-	open  func(url, id, secret string) cloud.Zone
+	open  func(url, id, secret string) cloud.HostedZone
 	// hasAtomicUpdate is true if the vendor rejects a change when the epoch record has changed
 	// since it was read.
 	hasAtomicUpdate bool
@@ -56,7 +56,7 @@ func fakeRoute53() dnsVendor {
 		throttled:   fault(400, "Throttling", "Rate exceeded"),
 		denied:      fault(403, "AccessDenied", "User: arn:aws:iam::1:user/baton is not authorized to perform: route53:ChangeResourceRecordSets"),
 		serverError: cloudtest.Response{Status: 503, Body: "<html>Service Unavailable</html>"},
-		open: func(url, id, secret string) cloud.Zone {
+		open: func(url, id, secret string) cloud.HostedZone {
 			return &cloud.Route53{AWS: cloud.AWS{APIClient: zoneAPIClient(url, id, secret), Region: "eu-central-1"}, Zone: zoneID}
 		},
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
@@ -218,7 +218,7 @@ func fakeCloudflare() dnsVendor {
 		hasAtomicUpdate: true, readAction: "GET", writeAction: "POST", throttled: throttled,
 		denied:      cloudtest.Response{Status: 403, Body: `{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}`},
 		serverError: fault(502, 0, "bad gateway"),
-		open: func(url, _, secret string) cloud.Zone {
+		open: func(url, _, secret string) cloud.HostedZone {
 			a := zoneAPIClient(url, "", "")
 			a.Keys = cloud.Keys{Token: secret}
 			return &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{APIClient: a}, Zone: zoneID}
@@ -357,7 +357,7 @@ func fakeAliDNS() dnsVendor {
 		denied: cloudtest.Response{Status: 403, Body: `{"RequestId":"0B7A","Code":"Forbidden.RAM","Message":"User not authorized to operate on the specified resource, or this API doesn't support RAM.",
 			"AccessDeniedDetail":{"AuthAction":"alidns:UpdateDomainRecord","AuthPrincipalType":"SubUser","PolicyType":"AccountLevelIdentityBasedPolicy"}}`},
 		serverError: fault(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server."),
-		open: func(url, id, secret string) cloud.Zone {
+		open: func(url, id, secret string) cloud.HostedZone {
 			return &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: zoneAPIClient(url, id, secret), Region: "cn-hangzhou"},
 				Zone: zoneName}
 		},
@@ -432,7 +432,7 @@ func fakeDNSPod() dnsVendor {
 		denied: fault("AuthFailure.UnauthorizedOperation",
 			"you are not authorized to perform operation (dnspod:ModifyRecord)"),
 		serverError: fault("InternalError", "An internal error has occurred."),
-		open: func(url, id, secret string) cloud.Zone {
+		open: func(url, id, secret string) cloud.HostedZone {
 			return &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: zoneAPIClient(url, id, secret)}, Zone: zoneName}
 		},
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {

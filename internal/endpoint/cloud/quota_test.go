@@ -189,7 +189,7 @@ func (c *accountCluster) pointsTo(target endpoint.Target) (ok bool) {
 	return ok
 }
 
-func TestQuota_IdleClusterStaysBelowOneRequestIn100Seconds(t *testing.T) {
+func TestQuota_IdleClusterSendsUnderOneRequestPer100Seconds(t *testing.T) {
 	for kind := range dnsVendors() {
 		t.Run(kind, func(t *testing.T) {
 			a := newVendorAccount(t, kind, 1)
@@ -273,7 +273,7 @@ func TestQuota_SimultaneousFailoversAllComplete(t *testing.T) {
 }
 
 // Other names can fill the response to the combined read of the name and its epoch record.
-func TestDNSName_FindsEpochBehindOtherRecords(t *testing.T) {
+func TestDNSName_FindsEpochRecordListedAfterOtherRecords(t *testing.T) {
 	for _, kind := range []string{"cloudflare", "route53"} {
 		t.Run(kind, func(t *testing.T) {
 			s := newZoneFixture(t, dnsVendors()[kind])

@@ -139,7 +139,7 @@ content-type;host;x-tc-action
 			"/2019-02-25/cvm/tc3_request, SignedHeaders=content-type;host;x-tc-action, Signature="})
 }
 
-func TestSign_SessionTokenAndQueryEscaping(t *testing.T) {
+func TestSign_IncludesSessionTokenAndEscapesQuery(t *testing.T) {
 	keys := Keys{ID: "id", Secret: "secret", Token: "the token"}
 	r := request{Method: "POST", Host: "x", Path: "/", Header: map[string]string{}}
 	if got := signAliyunACS3(r, keys, "n", time.Unix(0, 0)); got.Header.Get("X-Acs-Security-Token") != keys.Token ||
