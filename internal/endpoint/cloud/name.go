@@ -145,7 +145,7 @@ func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	}
 	current := summarizeRecords(have)
 	e.observed.Store(&current)
-	return e.Name.Target(current)
+	return e.Name.TargetFromRecords(current)
 }
 
 // Set implements endpoint.Endpoint. Unlike Maintain, it always reads the records again instead of

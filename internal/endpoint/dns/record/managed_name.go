@@ -39,18 +39,18 @@ func (l *ManagedName) DoPeriodicWork(ctx context.Context, target endpoint.Target
 	if err != nil {
 		return err
 	}
-	return l.ResolverChecker.Check(ctx, l.SiteVIPs.publishedTarget(target), l.Now())
+	return l.ResolverChecker.Check(ctx, l.SiteVIPs.withPublishedAddress(target), l.Now())
 }
 
 func (l *ManagedName) writeRecords(ctx context.Context, target endpoint.Target, isSatisfied func(Records, DesiredRecords) bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	want, err := NewDesiredRecords(l.Name.Name, l.Cluster, l.SiteVIPs.publishedTarget(target), l.TTLs.TTLFor(target.Epoch, l.Now()))
+	want, err := NewDesiredRecords(l.Name.Name, l.Cluster, l.SiteVIPs.withPublishedAddress(target), l.TTLs.TTLFor(target.Epoch, l.Now()))
 	if err != nil {
 		return err
 	}
-	want.interchangeableNodes = l.SiteVIPs.interchangeableNodes(target)
+	want.interchangeableNodes = l.SiteVIPs.nodesSharingSiteVIP(target)
 	return l.Write(ctx, want, func(have Records) bool { return isSatisfied(have, want) })
 }
 

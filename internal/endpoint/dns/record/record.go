@@ -108,9 +108,9 @@ type Name struct {
 	SiteVIPs SiteVIPs
 }
 
-// Target returns the target that the given DNS records point to. A name that does not exist has an
+// TargetFromRecords returns the target that the given DNS records point to. A name that does not exist has an
 // empty target. Records that Baton did not write result in an *UnmanagedRecordError.
-func (n Name) Target(have Records) (endpoint.Target, error) {
+func (n Name) TargetFromRecords(have Records) (endpoint.Target, error) {
 	foreign := func(t endpoint.Target, format string, args ...any) (endpoint.Target, error) {
 		return t, &UnmanagedRecordError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}
 	}
@@ -130,7 +130,7 @@ func (n Name) Target(have Records) (endpoint.Target, error) {
 
 	t := endpoint.Target{Addresses: have.Addresses}
 	stored, err := have.EpochTXT()
-	node, isSiteVIP := n.SiteVIPs.nodeBehind(have.Addresses[0], stored.Node)
+	node, isSiteVIP := n.SiteVIPs.nodeReachedAtVIP(have.Addresses[0], stored.Node)
 	known := isSiteVIP
 	if !isSiteVIP {
 		node, known = n.NodeOf(have.Addresses[0])

@@ -55,7 +55,7 @@ func TestName_DerivesTargetFromDNSRecords(t *testing.T) {
 			TXTValues: []string{epochValue}}, "", 0, "db.example.org is proxied"},
 	} {
 		t.Run(reason, func(t *testing.T) {
-			got, err := testName().Target(tt.records)
+			got, err := testName().TargetFromRecords(tt.records)
 			if got.Node != tt.node || got.Epoch != tt.epoch {
 				t.Errorf("Target() = %s with epoch %d", got, got.Epoch)
 			}
@@ -97,7 +97,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	}
 }
 
-func TestTTLPolicy_ShortTTLAfterNewEpoch(t *testing.T) {
+func TestTTLPolicy_UsesShortTTLAfterNewEpoch(t *testing.T) {
 	l := record.TTLPolicy{Normal: time.Minute, AfterFailover: 5 * time.Second, FailoverWindow: 10 * time.Minute}
 	start := cluster.Instant(time.Hour)
 	for _, step := range []struct {

@@ -110,7 +110,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return e.Name.Target(have.Records)
+	return e.Name.TargetFromRecords(have.Records)
 }
 
 // inFlightMargin is how long a resolver may still return an old record after the record's TTL has
