@@ -46,7 +46,7 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 	if len(w.Resolvers) == 0 || len(target.Addresses) == 0 {
 		return nil
 	}
-	expired, allUpdated := w.cacheState(target.Epoch, now)
+	expired, allUpdated := w.propagationState(target.Epoch, now)
 	if !expired && allUpdated {
 		return nil // all resolvers already return the target
 	}
@@ -61,7 +61,7 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 	results := make([]string, len(w.Resolvers))
 	var all sync.WaitGroup
 	for i, r := range w.Resolvers {
-		all.Go(func() { results[i] = w.checkResolver(ctx, r, target.Addresses[0].Unmap()) })
+		all.Go(func() { results[i] = w.describeResolverProblem(ctx, r, target.Addresses[0].Unmap()) })
 	}
 	all.Wait()
 	var problems []string
@@ -79,9 +79,9 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 	return fmt.Errorf("check DNS resolvers: %s", strings.Join(problems, "; "))
 }
 
-// cacheState reports whether the TTL of cached records from the previous epoch has certainly
+// propagationState reports whether the TTL of cached records from the previous epoch has certainly
 // passed, and whether all resolvers are known to return the current target.
-func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (cachesExpired, allUpdated bool) {
+func (w *Checker) propagationState(epoch cluster.Epoch, now cluster.Instant) (cachesExpired, allUpdated bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if epoch != w.epoch {
@@ -117,14 +117,14 @@ func (w *Checker) StatusText() string {
 	return strings.Join(all, "; ")
 }
 
-// checkResolver queries one resolver and describes what is wrong with its response. It returns ""
+// describeResolverProblem queries one resolver and describes what is wrong with its response. It returns ""
 // if the response is correct.
-func (w *Checker) checkResolver(ctx context.Context, resolver netip.AddrPort, want netip.Addr) string {
+func (w *Checker) describeResolverProblem(ctx context.Context, resolver netip.AddrPort, want netip.Addr) string {
 	kind := dns.TypeA
 	if !want.Is4() {
 		kind = dns.TypeAAAA
 	}
-	answer, err := query(ctx, resolver, w.Name, kind)
+	answer, err := queryLikeClient(ctx, resolver, w.Name, kind)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%s does not respond (%v)", resolver, err)
@@ -169,11 +169,11 @@ func addressOf(rr dns.RR) netip.Addr {
 	return a.Unmap()
 }
 
-// query sends a DNS query to a resolver in the same way as clients do. It uses UDP first, and then
+// queryLikeClient sends a DNS query to a resolver in the same way as clients do. It uses UDP first, and then
 // TCP if the response is missing or truncated.
-func query(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
+func queryLikeClient(ctx context.Context, resolver netip.AddrPort, name string, recordType uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
-	m.SetQuestion(dns.Fqdn(name), kind)
+	m.SetQuestion(dns.Fqdn(name), recordType)
 	first, cancel := endpoint.WithShareOfDeadline(ctx, 2)
 	defer cancel()
 	answer, err := exchange(first, "udp", resolver, m)

@@ -161,7 +161,7 @@ func TestCheck_DescribesWrongResponses(t *testing.T) {
 	}
 }
 
-func TestCheck_ReportsUnresponsiveResolverInTime(t *testing.T) {
+func TestCheck_ReportsUnresponsiveResolverBeforeDeadline(t *testing.T) {
 	unresponsive, err := net.ListenPacket("udp", dnstest.FreeAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
