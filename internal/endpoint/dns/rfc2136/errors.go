@@ -21,10 +21,10 @@ type RefusedError struct {
 }
 
 func (e *RefusedError) Error() string {
-	return fmt.Sprintf("%s at %s: %s: %s", e.Operation, e.Server, codeName(e.Code), e.Advice)
+	return fmt.Sprintf("%s at %s: %s: %s", e.Operation, e.Server, rcodeName(e.Code), e.Advice)
 }
 
-func codeName(code int) string {
+func rcodeName(code int) string {
 	if name, known := dns.RcodeToString[code]; known {
 		return name
 	}

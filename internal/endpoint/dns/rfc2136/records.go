@@ -16,10 +16,10 @@ type authoritativeRecords struct {
 
 // buildUpdate returns the update that replaces the existing records with the desired ones. The
 // server rejects it if the epoch record has changed since it was read.
-func buildUpdate(o Options, w record.DesiredRecords, have authoritativeRecords) *dns.Msg {
+func buildUpdate(o Options, want record.DesiredRecords, have authoritativeRecords) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetUpdate(o.Zone)
-	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochTXTName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
+	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochTXTName(o.Name), dns.TypeTXT, want.TTL), Txt: []string{want.EpochTXT.String()}}
 	if len(have.epochRRs) == 0 {
 		m.RRsetNotUsed([]dns.RR{epochTXT})
 	} else {
@@ -37,7 +37,7 @@ func buildUpdate(o Options, w record.DesiredRecords, have authoritativeRecords) 
 		all = append(all, &dns.ANY{Hdr: rrHeader(o.Name, kind, 0)})
 	}
 	m.RemoveRRset(append(all, epochTXT))
-	m.Insert([]dns.RR{addressRecord(o.Name, w.Address, w.TTL), epochTXT})
+	m.Insert([]dns.RR{addressRecord(o.Name, want.Address, want.TTL), epochTXT})
 	return m
 }
 

@@ -44,7 +44,7 @@ func serverKinds() map[string]func(testing.TB, dnstest.Zone) *dnstest.Server {
 
 // Every subtest runs against each kind of name server. Each subtest uses its own name in the zone,
 // passed as db, so that all can share one server.
-func TestEndpoint_WithRealNameServers(t *testing.T) {
+func TestEndpoint_WorksWithRealNameServers(t *testing.T) {
 	for kind, start := range serverKinds() {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

@@ -89,9 +89,9 @@ func (s *session) readAddresses(name string, have *authoritativeRecords) error {
 }
 
 // lookup returns the zone's records of the given type for a name, or its CNAME.
-func (s *session) lookup(name string, kind uint16) ([]dns.RR, error) {
+func (s *session) lookup(name string, recordType uint16) ([]dns.RR, error) {
 	m := new(dns.Msg)
-	m.SetQuestion(name, kind)
+	m.SetQuestion(name, recordType)
 	m.RecursionDesired = false
 	answer, err := s.exchange(m)
 	if err != nil {
@@ -110,7 +110,7 @@ func (s *session) lookup(name string, kind uint16) ([]dns.RR, error) {
 	var found []dns.RR
 	for _, rr := range answer.Answer {
 		h := rr.Header()
-		if canonicalName(h.Name) == name && (h.Rrtype == kind || h.Rrtype == dns.TypeCNAME && kind != dns.TypeTXT) {
+		if canonicalName(h.Name) == name && (h.Rrtype == recordType || h.Rrtype == dns.TypeCNAME && recordType != dns.TypeTXT) {
 			found = append(found, rr)
 		}
 	}
