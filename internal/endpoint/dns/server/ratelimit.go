@@ -42,7 +42,7 @@ func (p rateLimitedReader) ReadUDP(conn *net.UDPConn, timeout time.Duration) ([]
 	if err != nil || p.s.allowQuery() {
 		return m, from, err
 	}
-	p.s.rejections.count(rejectRateLimited, ipOf(from.RemoteAddr()), nil)
+	p.s.rejections.recordRejection(rejectRateLimited, ipOf(from.RemoteAddr()), nil)
 	return m[:0], from, nil // drop the query: the DNS library ignores an empty message and reuses its buffer
 }
 
@@ -51,7 +51,7 @@ func (p rateLimitedReader) ReadTCP(conn net.Conn, timeout time.Duration) ([]byte
 	if err != nil || p.s.allowQuery() {
 		return m, err
 	}
-	p.s.rejections.count(rejectRateLimited, ipOf(conn.RemoteAddr()), nil)
+	p.s.rejections.recordRejection(rejectRateLimited, ipOf(conn.RemoteAddr()), nil)
 	return nil, errRateLimited // returning an error makes the DNS library close the TCP connection
 }
 

@@ -125,8 +125,8 @@ func (c *zoneContents) transferRecords(q query) []dns.RR {
 
 // rotateRecords returns the records rotated by offset, which differs from query to query. This
 // spreads the load of clients that always use the first record.
-func rotateRecords(records []dns.RR, by uint16) []dns.RR {
-	n := int(by) % len(records)
+func rotateRecords(records []dns.RR, offset uint16) []dns.RR {
+	n := int(offset) % len(records)
 	return slices.Concat(records[n:], records[:n])
 }
 
@@ -152,15 +152,15 @@ func (c *zoneContents) additionalRecords(records []dns.RR) (more []dns.RR) {
 
 // addEDNS adds an EDNS record to the response if the request has one. In an error response, the
 // record includes the reason as an extended DNS error (RFC 8914).
-func addEDNS(m, q *dns.Msg, code uint16, text string) {
-	edns := q.IsEdns0()
-	if edns == nil || m.IsEdns0() != nil {
+func addEDNS(response, request *dns.Msg, extendedCode uint16, text string) {
+	edns := request.IsEdns0()
+	if edns == nil || response.IsEdns0() != nil {
 		return
 	}
-	m.SetEdns0(maxUDPSize, edns.Do())
-	if m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
-		opt := m.IsEdns0()
-		opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: code, ExtraText: text})
+	response.SetEdns0(maxUDPSize, edns.Do())
+	if response.Rcode != dns.RcodeSuccess && response.Rcode != dns.RcodeNameError {
+		opt := response.IsEdns0()
+		opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: extendedCode, ExtraText: text})
 	}
 }
 

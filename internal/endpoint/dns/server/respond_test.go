@@ -132,7 +132,7 @@ func TestRespond_ReturnsRecordsForEachQueryType(t *testing.T) {
 	}
 }
 
-func TestRespond_NameServersDefaultToNodes(t *testing.T) {
+func TestRespond_NSRecordsListNodesByDefault(t *testing.T) {
 	s := testSnapshot()
 	m, _ := testZone().respond(query{msg: newQuery("shop.test.", dns.TypeNS), receivedAt: 1000}, testZone().buildContents(&s))
 	if len(m.Answer) != 4 || len(m.Extra) != 4 {
@@ -149,7 +149,7 @@ func TestRespond_NameServersDefaultToNodes(t *testing.T) {
 	}
 }
 
-func TestRespond_SRVRecordHasNameOfService(t *testing.T) {
+func TestRespond_SRVRecordUsesConfiguredServiceName(t *testing.T) {
 	s, z := testSnapshot(), testZone()
 	z.SRVService = "edge"
 	for name, want := range map[string]int{"_edge._tcp.primary.shop.test.": 1, "_mysql._tcp.primary.shop.test.": 0} {
@@ -219,7 +219,7 @@ func TestRespond_UsesEDNSOnlyIfRequested(t *testing.T) {
 	}
 }
 
-func TestRespond_TruncatesToClientSize(t *testing.T) {
+func TestRespond_TruncatesToSizeThatClientAccepts(t *testing.T) {
 	z := testZone()
 	var all []cluster.NodeName
 	for i := range 100 {
@@ -271,7 +271,7 @@ func TestRespond_RotatesOrderOfReplicaAddresses(t *testing.T) {
 	}
 }
 
-func TestRespond_ZoneTransfer(t *testing.T) {
+func TestRespond_HandlesZoneTransferRequests(t *testing.T) {
 	s := testSnapshot()
 	c := testZone().buildContents(&s)
 	transfer := func(kind uint16, tcp bool, has uint32) []dns.RR {
@@ -317,7 +317,7 @@ func TestRespond_ZoneTransfer(t *testing.T) {
 	}
 }
 
-func TestSnapshot_SerialChangesWithContents(t *testing.T) {
+func TestSnapshot_SerialChangesWhenContentsChange(t *testing.T) {
 	type change = func(*Snapshot)
 	for name, tt := range map[string]struct {
 		before *Snapshot

@@ -57,15 +57,15 @@ func New(o Options) *Server {
 
 // SetSnapshot replaces the snapshot that the server responds from. It never blocks. Only one
 // goroutine may call it.
-func (s *Server) SetSnapshot(what Snapshot) {
+func (s *Server) SetSnapshot(snapshot Snapshot) {
 	before := s.contents.Load()
-	if before != nil && before.snapshot.Serial == what.Serial {
+	if before != nil && before.snapshot.Serial == snapshot.Serial {
 		same := *before
-		same.snapshot = &what
+		same.snapshot = &snapshot
 		s.contents.Store(&same)
 		return
 	}
-	s.contents.Store(s.options.Zone.buildContents(&what))
+	s.contents.Store(s.options.Zone.buildContents(&snapshot))
 	for _, c := range s.zoneChanged {
 		select {
 		case c <- struct{}{}:
@@ -87,7 +87,7 @@ const maxTCPConnections = 256
 
 // Serve serves DNS on an address, over UDP and TCP, until ctx ends or one of the listeners fails.
 // It calls onListening when both listeners are open.
-func (s *Server) Serve(ctx context.Context, address string, listening func()) error {
+func (s *Server) Serve(ctx context.Context, address string, onListening func()) error {
 	operation := fmt.Sprintf("serve DNS on %s", address)
 	packets, err := (&net.ListenConfig{}).ListenPacket(ctx, "udp", address)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 	}
 
 	s.options.Log.Info("serving DNS", "address", packets.LocalAddr().String(), "zone", s.options.Zone.Name)
-	listening()
+	onListening()
 	all.Wait()
 	if err := errors.Join(<-ended, <-ended); err != nil {
 		return fmt.Errorf("%s: %w", operation, err)
@@ -139,15 +139,15 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 func (s *Server) handler(tcp bool) dns.Handler {
 	return dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		from := ipOf(w.RemoteAddr())
-		m, reason := s.options.Zone.respond(query{msg: q, overTCP: tcp, fromSecondary: s.isSecondary(from), receivedAt: s.options.Now()}, s.contents.Load())
+		m, reason := s.options.Zone.respond(query{msg: q, overTCP: tcp, fromSecondary: s.isSecondaryNameServer(from), receivedAt: s.options.Now()}, s.contents.Load())
 		if reason != "" {
-			s.rejections.count(reason, from, q)
+			s.rejections.recordRejection(reason, from, q)
 		}
 		_ = w.WriteMsg(m) // a write error only means that the client is gone
 	})
 }
 
-func (s *Server) isSecondary(a netip.Addr) bool {
+func (s *Server) isSecondaryNameServer(a netip.Addr) bool {
 	return slices.ContainsFunc(s.options.Secondaries, func(other netip.AddrPort) bool { return other.Addr().Unmap() == a })
 }
 
@@ -163,7 +163,7 @@ type rejectionLog struct {
 
 const rejectionLogInterval = time.Minute
 
-func (t *rejectionLog) count(reason rejectReason, from netip.Addr, q *dns.Msg) {
+func (t *rejectionLog) recordRejection(reason rejectReason, from netip.Addr, q *dns.Msg) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.counts == nil {

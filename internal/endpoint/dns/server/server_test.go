@@ -155,7 +155,7 @@ func TestServe_ReportsListenError(t *testing.T) {
 	}
 }
 
-func TestServe_StopsWithIdleTCPClient(t *testing.T) {
+func TestServe_IdleTCPClientDoesNotBlockShutdown(t *testing.T) {
 	ignore := goleak.IgnoreCurrent()
 	r := startTestServer(t, nil)
 	silent, err := net.Dial("tcp", r.addr.String())
@@ -170,7 +170,7 @@ func TestServe_StopsWithIdleTCPClient(t *testing.T) {
 	goleak.VerifyNone(t, ignore)
 }
 
-func TestServe_RateLimitsRejectionLog(t *testing.T) {
+func TestServe_LimitsLogLinesAboutRejectedQueries(t *testing.T) {
 	r := startTestServer(t, nil)
 	r.SetSnapshot(testSnapshot())
 	for range 50 {
@@ -194,7 +194,7 @@ func TestServe_RateLimitsRejectionLog(t *testing.T) {
 
 // A real secondary learns of a change by NOTIFY, long before its next refresh, and transfers the
 // zone from any remaining node.
-func TestNotify_UpdatesRealSecondary(t *testing.T) {
+func TestNotify_UpdatesRealSecondaryNameServer(t *testing.T) {
 	at := dnstest.FreeAddr(t)
 	as := func(o *Options) {
 		o.Secondaries, o.NotifySource = []netip.AddrPort{at}, netip.MustParseAddr("127.0.0.1")

@@ -73,15 +73,15 @@ type Snapshot struct {
 //
 // Nodes with the same data therefore have the same serial, and a node with newer data has a greater
 // one, regardless of their clocks. Serials are compared as in RFC 1982.
-func (s Snapshot) WithSerial(before *Snapshot, newest cluster.Revision) Snapshot {
+func (s Snapshot) WithSerial(previous *Snapshot, newest cluster.Revision) Snapshot {
 	s.Serial = uint32(newest)
 	switch {
-	case before == nil:
-	case before.Epoch == s.Epoch && before.Primary == s.Primary && slices.Equal(before.Replicas, s.Replicas) &&
-		maps.EqualFunc(before.ReaderVIPs, s.ReaderVIPs, slices.Equal):
-		s.Serial = before.Serial
-	case int32(s.Serial-before.Serial) <= 0:
-		s.Serial = before.Serial + 1
+	case previous == nil:
+	case previous.Epoch == s.Epoch && previous.Primary == s.Primary && slices.Equal(previous.Replicas, s.Replicas) &&
+		maps.EqualFunc(previous.ReaderVIPs, s.ReaderVIPs, slices.Equal):
+		s.Serial = previous.Serial
+	case int32(s.Serial-previous.Serial) <= 0:
+		s.Serial = previous.Serial + 1
 	}
 	return s
 }
@@ -170,11 +170,11 @@ func (z Zone) nameServerNames() (names []string) {
 	return names
 }
 
-func addressRecord(head func(string, uint16) dns.RR_Header, name string, a netip.Addr) dns.RR {
+func addressRecord(newHeader func(string, uint16) dns.RR_Header, name string, a netip.Addr) dns.RR {
 	if a.Unmap().Is4() {
-		return &dns.A{Hdr: head(name, dns.TypeA), A: a.Unmap().AsSlice()}
+		return &dns.A{Hdr: newHeader(name, dns.TypeA), A: a.Unmap().AsSlice()}
 	}
-	return &dns.AAAA{Hdr: head(name, dns.TypeAAAA), AAAA: a.AsSlice()}
+	return &dns.AAAA{Hdr: newHeader(name, dns.TypeAAAA), AAAA: a.AsSlice()}
 }
 
 func (c *zoneContents) indexRecord(rr dns.RR) {
@@ -199,10 +199,10 @@ func (c *zoneContents) addName(name string) {
 }
 
 // lookup returns the records of one type for a name, and whether the name exists.
-func (c *zoneContents) lookup(name string, kind uint16) (found []dns.RR, exists bool) {
+func (c *zoneContents) lookup(name string, recordType uint16) (found []dns.RR, exists bool) {
 	all, exists := c.names[name]
 	for _, rr := range all {
-		if rr.Header().Rrtype == kind {
+		if rr.Header().Rrtype == recordType {
 			found = append(found, rr)
 		}
 	}
