@@ -90,7 +90,7 @@ func newSubject(bug string) endpointtest.Subject {
 	}
 }
 
-func TestSuite_PassesCorrectEndpoint(t *testing.T) {
+func TestSuite_AcceptsCorrectEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(*testing.T) endpointtest.Subject { return newSubject("") })
 }
 
