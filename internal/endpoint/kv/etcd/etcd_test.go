@@ -124,7 +124,7 @@ func targetAt(node, address string) endpoint.Target {
 	return endpoint.Target{Node: cluster.NodeName(node), Addresses: []netip.Addr{netip.MustParseAddr(address)}, Port: 3306}
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		socket, client := startEtcd(t)
 		from, w := startSocketProxy(t, socket)
