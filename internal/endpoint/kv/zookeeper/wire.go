@@ -125,7 +125,7 @@ func (a *frameReader) readVersion() int64 {
 	return int64(a.readInt())
 }
 
-func (a *frameReader) checkComplete() error {
+func (a *frameReader) checkNotTruncated() error {
 	if a.truncated {
 		return errors.New("the response is truncated: it is not a valid ZooKeeper message")
 	}

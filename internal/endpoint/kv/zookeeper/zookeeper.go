@@ -59,7 +59,7 @@ func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err er
 		}
 		text = append([]byte{}, got.readBuffer()...)
 		version = got.readVersion()
-		return got.checkComplete()
+		return got.checkNotTruncated()
 	})
 	return text, version, err
 }
@@ -143,7 +143,7 @@ func (s *session) handshake(user, password string) error {
 	}
 	got.readInt() // skip the protocol version
 	granted, id := got.readInt(), got.readLong()
-	if err := got.checkComplete(); err != nil {
+	if err := got.checkNotTruncated(); err != nil {
 		return err
 	}
 	if granted <= 0 || id == 0 {
@@ -179,8 +179,8 @@ func (s *session) exchange(id, op int32, body packet) (*frameReader, error) {
 		got.readLong() // skip the transaction ID
 		failed := errorCode(got.readInt())
 		switch {
-		case got.checkComplete() != nil:
-			return nil, got.checkComplete()
+		case got.checkNotTruncated() != nil:
+			return nil, got.checkNotTruncated()
 		case responseID != id:
 			continue // skip events that are not a response to this request
 		case failed != 0:

@@ -175,7 +175,7 @@ func (g droppingWriter) Write(b []byte) (int, error) {
 	return g.Conn.Write(b)
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	requireServer(t)
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		path, w := uniquePath(), startTCPProxy(t)
@@ -231,7 +231,7 @@ func TestSet_WritesPrimaryToZNodeOnce(t *testing.T) {
 	}
 }
 
-func TestSwap_FailsOnVersionMismatch(t *testing.T) {
+func TestCompareAndSwap_FailsOnVersionMismatch(t *testing.T) {
 	requireServer(t)
 	e := open(uniquePath())
 	if done, err := e.CompareAndSwap(t.Context(), []byte("new"), -1); err != nil || !done {
