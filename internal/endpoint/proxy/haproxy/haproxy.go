@@ -89,15 +89,15 @@ func (e *Endpoint) StatusText() string {
 }
 
 // describeServer returns the status text for a node's server in one HAProxy instance.
-func (e *Endpoint) describeServer(socket string, servers map[string]serverState, to cluster.NodeName) string {
+func (e *Endpoint) describeServer(socket string, servers map[string]serverState, node cluster.NodeName) string {
 	name := e.o.Server
 	if name == "" {
-		name = e.serverNameFor(to)
+		name = e.serverNameFor(node)
 	}
 	s, ok := servers[name]
 	health := s.health.summaryText()
 	switch {
-	case to == "" || !ok || health == "":
+	case node == "" || !ok || health == "":
 		return ""
 	case health == "no check":
 		return fmt.Sprintf("HAProxy at %s reports %s/%s ready, with no health check configured", socket, e.o.Backend, name)
@@ -127,7 +127,7 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	}
 
 	var ready []cluster.NodeName
-	for _, n := range e.managedNodes(servers) {
+	for _, n := range e.nodesWithManagedServers(servers) {
 		s, err := e.findServer(servers, e.serverNameFor(n))
 		if err != nil {
 			return endpoint.Target{}, err
@@ -150,10 +150,10 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
-// managedNodes returns the nodes whose HAProxy servers the endpoint enables or disables. These are
+// nodesWithManagedServers returns the nodes whose HAProxy servers the endpoint enables or disables. These are
 // the cluster's nodes, and any lost nodes that have a server. It applies to a backend with one
 // server per node.
-func (e *Endpoint) managedNodes(servers map[string]serverState) []cluster.NodeName {
+func (e *Endpoint) nodesWithManagedServers(servers map[string]serverState) []cluster.NodeName {
 	nodes := slices.Sorted(maps.Keys(e.o.Nodes))
 	for _, n := range e.o.LostNodes {
 		if _, exists := servers[e.serverNameFor(n)]; exists {
@@ -216,7 +216,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
 	var off, on []string // names of the servers to disable and to enable
-	for _, n := range e.managedNodes(servers) {
+	for _, n := range e.nodesWithManagedServers(servers) {
 		s, err := e.findServer(servers, e.serverNameFor(n))
 		switch {
 		case err != nil:
@@ -228,7 +228,7 @@ func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, se
 		}
 	}
 
-	if err := e.setServers(ctx, socket, "state maint", off); err != nil {
+	if err := e.applySettingToServers(ctx, socket, "state maint", off); err != nil {
 		return err
 	}
 	for _, server := range off {
@@ -236,21 +236,21 @@ func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, se
 			return err
 		}
 	}
-	return e.setServers(ctx, socket, "state ready", on)
+	return e.applySettingToServers(ctx, socket, "state ready", on)
 }
 
-// setServers applies the same setting to several servers. It does nothing for an empty list.
-func (e *Endpoint) setServers(ctx context.Context, socket, what string, servers []string) error {
+// applySettingToServers applies the same setting to several servers. It does nothing for an empty list.
+func (e *Endpoint) applySettingToServers(ctx context.Context, socket, setting string, servers []string) error {
 	if len(servers) == 0 {
 		return nil
 	}
 	var commands []string
 	for _, s := range servers {
-		commands = append(commands, e.setServerCommand(s, what))
+		commands = append(commands, e.setServerCommand(s, setting))
 	}
 	return runCommands(ctx, socket, commands)
 }
 
-func (e *Endpoint) setServerCommand(server, what string) string {
-	return fmt.Sprintf("set server %s/%s %s", e.o.Backend, server, what)
+func (e *Endpoint) setServerCommand(server, setting string) string {
+	return fmt.Sprintf("set server %s/%s %s", e.o.Backend, server, setting)
 }

@@ -48,7 +48,7 @@ func serverPerNodeOptions(sockets ...string) haproxy.Options {
 		Nodes: testNodes(), ShutdownSessions: true}
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options func(...string) haproxy.Options
 		change  func(*testing.T, *haproxytest.HAProxy)

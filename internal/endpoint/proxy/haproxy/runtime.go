@@ -126,10 +126,10 @@ const (
 
 // readServers reads the servers of a backend. If withHealthStatus is true, it also reads their
 // health status, which takes twice as long.
-func readServers(ctx context.Context, socket, backend string, checks bool) (map[string]serverState, error) {
+func readServers(ctx context.Context, socket, backend string, withHealthStatus bool) (map[string]serverState, error) {
 	line := "show servers state " + backend
 	all := line
-	if checks {
+	if withHealthStatus {
 		all += "; show stat " + backend + " " + statTypeServer + " -1"
 	}
 	answer, err := sendCommand(ctx, socket, all)

@@ -27,7 +27,7 @@ func TestHealthStatus_SummaryOmitsChangingDetails(t *testing.T) {
 }
 
 // HAProxy clears the detail of the previous check when the next check starts.
-func TestHealthStatus_KeepsDetailDuringNextCheck(t *testing.T) {
+func TestHealthStatus_KeepsLastResultTextWhileCheckRuns(t *testing.T) {
 	refused := healthStatus{status: "DOWN", check: "L4CON", detail: "Connection refused"}
 	for name, tt := range map[string]struct {
 		f    healthStatus
@@ -49,10 +49,10 @@ func TestHealthStatus_KeepsDetailDuringNextCheck(t *testing.T) {
 	}
 }
 
-func TestCanShutdownAllSessions_DependsOnHAProxyVersion(t *testing.T) {
+func TestCanShutdownConnectingSessions_DependsOnHAProxyVersion(t *testing.T) {
 	for version, want := range map[string]bool{"2.6.12-1+deb12u4\n\n": true, "3.0.11-1+deb13u4\n\n": false,
 		"2.10.1": false, "1.8.4": true, "Unknown command. Please enter one of the following": true} {
-		if got := canShutdownAllSessions(version); got != want {
+		if got := canShutdownConnectingSessions(version); got != want {
 			t.Errorf("%q: %t", version, got)
 		}
 	}

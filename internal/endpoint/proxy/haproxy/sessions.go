@@ -25,7 +25,7 @@ func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) 
 		return nil
 	}
 	shutdownAll := []string{fmt.Sprintf("shutdown sessions server %s/%s", e.o.Backend, server)}
-	if version, err := sendCommand(ctx, socket, "show version"); err == nil && canShutdownAllSessions(version) {
+	if version, err := sendCommand(ctx, socket, "show version"); err == nil && canShutdownConnectingSessions(version) {
 		return runCommands(ctx, socket, shutdownAll)
 	}
 	for pause := time.Millisecond; ; pause *= 2 {
@@ -58,10 +58,10 @@ func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) 
 	}
 }
 
-// canShutdownAllSessions reports whether this HAProxy version closes the client side of every
+// canShutdownConnectingSessions reports whether this HAProxy version closes the client side of every
 // session that is shut down, even of one that is still connecting. Versions up to 2.6 do so. For
 // later versions, the sessions must be listed first, which takes about 40 ms per thousand sessions.
-func canShutdownAllSessions(version string) bool {
+func canShutdownConnectingSessions(version string) bool {
 	var major, minor int
 	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
 	return n < 2 || major < 2 || major == 2 && minor <= 6 // the oldest versions do not support "show version"
