@@ -25,9 +25,9 @@ func (w serverIdentity) String() string {
 	return fmt.Sprintf("server_id %d of %s, port %d,", w.id, w.host, w.port)
 }
 
-// verifyRoutedServer checks that a connection through MySQL Router reaches the database server of
+// verifyServerReachedViaRouter checks that a connection through MySQL Router reaches the database server of
 // the given node.
-func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName) error {
+func (e *Endpoint) verifyServerReachedViaRouter(ctx context.Context, node cluster.NodeName) error {
 	routed, err := e.queryIdentity(ctx, e.o.Listen.String(), e.o.RouterTLS)
 	if err != nil {
 		return fmt.Errorf("identify the server behind %s: %w", e.o.Listen, err)
@@ -59,7 +59,7 @@ func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName
 // queryIdentity asks the server at the address for its server_id, host name and port. It logs in
 // fully and closes the connection cleanly. It uses at most half of the time that remains in ctx, so
 // that the error can still name the server that did not respond.
-func (e *Endpoint) queryIdentity(ctx context.Context, at string, tls *dbtls.Client) (w serverIdentity, err error) {
+func (e *Endpoint) queryIdentity(ctx context.Context, address string, tls *dbtls.Client) (identity serverIdentity, err error) {
 	if end, limited := ctx.Deadline(); limited {
 		half := time.Until(end) / 2
 		short, cancel := context.WithTimeoutCause(ctx, half,
@@ -70,7 +70,7 @@ func (e *Endpoint) queryIdentity(ctx context.Context, at string, tls *dbtls.Clie
 
 	c := mysql.NewConfig()
 	c.User, c.Passwd = e.o.User, e.o.Password
-	c.Net, c.Addr = "tcp", at
+	c.Net, c.Addr = "tcp", address
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton"
 	connector, err := tls.Connector(c)
@@ -79,10 +79,10 @@ func (e *Endpoint) queryIdentity(ctx context.Context, at string, tls *dbtls.Clie
 	}
 	db := sql.OpenDB(connector)
 	defer db.Close()
-	err = db.QueryRowContext(ctx, "SELECT @@global.server_id, @@global.hostname, @@global.port").Scan(&w.id, &w.host,
-		&w.port)
+	err = db.QueryRowContext(ctx, "SELECT @@global.server_id, @@global.hostname, @@global.port").Scan(&identity.id, &identity.host,
+		&identity.port)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return w, err
+	return identity, err
 }

@@ -118,7 +118,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if e.o.User == "" {
 		return t, nil
 	}
-	return t, e.verifyRoutedServer(ctx, t.Node)
+	return t, e.verifyServerReachedViaRouter(ctx, t.Node)
 }
 
 // StatusText implements endpoint.StatusReporter. It reports which server responded through the
@@ -195,7 +195,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 
 // checkRestarted returns an error unless MySQL Router is listening and its process started after
 // the given time, in clock ticks since boot.
-func (e *Endpoint) checkRestarted(since uint64) error {
+func (e *Endpoint) checkRestarted(sinceTicks uint64) error {
 	p, err := e.findProcess()
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 	if err != nil {
 		return err
 	}
-	if began <= since {
+	if began <= sinceTicks {
 		return fmt.Errorf("the old MySQL Router process %d is still running", p.PID)
 	}
 	there, err := isListening(p.PID, e.o.Listen.Port())

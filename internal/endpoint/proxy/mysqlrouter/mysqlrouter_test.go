@@ -33,7 +33,7 @@ func mustRouteTo(t testing.TB, e *mysqlrouter.Endpoint, target endpoint.Target) 
 	}
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		r := newRouter(t).start()
 		return endpointtest.Subject{Endpoint: endpointtest.UnmanagedAsEmptyTarget{Endpoint: r.open(unreachableNodes())},
@@ -47,7 +47,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 
 // The endpoint verifies the identity of real servers behind the router, and a change of target
 // disconnects existing clients.
-func TestEndpoint_RoutesAndVerifiesRealServers(t *testing.T) {
+func TestEndpoint_RoutesToRealServersAndVerifiesRoute(t *testing.T) {
 	r := newRouter(t).start()
 	at, servers := map[cluster.NodeName]netip.AddrPort{}, map[cluster.NodeName]*dbtest.Server{}
 	for id, n := range []cluster.NodeName{"db1", "db2"} {
