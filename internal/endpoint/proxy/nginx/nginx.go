@@ -93,7 +93,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	old, young, err := m.workers(since)
+	old, young, err := m.classifyWorkersByStartTime(since)
 	switch {
 	case err != nil:
 		return endpoint.Target{}, err
@@ -144,7 +144,7 @@ func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 			return false, err
 		}
 		var young int
-		old, young, err = m.workers(since)
+		old, young, err = m.classifyWorkersByStartTime(since)
 		return young > 0 && len(old) == 0, err
 	})
 	if err != nil {

@@ -207,7 +207,7 @@ func unreachableTarget(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target 
 	return targetOf(n, unreachableNodes()[n], epoch)
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		p := newTestNginx(t, streamConf).start()
 		return endpointtest.Subject{Endpoint: endpointtest.UnmanagedAsEmptyTarget{Endpoint: p.open()}, StopResponding: p.freeze,

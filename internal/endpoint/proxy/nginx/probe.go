@@ -47,7 +47,7 @@ func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) e
 	if t.statusText != "" || began < t.nextAttempt {
 		return t.err
 	}
-	version, err := readGreeting(ctx, e.o.ProbeAddress)
+	version, err := readServerGreeting(ctx, e.o.ProbeAddress)
 	ended := e.now()
 	if err == nil {
 		t.statusText, t.err = fmt.Sprintf("received a server greeting through %s (%s) in %.3g ms", e.o.ProbeAddress, version,
@@ -71,11 +71,11 @@ func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) e
 // StatusText implements endpoint.StatusReporter.
 func (e *Endpoint) StatusText() string { return e.probe.statusText }
 
-// readGreeting connects to an address, reads the MySQL server's first packet, and returns the
+// readServerGreeting connects to an address, reads the MySQL server's first packet, and returns the
 // server version. The packet starts with a four-byte header. The rest is either HandshakeV10, which
 // has a protocol number and a zero-terminated version, or an error (ERR_Packet).
-func readGreeting(ctx context.Context, at string) (version string, err error) {
-	conn, err := endpoint.Dial(ctx, at)
+func readServerGreeting(ctx context.Context, address string) (version string, err error) {
+	conn, err := endpoint.Dial(ctx, address)
 	if err != nil {
 		return "", err
 	}

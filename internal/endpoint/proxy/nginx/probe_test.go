@@ -36,7 +36,7 @@ func mysqlPacket(body string) string {
 }
 
 // The valid greeting in this test is the start of a real MariaDB greeting.
-func TestProbe_ReadsGreetingThroughNginx(t *testing.T) {
+func TestProbe_ReadsMySQLGreetingThroughNginx(t *testing.T) {
 	var connections atomic.Int64
 	good := mysqlPacket("\x0a5.5.5-10.11.14-MariaDB\x00\x07\x00\x00\x00abcdefgh\x00")
 	at := map[cluster.NodeName]netip.AddrPort{

@@ -19,10 +19,10 @@ func findMaster(pidFile string) (masterProcess, error) {
 	return masterProcess{p.PID}, err
 }
 
-// workers inspects the nginx workers that accept connections. It returns the PIDs of those that
+// classifyWorkersByStartTime inspects the nginx workers that accept connections. It returns the PIDs of those that
 // started at or before the given time, and the number of those that started later. It ignores
 // workers of an earlier configuration that are only finishing their connections.
-func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
+func (m masterProcess) classifyWorkersByStartTime(sinceTicks uint64) (olderPIDs []int, newerCount int, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", m.pid, m.pid))
 	if err != nil {
 		return nil, 0, fmt.Errorf("list nginx's workers: %w", err)
@@ -39,11 +39,11 @@ func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 		began, err := reload.ProcessStartTicks(pid)
 		switch {
 		case err != nil: // the worker has exited
-		case began <= since:
-			old = append(old, pid)
+		case began <= sinceTicks:
+			olderPIDs = append(olderPIDs, pid)
 		default:
-			young++
+			newerCount++
 		}
 	}
-	return old, young, nil
+	return olderPIDs, newerCount, nil
 }

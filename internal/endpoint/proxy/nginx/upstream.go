@@ -31,7 +31,7 @@ type FailureLimit struct {
 // balancing method, so nginx uses round robin. Round robin allows backup servers, whereas hash,
 // ip_hash and random do not.
 func upstreamTemplate(name string, o Options) string {
-	server := o.Parameters.serverTemplate()
+	server := o.Parameters.serverDirectiveTemplate()
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n", name)
 	fmt.Fprintf(&b, "upstream %s {\n{{with .Primary}}%s;\n{{end}}", o.Upstream, server)
@@ -41,9 +41,9 @@ func upstreamTemplate(name string, o Options) string {
 	return b.String() + "}\n"
 }
 
-// serverTemplate returns the template of the server directive for a tmpl.Server, without the final
+// serverDirectiveTemplate returns the template of the server directive for a tmpl.Server, without the final
 // semicolon.
-func (p ServerParameters) serverTemplate() string {
+func (p ServerParameters) serverDirectiveTemplate() string {
 	var b strings.Builder
 	b.WriteString("    server {{.HostPort}}")
 	for _, node := range slices.Sorted(maps.Keys(p.Weights)) {
