@@ -31,11 +31,11 @@ type adminConn struct {
 // dialAdmin connects to a ProxySQL admin interface. The MySQL driver uses no prepared statements
 // there, because no statement has parameters. The driver also sends no queries of its own after the
 // handshake.
-func dialAdmin(ctx context.Context, at, user, password string, encrypted *tls.Config) (*adminConn, error) {
+func dialAdmin(ctx context.Context, address, user, password string, tlsConfig *tls.Config) (*adminConn, error) {
 	c := mysql.NewConfig()
-	c.TLS = encrypted
+	c.TLS = tlsConfig
 	c.User, c.Passwd = user, password
-	c.Net, c.Addr = "tcp", at
+	c.Net, c.Addr = "tcp", address
 	c.InterpolateParams = true
 	c.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(c)
@@ -115,9 +115,9 @@ func (a *adminConn) exec(ctx context.Context, statement string) error {
 	return nil
 }
 
-// query runs a query and reads all rows of its result. scanTargets returns the pointers into which
+// queryAllRows runs a query and reads all rows of its result. scanTargets returns the pointers into which
 // one row is scanned.
-func query[T any](ctx context.Context, a *adminConn, statement string, into func(*T) []any) ([]T, error) {
+func queryAllRows[T any](ctx context.Context, a *adminConn, statement string, scanTargets func(*T) []any) ([]T, error) {
 	rows, err := a.db.QueryContext(ctx, statement)
 	if err != nil {
 		return nil, fmt.Errorf("run %q: %w", statement, addRemedyToError(err))
@@ -126,7 +126,7 @@ func query[T any](ctx context.Context, a *adminConn, statement string, into func
 	var all []T
 	for err == nil && rows.Next() {
 		var one T
-		err = rows.Scan(into(&one)...)
+		err = rows.Scan(scanTargets(&one)...)
 		all = append(all, one)
 	}
 	if err := cmp.Or(err, rows.Err()); err != nil {
@@ -137,9 +137,9 @@ func query[T any](ctx context.Context, a *adminConn, statement string, into func
 
 // readServers reads the servers of the given hostgroups from one ProxySQL configuration layer:
 // runtime, memory or disk.
-func (a *adminConn) readServers(ctx context.Context, layer string, groups []int) ([]serverRow, error) {
-	all, err := query(ctx, a, fmt.Sprintf("SELECT hostgroup_id, hostname, port, status, %s FROM %s WHERE hostgroup_id IN (%s) ORDER BY hostgroup_id, hostname, port",
-		strings.Join(settings[:], ", "), layer, joinInts(groups)), func(r *serverRow) []any {
+func (a *adminConn) readServers(ctx context.Context, table string, hostgroups []int) ([]serverRow, error) {
+	all, err := queryAllRows(ctx, a, fmt.Sprintf("SELECT hostgroup_id, hostname, port, status, %s FROM %s WHERE hostgroup_id IN (%s) ORDER BY hostgroup_id, hostname, port",
+		strings.Join(settings[:], ", "), table, joinInts(hostgroups)), func(r *serverRow) []any {
 		into := []any{&r.hostgroup, &r.Name, &r.Port, &r.status}
 		for i := range r.settings {
 			into = append(into, &r.settings[i])
@@ -158,33 +158,33 @@ func joinInts(groups []int) string {
 
 // checkHostgroupKnown returns an error if a hostgroup has no servers and no user or query rule
 // refers to it. A server in such a hostgroup would never receive clients.
-func (a *adminConn) checkHostgroupKnown(ctx context.Context, group int, layers ...[]serverRow) error {
+func (a *adminConn) checkHostgroupKnown(ctx context.Context, hostgroup int, layers ...[]serverRow) error {
 	for _, rows := range layers {
-		if slices.ContainsFunc(rows, func(r serverRow) bool { return r.hostgroup == group }) {
+		if slices.ContainsFunc(rows, func(r serverRow) bool { return r.hostgroup == hostgroup }) {
 			return nil
 		}
 	}
 	for _, from := range []string{"runtime_mysql_users WHERE default_hostgroup",
 		"runtime_mysql_query_rules WHERE destination_hostgroup"} {
-		n, err := query(ctx, a, fmt.Sprintf("SELECT COUNT(*) FROM %s=%d", from, group), func(n *int) []any { return []any{n} })
+		n, err := queryAllRows(ctx, a, fmt.Sprintf("SELECT COUNT(*) FROM %s=%d", from, hostgroup), func(n *int) []any { return []any{n} })
 		if err != nil || !slices.Contains(n, 0) {
 			return err
 		}
 	}
-	return fmt.Errorf("hostgroup %d is unknown: it has no servers, and no user or query rule routes to it", group)
+	return fmt.Errorf("hostgroup %d is unknown: it has no servers, and no user or query rule routes to it", hostgroup)
 }
 
-// replicationHostgroups returns the pairs of writer and reader hostgroups in
+// monitoredHostgroupPairs returns the pairs of writer and reader hostgroups in
 // mysql_replication_hostgroups that include one of the given hostgroups. ProxySQL's monitor moves
 // servers between the two hostgroups of such a pair. The result is empty if the monitor is
 // disabled.
-func (a *adminConn) replicationHostgroups(ctx context.Context, groups []int) ([][2]int, error) {
-	runs, err := query(ctx, a, "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_enabled'",
+func (a *adminConn) monitoredHostgroupPairs(ctx context.Context, groups []int) ([][2]int, error) {
+	runs, err := queryAllRows(ctx, a, "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_enabled'",
 		func(value *string) []any { return []any{value} })
 	if err != nil || slices.Contains(runs, "false") {
 		return nil, err
 	}
-	return query(ctx, a, fmt.Sprintf("SELECT writer_hostgroup, reader_hostgroup FROM runtime_mysql_replication_hostgroups WHERE writer_hostgroup IN (%[1]s) OR reader_hostgroup IN (%[1]s) ORDER BY writer_hostgroup", joinInts(groups)),
+	return queryAllRows(ctx, a, fmt.Sprintf("SELECT writer_hostgroup, reader_hostgroup FROM runtime_mysql_replication_hostgroups WHERE writer_hostgroup IN (%[1]s) OR reader_hostgroup IN (%[1]s) ORDER BY writer_hostgroup", joinInts(groups)),
 		func(p *[2]int) []any { return []any{&p[0], &p[1]} })
 }
 
@@ -196,6 +196,6 @@ type connectionPool struct {
 
 // connectionPools returns the connection pools of a hostgroup.
 func (a *adminConn) connectionPools(ctx context.Context, group int) ([]connectionPool, error) {
-	return query(ctx, a, fmt.Sprintf("SELECT srv_host, srv_port, status, ConnUsed, ConnFree FROM stats_mysql_connection_pool WHERE hostgroup=%d ORDER BY srv_host, srv_port", group),
+	return queryAllRows(ctx, a, fmt.Sprintf("SELECT srv_host, srv_port, status, ConnUsed, ConnFree FROM stats_mysql_connection_pool WHERE hostgroup=%d ORDER BY srv_host, srv_port", group),
 		func(p *connectionPool) []any { return []any{&p.Name, &p.Port, &p.status, &p.used, &p.free} })
 }

@@ -35,7 +35,7 @@ func (r serverRow) isRoutable() bool { return r.status == statusOnline || r.stat
 var settings = [...]string{"weight", "compression", "max_connections",
 	"max_replication_lag", "use_ssl", "max_latency_ms"}
 
-// planStatements returns the SQL statements that change the given rows of mysql_servers to route
+// statementsForTarget returns the SQL statements that change the given rows of mysql_servers to route
 // clients to target. It returns none if the rows are already correct.
 //
 // In the writer hostgroup, all servers except the target go offline, which also closes their
@@ -45,7 +45,7 @@ var settings = [...]string{"weight", "compression", "max_connections",
 // only if it must not serve reads. If a reader is OFFLINE_HARD, Baton assumes that it set this
 // status itself and may undo it. If a reader is OFFLINE_SOFT, Baton assumes that an operator set
 // this status, and keeps it.
-func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (statements []string) {
+func (e *Endpoint) statementsForTarget(rows []serverRow, target endpoint.Target) (statements []string) {
 	to := e.o.Hosts[target.Node]
 	found := false
 	for _, r := range rows {

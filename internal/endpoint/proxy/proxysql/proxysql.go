@@ -76,7 +76,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	err := e.forEachAdminConn(ctx, func(i int, a *adminConn) error {
 		rows, err := a.readServers(ctx, runtimeTable, e.hostgroups())
 		if err == nil {
-			targets[i], err = e.writerTarget(rows)
+			targets[i], err = e.writerHostgroupTarget(rows)
 			e.statusTexts[i] = e.describeConnections(ctx, a, e.o.AdminAddresses[i])
 		}
 		return err
@@ -139,9 +139,9 @@ func (e *Endpoint) hostgroups() []int {
 	return []int{e.o.WriterHostgroup, e.o.Readers}
 }
 
-// writerTarget returns the target to which the writer hostgroup routes clients, according to the
+// writerHostgroupTarget returns the target to which the writer hostgroup routes clients, according to the
 // given rows of runtime_mysql_servers.
-func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
+func (e *Endpoint) writerHostgroupTarget(rows []serverRow) (endpoint.Target, error) {
 	var in []serverRow
 	var names []string
 	for _, r := range rows {
@@ -249,13 +249,13 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 		}
 	}
 
-	for _, statement := range e.planStatements(rows, target) {
+	for _, statement := range e.statementsForTarget(rows, target) {
 		if err := a.exec(ctx, statement); err != nil {
 			return err
 		}
 	}
 
-	if len(e.planStatements(running, target)) > 0 {
+	if len(e.statementsForTarget(running, target)) > 0 {
 		if err := a.exec(ctx, "LOAD MYSQL SERVERS TO RUNTIME"); err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 		return nil
 	}
 	saved, err := a.readServers(ctx, diskTable, e.hostgroups())
-	if err == nil && len(e.planStatements(saved, target)) > 0 {
+	if err == nil && len(e.statementsForTarget(saved, target)) > 0 {
 		err = a.exec(ctx, "SAVE MYSQL SERVERS TO DISK")
 	}
 	return err
@@ -274,7 +274,7 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 // checkMonitorConflict returns an error if ProxySQL's monitor moves servers into or out of the
 // endpoint's hostgroups.
 func (e *Endpoint) checkMonitorConflict(ctx context.Context, a *adminConn) error {
-	pairs, err := a.replicationHostgroups(ctx, e.hostgroups())
+	pairs, err := a.monitoredHostgroupPairs(ctx, e.hostgroups())
 	if err != nil || len(pairs) == 0 {
 		return err
 	}

@@ -54,7 +54,7 @@ func mustRouteTo(t testing.TB, e *proxysql.Endpoint, target endpoint.Target) {
 	}
 }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := startProxySQL(t)
 		open := func() endpoint.Endpoint {
@@ -70,7 +70,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 
 // The test checks the rows in all three layers, and after a restart of ProxySQL. Existing rows keep
 // their settings, a new row copies those of its hostgroup, and nothing else changes.
-func TestSet_UpdatesMemoryRuntimeAndDiskAndKeepsSettings(t *testing.T) {
+func TestSet_UpdatesAllThreeConfigLayersAndKeepsServerSettings(t *testing.T) {
 	s := startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s))
 	mustRouteTo(t, e, targetOf("db1", 1))
@@ -104,7 +104,7 @@ func TestSet_UpdatesMemoryRuntimeAndDiskAndKeepsSettings(t *testing.T) {
 }
 
 // A single LOAD replaces the old primary with the new one. Nothing changes for clients before it.
-func TestSet_SwapsWritersInOneLoadToRuntime(t *testing.T) {
+func TestSet_ReplacesWriterWithSingleLoadToRuntimeCommand(t *testing.T) {
 	s := startProxySQL(t)
 	o := testOptions(s)
 	o.Readers = 0
@@ -352,7 +352,7 @@ func TestSet_AcceptsEmptyHostgroupIfUserOrRuleRefersToIt(t *testing.T) {
 	}
 }
 
-func TestMaintain_WarnsIfProxySQLMonitorManagesSameHostgroups(t *testing.T) {
+func TestDoPeriodicWork_WarnsIfProxySQLMonitorManagesSameHostgroups(t *testing.T) {
 	s := startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s))
 	s.Exec("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
@@ -373,7 +373,7 @@ func TestMaintain_WarnsIfProxySQLMonitorManagesSameHostgroups(t *testing.T) {
 	}
 }
 
-func TestStatus_DescribesConnections(t *testing.T) {
+func TestStatus_DescribesConnectionsToDatabaseServers(t *testing.T) {
 	s, other := startProxySQL(t), startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s, other))
 	mustRouteTo(t, e, targetOf("db2", 1))
@@ -402,7 +402,7 @@ func TestStatus_DescribesConnections(t *testing.T) {
 	}
 }
 
-func TestSet_LeavesDiskUnchangedWithoutSave(t *testing.T) {
+func TestSet_LeavesDiskConfigUnchangedIfSaveToDiskIsOff(t *testing.T) {
 	s := startProxySQL(t)
 	o := testOptions(s)
 	o.SaveToDisk = false
