@@ -53,13 +53,13 @@ type Options struct {
 type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
-	writeTime  reload.TimestampFile
+	writeTime  reload.ConfigWriteTimeFile
 	statusText string // It names the server that responded in the last Observe call.
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, writeTime: reload.NewTimestampFile(o.StateFile)}
+	e := &Endpoint{o: o, writeTime: reload.NewConfigWriteTimeFile(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
 		UID: -1, GID: -1, Load: e.restartRouter,
@@ -128,7 +128,7 @@ func (e *Endpoint) StatusText() string { return e.statusText }
 // checkConfigFileLoaded returns an error if the router process started before the configuration
 // file was written, and so has not read it.
 func (e *Endpoint) checkConfigFileLoaded(p reload.Process) error {
-	since, err := e.writeTime.ReadTicks()
+	since, err := e.writeTime.LoadWriteTime()
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	case err != nil && !stopped:
 		return err
 	case stopped && !isRollback:
-		return e.writeTime.WriteTicks(reload.TicksSinceBoot())
+		return e.writeTime.SaveWriteTime(reload.TicksSinceBoot())
 	}
 
 	if !stopped {
@@ -167,7 +167,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	}
 
 	since := reload.TicksSinceBoot()
-	if err := e.writeTime.WriteTicks(since); err != nil {
+	if err := e.writeTime.SaveWriteTime(since); err != nil {
 		return err
 	}
 

@@ -50,7 +50,7 @@ type Endpoint struct {
 	o         Options
 	file      *template.Endpoint
 	probe     probeState
-	writeTime reload.TimestampFile
+	writeTime reload.ConfigWriteTimeFile
 	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
@@ -59,7 +59,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, writeTime: reload.NewTimestampFile(o.StateFile), now: clock.Now}
+	e := &Endpoint{o: o, writeTime: reload.NewConfigWriteTimeFile(o.StateFile), now: clock.Now}
 	file, err := template.Open(name, template.Options{File: o.File, Text: upstreamTemplate(name, o), Mode: 0o644, UID: -1,
 		GID: -1, CheckCommand: o.CheckCommand, Load: e.reloadNginx,
 		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: upstreamServers(o)})
@@ -85,7 +85,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil || t.Node == "" {
 		return t, err
 	}
-	since, err := e.writeTime.ReadTicks()
+	since, err := e.writeTime.LoadWriteTime()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
@@ -112,13 +112,13 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	m, err := findMaster(e.o.PIDFile)
 	if errors.Is(err, reload.ErrNotRunning) {
-		return e.writeTime.WriteTicks(0)
+		return e.writeTime.SaveWriteTime(0)
 	}
 	if err != nil {
 		return err
 	}
 	since := reload.TicksSinceBoot()
-	if err := e.writeTime.WriteTicks(since); err != nil {
+	if err := e.writeTime.SaveWriteTime(since); err != nil {
 		return err
 	}
 

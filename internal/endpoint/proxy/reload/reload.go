@@ -115,12 +115,12 @@ func PollUntil(ctx context.Context, cond func() (bool, error)) error {
 	}
 }
 
-// TimestampFile records on disk when a configuration file was last written.
-type TimestampFile struct{ File string }
+// ConfigWriteTimeFile records on disk when a configuration file was last written.
+type ConfigWriteTimeFile struct{ File string }
 
-// NewTimestampFile returns the TimestampFile that belongs to an endpoint's state file.
-func NewTimestampFile(stateFile string) TimestampFile {
-	return TimestampFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
+// NewConfigWriteTimeFile returns the TimestampFile that belongs to an endpoint's state file.
+func NewConfigWriteTimeFile(stateFile string) ConfigWriteTimeFile {
+	return ConfigWriteTimeFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
 }
 
 // writeTimeEntry is the content of a TimestampFile.
@@ -129,10 +129,10 @@ type writeTimeEntry struct {
 	Ticks uint64 `json:"ticks"` // clock ticks since the boot that the Boot field identifies
 }
 
-// WriteTicks saves the time, in clock ticks since boot, when the configuration file was written. A
+// SaveWriteTime saves the time, in clock ticks since boot, when the configuration file was written. A
 // process that starts later reads the new file. Call it before reloading or restarting the daemon.
-func (p TimestampFile) WriteTicks(since uint64) error {
-	text, err := json.Marshal(writeTimeEntry{bootID(), since})
+func (p ConfigWriteTimeFile) SaveWriteTime(ticks uint64) error {
+	text, err := json.Marshal(writeTimeEntry{bootID(), ticks})
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(p.File), 0o700)
 	}
@@ -145,11 +145,11 @@ func (p TimestampFile) WriteTicks(since uint64) error {
 	return nil
 }
 
-// ReadTicks returns when the configuration file was written, in clock ticks since boot. Only a
+// LoadWriteTime returns when the configuration file was written, in clock ticks since boot. Only a
 // process that started later has read the file. The result is 0 if any running process must have
 // read the file: the host has rebooted since the write, or the daemon was not running during the
 // write.
-func (p TimestampFile) ReadTicks() (uint64, error) {
+func (p ConfigWriteTimeFile) LoadWriteTime() (uint64, error) {
 	text, err := os.ReadFile(p.File)
 	var n writeTimeEntry
 	switch {

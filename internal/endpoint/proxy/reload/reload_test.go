@@ -60,19 +60,19 @@ func TestFindProcess_ValidatesPIDFile(t *testing.T) {
 	}
 }
 
-func TestTimestampFile_ShowsIfProcessStartedAfterConfigWrite(t *testing.T) {
-	placed := reload.NewTimestampFile(filepath.Join(t.TempDir(), "state", "web.json"))
+func TestConfigWriteTimeFile_ShowsIfProcessStartedAfterConfigWrite(t *testing.T) {
+	placed := reload.NewConfigWriteTimeFile(filepath.Join(t.TempDir(), "state", "web.json"))
 	if filepath.Base(placed.File) != "web-loaded.json" {
 		t.Errorf("the placement file is %s", placed.File)
 	}
-	if since, err := placed.ReadTicks(); since != 0 || err != nil {
+	if since, err := placed.LoadWriteTime(); since != 0 || err != nil {
 		t.Errorf("without a placement file: %d, %v", since, err)
 	}
 	now := reload.TicksSinceBoot()
-	if err := placed.WriteTicks(now); err != nil {
+	if err := placed.SaveWriteTime(now); err != nil {
 		t.Fatal(err)
 	}
-	if since, err := placed.ReadTicks(); since != now || err != nil {
+	if since, err := placed.LoadWriteTime(); since != now || err != nil {
 		t.Errorf("wrote %d, but Since() = %d, %v", now, since, err)
 	}
 	if began, err := reload.ProcessStartTicks(os.Getpid()); began > now || err != nil {
@@ -99,7 +99,7 @@ func TestTimestampFile_ShowsIfProcessStartedAfterConfigWrite(t *testing.T) {
 		if err := os.WriteFile(placed.File, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		since, err := placed.ReadTicks()
+		since, err := placed.LoadWriteTime()
 		if torn := strings.HasPrefix(name, "a torn"); err != nil || torn && since <= now || !torn && since != 0 {
 			t.Errorf("%s: %d, %v", name, since, err)
 		}
