@@ -115,9 +115,9 @@ func readMicroseconds(b []byte) time.Duration {
 	return time.Duration(binary.BigEndian.Uint32(b)) * time.Microsecond
 }
 
-// Append appends the encoded packet to b. The encoded packet always says that this host accepts no
+// AppendEncoded appends the encoded packet to b. The encoded packet always says that this host accepts no
 // BFD echo packets.
-func (p Packet) Append(b []byte) []byte {
+func (p Packet) AppendEncoded(b []byte) []byte {
 	flags := byte(p.State)<<6 | flagIf(p.Poll, flagPoll) | flagIf(p.Final, flagFinal) | flagIf(p.Demand, flagDemand)
 	b = append(b, version<<5|byte(p.Diagnostic)&0x1f, flags, p.Multiplier, packetSize)
 	b = binary.BigEndian.AppendUint32(b, p.MyDiscriminator)

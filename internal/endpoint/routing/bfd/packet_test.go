@@ -10,7 +10,7 @@ func TestPacket_EncodeDecodeRoundTrip(t *testing.T) {
 	want := Packet{Diagnostic: NeighborDown, State: Up, Poll: true, Demand: true, Multiplier: 3,
 		MyDiscriminator: 0x4f2fd5f2, YourDiscriminator: 0xd67eaedf,
 		DesiredTx: 300 * time.Millisecond, RequiredRx: 50 * time.Millisecond}
-	b := want.Append(nil)
+	b := want.AppendEncoded(nil)
 	// The expected bytes follow the packet diagram in RFC 5880, section 4.1.
 	if wantBytes := []byte{0x23, 0xe2, 3, 24, 0x4f, 0x2f, 0xd5, 0xf2, 0xd6, 0x7e, 0xae, 0xdf, 0, 4, 0x93, 0xe0, 0, 0, 0xc3,
 		0x50, 0, 0, 0, 0}; !bytes.Equal(b, wantBytes) {
@@ -26,7 +26,7 @@ func TestPacket_EncodeDecodeRoundTrip(t *testing.T) {
 
 func TestParse_RejectsInvalidPackets(t *testing.T) {
 	good := Packet{State: Up, Multiplier: 3, MyDiscriminator: 1, YourDiscriminator: 2, DesiredTx: time.Second,
-		RequiredRx: time.Second}.Append(nil)
+		RequiredRx: time.Second}.AppendEncoded(nil)
 	for reason, corrupt := range map[string]func(b []byte) []byte{
 		"too short":                               func(b []byte) []byte { return b[:23] },
 		"empty":                                   func([]byte) []byte { return nil },
@@ -51,14 +51,14 @@ func TestParse_RejectsInvalidPackets(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add(Packet{State: Up, Poll: true, Multiplier: 3, MyDiscriminator: 1, YourDiscriminator: 2, DesiredTx: time.Second,
-		RequiredRx: time.Second}.Append(nil))
+		RequiredRx: time.Second}.AppendEncoded(nil))
 	f.Add([]byte{0x20, 0x40, 3, 24})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := Parse(b)
 		if err != nil {
 			return
 		}
-		again, err := Parse(p.Append(nil))
+		again, err := Parse(p.AppendEncoded(nil))
 		if err != nil || again != p {
 			t.Errorf("%+v is written and read as %+v, %v", p, again, err)
 		}

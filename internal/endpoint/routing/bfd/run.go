@@ -24,13 +24,13 @@ type Peer struct {
 // Run maintains a BFD session with each peer until ctx ends, and then sends AdminDown to all peers.
 // It calls onChange for every state change of a session. The calls for one peer are in order. Run
 // returns an error if no session can start, for example because FRR's bfdd already uses the port.
-func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip.Addr, StateChange)) error {
-	r := &runner{log: log, sessionsByPeer: map[netip.Addr]*activeSession{}}
+func Run(ctx context.Context, peers []Peer, log *slog.Logger, onChange func(netip.Addr, StateChange)) error {
+	r := &sessionRunner{log: log, sessionsByPeer: map[netip.Addr]*runningSession{}}
 	for _, p := range peers {
 		out := &sender{to: p.Address, from: p.Local}
 		defer out.close()
-		s := &activeSession{peer: p.Address, log: log, wake: make(chan struct{}, 1), send: out.send,
-			drainSockets: r.drainSockets, onChange: changed,
+		s := &runningSession{peer: p.Address, log: log, wake: make(chan struct{}, 1), send: out.send,
+			drainSockets: r.drainSockets, onChange: onChange,
 			session: NewSession(p.Settings, rand.Uint32N(1<<32-1)+1, time.Now())}
 		r.sessionsByPeer[p.Address] = s
 	}
@@ -44,7 +44,7 @@ func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip
 	}
 	var reading sync.WaitGroup
 	for _, l := range r.listeners {
-		reading.Go(func() { l.read(r.deliverPacket) })
+		reading.Go(func() { l.readUntilClosed(r.deliverPacket) })
 	}
 	running.Wait()
 	r.closeListeners()
@@ -52,14 +52,14 @@ func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip
 	return nil
 }
 
-// runner holds all sessions of this host and their shared receive sockets.
-type runner struct {
+// sessionRunner holds all sessions of this host and their shared receive sockets.
+type sessionRunner struct {
 	log            *slog.Logger
 	listeners      []*listener
-	sessionsByPeer map[netip.Addr]*activeSession
+	sessionsByPeer map[netip.Addr]*runningSession
 }
 
-func (r *runner) listen(peers []Peer) error {
+func (r *sessionRunner) listen(peers []Peer) error {
 	for _, v6 := range []bool{false, true} {
 		if !slices.ContainsFunc(peers, func(p Peer) bool { return p.Address.Is6() == v6 }) {
 			continue
@@ -74,7 +74,7 @@ func (r *runner) listen(peers []Peer) error {
 	return nil
 }
 
-func (r *runner) closeListeners() {
+func (r *sessionRunner) closeListeners() {
 	for _, l := range r.listeners {
 		l.close()
 	}
@@ -82,14 +82,14 @@ func (r *runner) closeListeners() {
 
 // drainSockets reads the BFD packets that are queued in the sockets, and passes them to their
 // sessions.
-func (r *runner) drainSockets() {
+func (r *sessionRunner) drainSockets() {
 	for _, l := range r.listeners {
-		l.drain(r.deliverPacket)
+		l.readQueuedPackets(r.deliverPacket)
 	}
 }
 
 // deliverPacket passes a BFD packet to its session (RFC 5880, section 6.8.6; RFC 5881, section 5).
-func (r *runner) deliverPacket(from netip.Addr, ttl int, b []byte) {
+func (r *sessionRunner) deliverPacket(from netip.Addr, ttl int, b []byte) {
 	s, ok := r.sessionsByPeer[from]
 	if !ok || ttl != 255 {
 		return // Only packets of a directly connected peer arrive with TTL 255.
@@ -103,8 +103,8 @@ func (r *runner) deliverPacket(from netip.Addr, ttl int, b []byte) {
 	}
 }
 
-// activeSession runs the state machine of a Session with the real clock and sockets.
-type activeSession struct {
+// runningSession runs the state machine of a Session with the real clock and sockets.
+type runningSession struct {
 	peer         netip.Addr
 	log          *slog.Logger
 	wake         chan struct{}
@@ -116,7 +116,7 @@ type activeSession struct {
 	session *Session
 }
 
-func (s *activeSession) receive(p Packet) error {
+func (s *runningSession) receive(p Packet) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.session.Receive(p, time.Now()); err != nil {
@@ -130,7 +130,7 @@ func (s *activeSession) receive(p Packet) error {
 }
 
 // run sends packets and handles timeouts on schedule until ctx ends.
-func (s *activeSession) run(ctx context.Context) {
+func (s *runningSession) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -165,7 +165,7 @@ const adminDownInterval = 10 * time.Millisecond
 // sendAdminDown tells the neighbour that this host ends the session on purpose. It sends the
 // AdminDown packet Multiplier times. If a single packet were sent and lost, the neighbour would
 // treat the shutdown as a failure (RFC 5880, section 6.8.16).
-func (s *activeSession) sendAdminDown() {
+func (s *runningSession) sendAdminDown() {
 	s.mu.Lock()
 	p, times := s.session.Shutdown(), s.session.Multiplier
 	s.mu.Unlock()
@@ -177,7 +177,7 @@ func (s *activeSession) sendAdminDown() {
 	}
 }
 
-func (s *activeSession) isDetectionTimeExpired() bool {
+func (s *runningSession) isDetectionTimeExpired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at, ok := s.session.DetectionDeadline()
@@ -186,8 +186,8 @@ func (s *activeSession) isDetectionTimeExpired() bool {
 
 // transmit sends a packet. A send error is treated as packet loss, which the BFD protocol itself
 // detects.
-func (s *activeSession) transmit(p Packet) {
-	if err := s.send(p.Append(nil)); err != nil && !errors.Is(err, errPeerNotListening) {
+func (s *runningSession) transmit(p Packet) {
+	if err := s.send(p.AppendEncoded(nil)); err != nil && !errors.Is(err, errPeerNotListening) {
 		s.log.Debug("failed to send a BFD packet", "neighbour", s.peer, "err", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // fakeLink connects two sessions in virtual time.
 type fakeLink struct {
-	ends          [2]*activeSession
+	ends          [2]*runningSession
 	mu            sync.Mutex
 	cut           bool
 	readerStalled bool // packets to the first session stay queued in its socket
@@ -28,7 +28,7 @@ func newFakeLink(t *testing.T) *fakeLink {
 	l := &fakeLink{}
 	var all sync.WaitGroup
 	for i := range l.ends {
-		l.ends[i] = &activeSession{peer: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}),
+		l.ends[i] = &runningSession{peer: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}),
 			log: slog.New(slog.DiscardHandler), wake: make(chan struct{}, 1),
 			session:      NewSession(Settings{50 * time.Millisecond, 3}, uint32(i+1), time.Now()),
 			send:         func(b []byte) error { l.transmit(1-i, b); return nil },
@@ -140,7 +140,7 @@ func TestSession_DetectsLinkFailureAndRecovers(t *testing.T) {
 	})
 }
 
-func TestSession_DrainsSocketBeforeTimeout(t *testing.T) {
+func TestSession_ReadsQueuedPacketsBeforeDeclaringTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)

@@ -58,7 +58,7 @@ func newUpSession(t *testing.T) *testSession {
 	return s
 }
 
-func TestSession_ThreeWayHandshake(t *testing.T) {
+func TestSession_ComesUpAfterThreeWayHandshake(t *testing.T) {
 	s := newTestSession(t)
 	sent, _ := s.step(0)
 	if want := []Packet{{State: Down, Multiplier: 3, MyDiscriminator: 7, DesiredTx: time.Second,

@@ -62,27 +62,27 @@ func (l *listener) close() { _ = l.conn.Close() }
 // packetHandler is called with the source address, TTL and payload of a packet.
 type packetHandler func(from netip.Addr, ttl int, b []byte)
 
-// read delivers packets until the socket is closed.
-func (l *listener) read(to packetHandler) {
+// readUntilClosed delivers packets until the socket is closed.
+func (l *listener) readUntilClosed(handle packetHandler) {
 	for {
-		err := l.raw.Read(func(fd uintptr) bool { return receive(int(fd), to) })
+		err := l.raw.Read(func(fd uintptr) bool { return receiveOnePacket(int(fd), handle) })
 		if err != nil {
 			return
 		}
 	}
 }
 
-// drain delivers the packets that are already queued in the socket.
-func (l *listener) drain(to packetHandler) {
+// readQueuedPackets delivers the packets that are already queued in the socket.
+func (l *listener) readQueuedPackets(handle packetHandler) {
 	_ = l.raw.Control(func(fd uintptr) {
-		for receive(int(fd), to) {
+		for receiveOnePacket(int(fd), handle) {
 		}
 	})
 }
 
-// receive passes one queued packet, if there is one, to the handler. After a socket error, only
+// receiveOnePacket passes one queued packet, if there is one, to the handler. After a socket error, only
 // that packet is lost, and the socket stays in use.
-func receive(fd int, to packetHandler) bool {
+func receiveOnePacket(fd int, handle packetHandler) bool {
 	var b, control [256]byte
 	n, m, _, from, err := unix.Recvmsg(fd, b[:], control[:], unix.MSG_DONTWAIT)
 	if errors.Is(err, unix.EAGAIN) {
@@ -91,7 +91,7 @@ func receive(fd int, to packetHandler) bool {
 	if err != nil {
 		return errors.Is(err, unix.EINTR)
 	}
-	to(addrFromSockaddr(from), receivedTTL(control[:m]), b[:n])
+	handle(addrFromSockaddr(from), receivedTTL(control[:m]), b[:n])
 	return true
 }
 
@@ -155,7 +155,7 @@ func (s *sender) open() (err error) {
 		if source == 0 {
 			source = minSourcePort + rand.IntN(maxSourcePort-minSourcePort+1)
 		}
-		d := net.Dialer{LocalAddr: &net.UDPAddr{IP: s.from.AsSlice(), Port: source}, Control: s.configure}
+		d := net.Dialer{LocalAddr: &net.UDPAddr{IP: s.from.AsSlice(), Port: source}, Control: s.setSocketOptions}
 		s.conn, err = d.Dial("udp", netip.AddrPortFrom(s.to, port).String())
 		if err == nil {
 			s.sourcePort = source
@@ -168,7 +168,7 @@ func (s *sender) open() (err error) {
 	return err
 }
 
-func (s *sender) configure(_, _ string, raw syscall.RawConn) error {
+func (s *sender) setSocketOptions(_, _ string, raw syscall.RawConn) error {
 	return withSocketFD(raw, func(fd int) error {
 		if s.to.Is6() {
 			return errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, 255),
