@@ -15,26 +15,26 @@ import (
 
 // desiredState specifies how this host announces its addresses.
 type desiredState struct {
-	role  role
+	role  announcementRole
 	epoch cluster.Epoch // the primary's route metric (MED) is derived from the epoch
 }
 
-type role int
+type announcementRole int
 
 const (
 	// roleStandby is the role of a host that should not receive clients. A standby host can still
 	// have a VIP, because it is about to lose the VIP or has just acquired it. The route to that
 	// VIP is then announced with the lowest preference.
-	roleStandby role = iota
+	roleStandby announcementRole = iota
 	// rolePrimary announces the VIPs with a route metric (MED) that is derived from the epoch.
 	rolePrimary
 	// roleWithdrawn announces no routes, even if the host has the VIPs.
 	roleWithdrawn
 )
 
-// announcement holds the BGP attributes of an announced route that depend on this host's role and
+// routeAttributes holds the BGP attributes of an announced route that depend on this host's role and
 // on the epoch.
-type announcement struct {
+type routeAttributes struct {
 	med                uint32
 	isGracefulShutdown bool
 }
@@ -48,11 +48,11 @@ const (
 	gracefulShutdown = 0xffff0000
 )
 
-func (w desiredState) announcement() announcement {
+func (w desiredState) routeAttributes() routeAttributes {
 	if w.role != rolePrimary {
-		return announcement{med: baseMED, isGracefulShutdown: true}
+		return routeAttributes{med: baseMED, isGracefulShutdown: true}
 	}
-	return announcement{med: baseMED - uint32(min(w.epoch, baseMED))}
+	return routeAttributes{med: baseMED - uint32(min(w.epoch, baseMED))}
 }
 
 // setDesiredState stores the desired state and applies it.
@@ -75,7 +75,7 @@ func (s *Speaker) syncAnnouncements() error {
 		here, err := s.options.HasAddress(a)
 		errs = append(errs, err) // on error, treat the address as absent
 		current, isAnnounced := s.announced[a]
-		switch want := s.desired.announcement(); {
+		switch want := s.desired.routeAttributes(); {
 		case (err != nil || !here || s.desired.role == roleWithdrawn) && isAnnounced:
 			err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, current)}})
 			if err != nil {
@@ -97,7 +97,7 @@ func (s *Speaker) syncAnnouncements() error {
 }
 
 // toGoBGPPath converts an announcement to a GoBGP path.
-func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
+func (s *Speaker) toGoBGPPath(a netip.Addr, n routeAttributes) *apiutil.Path {
 	nlri, _ := gobgp.NewIPAddrPrefix(netip.PrefixFrom(a, a.BitLen())) // the address is valid, so no error is possible
 	hop := netip.IPv6Unspecified()
 	if a.Is4() {
@@ -156,7 +156,7 @@ func (s *Speaker) advertisedNeighborsByAddress() (map[netip.Addr][]netip.Addr, e
 		if !isEstablished(states[n.Address]) {
 			continue
 		}
-		for _, f := range n.families(s.options) {
+		for _, f := range n.announceableFamilies(s.options) {
 			if !isFamilyNegotiated(states[n.Address], f) {
 				continue
 			}

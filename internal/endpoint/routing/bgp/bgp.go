@@ -79,8 +79,8 @@ type Neighbor struct {
 	BFD         bfd.Settings  // the zero value disables BFD
 }
 
-// families returns the address families that can be announced to the neighbour.
-func (n Neighbor) families(o Options) []gobgp.Family {
+// announceableFamilies returns the address families that can be announced to the neighbour.
+func (n Neighbor) announceableFamilies(o Options) []gobgp.Family {
 	var all []gobgp.Family
 	for _, a := range o.Addresses {
 		if f := familyOf(a); !slices.Contains(all, f) && n.hasNextHopFor(a, o.NextHops) {
@@ -115,7 +115,7 @@ type Speaker struct {
 	server    *server.BgpServer // the GoBGP server; nil while the speaker is not running
 	runErr    error             // why the speaker or BFD is not running
 	desired   desiredState
-	announced map[netip.Addr]announcement
+	announced map[netip.Addr]routeAttributes
 	neighbors map[netip.Addr]*neighborState
 }
 
@@ -204,7 +204,7 @@ func rejectImportedRoutes(ctx context.Context, b *server.BgpServer) error {
 func (s *Speaker) setRunning(b *server.BgpServer, links map[netip.Addr]*neighborState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.server, s.neighbors, s.announced, s.runErr = b, links, map[netip.Addr]announcement{}, nil
+	s.server, s.neighbors, s.announced, s.runErr = b, links, map[netip.Addr]routeAttributes{}, nil
 }
 
 func (s *Speaker) setStopped() {
@@ -217,7 +217,7 @@ func (s *Speaker) setStopped() {
 // runEventLoop keeps the announcements in sync with the host's addresses. It resets a BGP session
 // when BFD reports that the path to the router has failed. It closes a session if the router has
 // sent too many routes, and restarts that session after FloodHoldDown.
-func (s *Speaker) runEventLoop(ctx context.Context, lost, flooded <-chan netip.Addr) error {
+func (s *Speaker) runEventLoop(ctx context.Context, pathFailed, overPrefixLimit <-chan netip.Addr) error {
 	tick := time.NewTicker(addressPollInterval)
 	defer tick.Stop()
 	heldDown := map[netip.Addr]<-chan time.Time{}
@@ -236,11 +236,11 @@ func (s *Speaker) runEventLoop(ctx context.Context, lost, flooded <-chan netip.A
 				return ctx.Err()
 			case _, watching = <-changes:
 			case <-tick.C:
-				s.resumeHeldDownSessions(ctx, heldDown)
-			case n := <-flooded:
+				s.restartSessionsAfterHoldDown(ctx, heldDown)
+			case n := <-overPrefixLimit:
 				s.removeSession(ctx, n)
 				heldDown[n] = time.After(cmp.Or(s.options.FloodHoldDown, time.Minute))
-			case n := <-lost:
+			case n := <-pathFailed:
 				if heldDown[n] == nil {
 					s.resetSession(ctx, n)
 				}

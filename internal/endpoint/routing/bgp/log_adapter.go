@@ -147,7 +147,7 @@ func (o logAdapter) Handle(ctx context.Context, r slog.Record) error {
 func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.Value) {
 	switch message {
 	case "try to connect": // the connection attempt may take two seconds to time out
-		w.setIfEmpty("the router has not responded yet: " + noResponseHint)
+		w.setProvisionalIfEmpty("the router has not responded yet: " + noResponseHint)
 	case "failed to connect":
 		w.set(describeConnectError(attrs["Error"].String()))
 	case "received notification":
@@ -175,9 +175,9 @@ func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.
 	}
 }
 
-// setIfEmpty sets a provisional reason why the BGP session is down, unless a reason is already
+// setProvisionalIfEmpty sets a provisional reason why the BGP session is down, unless a reason is already
 // known.
-func (w *sessionDownReason) setIfEmpty(text string) {
+func (w *sessionDownReason) setProvisionalIfEmpty(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.text == "" {

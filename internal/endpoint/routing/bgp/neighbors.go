@@ -31,7 +31,7 @@ func (n Neighbor) isBFDEnabled() bool { return n.BFD.Interval > 0 }
 // runBFD runs the BFD sessions. When the path to a neighbour fails, it sends the neighbour's
 // address on pathFailed. If BFD cannot start on this host, runBFD retries. In the meantime, routers
 // detect failures only with the BGP hold timer.
-func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
+func (s *Speaker) runBFD(ctx context.Context, pathFailed chan<- netip.Addr) {
 	var peers []bfd.Peer
 	for _, n := range s.options.Neighbors {
 		if n.isBFDEnabled() {
@@ -40,7 +40,7 @@ func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
 	}
 
 	for len(peers) > 0 && ctx.Err() == nil {
-		err := bfd.Run(ctx, peers, s.log, func(at netip.Addr, c bfd.StateChange) { s.onBFDChange(ctx, at, c, lost) })
+		err := bfd.Run(ctx, peers, s.log, func(at netip.Addr, c bfd.StateChange) { s.onBFDChange(ctx, at, c, pathFailed) })
 		if err == nil {
 			return
 		}
@@ -60,18 +60,18 @@ func (s *Speaker) setRunError(err error) {
 	}
 }
 
-func (s *Speaker) onBFDChange(ctx context.Context, at netip.Addr, c bfd.StateChange, lost chan<- netip.Addr) {
-	s.withNeighborState(at, func(l *neighborState) { l.bfdState, l.lastBFDChange = c.To, c })
+func (s *Speaker) onBFDChange(ctx context.Context, neighbor netip.Addr, c bfd.StateChange, pathFailed chan<- netip.Addr) {
+	s.withNeighborState(neighbor, func(l *neighborState) { l.bfdState, l.lastBFDChange = c.To, c })
 	switch {
 	case c.To == bfd.Up:
-		s.log.InfoContext(ctx, "BFD session with a router is up", "neighbour", at)
+		s.log.InfoContext(ctx, "BFD session with a router is up", "neighbour", neighbor)
 	case c.From == bfd.Up:
-		s.log.WarnContext(ctx, "BFD session with a router is down", "neighbour", at, "because", c.Diagnostic.String())
+		s.log.WarnContext(ctx, "BFD session with a router is down", "neighbour", neighbor, "because", c.Diagnostic.String())
 		if c.PeerAdminDown {
 			return // AdminDown does not mean a path failure (RFC 5882, section 3.2)
 		}
 		select {
-		case lost <- at:
+		case pathFailed <- neighbor:
 		case <-ctx.Done():
 		}
 	}
@@ -99,7 +99,7 @@ func (s *Speaker) toGoBGPPeer(n Neighbor) *api.Peer {
 		p.EbgpMultihop = &api.EbgpMultihop{Enabled: true, MultihopTtl: uint32(n.Hops + 1)}
 	}
 
-	for _, f := range n.families(s.options) {
+	for _, f := range n.announceableFamilies(s.options) {
 		family := &api.Family{Afi: api.Family_Afi(f.Afi()), Safi: api.Family_Safi(f.Safi())}
 		p.AfiSafis = append(p.AfiSafis, &api.AfiSafi{Config: &api.AfiSafiConfig{Enabled: true, Family: family},
 			PrefixLimits: &api.PrefixLimit{Family: family, MaxPrefixes: maxPrefixes}})
@@ -116,43 +116,43 @@ func (n Neighbor) port() int {
 
 // resetSession restarts the session with a neighbour by removing and adding the peer. GoBGP's own
 // reset is slower, and may close the next session instead of the current one.
-func (s *Speaker) resetSession(ctx context.Context, at netip.Addr) {
-	if !s.removeSession(ctx, at) {
+func (s *Speaker) resetSession(ctx context.Context, neighbor netip.Addr) {
+	if !s.removeSession(ctx, neighbor) {
 		return
 	}
-	s.withNeighborState(at, func(l *neighborState) {
+	s.withNeighborState(neighbor, func(l *neighborState) {
 		l.reason.set("the session was closed because BFD detected a failure: " + l.lastBFDChange.Diagnostic.String())
 	})
-	s.addSession(ctx, at)
+	s.addSession(ctx, neighbor)
 }
 
 // removeSession closes the session with a neighbour and discards all routes received from it.
-func (s *Speaker) removeSession(ctx context.Context, at netip.Addr) bool {
+func (s *Speaker) removeSession(ctx context.Context, neighbor netip.Addr) bool {
 	b, err := s.runningServer()
 	if err == nil {
-		err = b.DeletePeer(ctx, &api.DeletePeerRequest{Address: at.String()})
+		err = b.DeletePeer(ctx, &api.DeletePeerRequest{Address: neighbor.String()})
 	}
 	if err != nil {
-		s.log.WarnContext(ctx, "failed to close a BGP session", "neighbour", at, "err", err)
+		s.log.WarnContext(ctx, "failed to close a BGP session", "neighbour", neighbor, "err", err)
 	}
 	return err == nil
 }
 
 // addSession starts a session with a neighbour whose session was removed.
-func (s *Speaker) addSession(ctx context.Context, at netip.Addr) {
+func (s *Speaker) addSession(ctx context.Context, neighbor netip.Addr) {
 	b, err := s.runningServer()
-	i := slices.IndexFunc(s.options.Neighbors, func(n Neighbor) bool { return n.Address == at })
+	i := slices.IndexFunc(s.options.Neighbors, func(n Neighbor) bool { return n.Address == neighbor })
 	if err == nil {
 		err = b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.toGoBGPPeer(s.options.Neighbors[i])})
 	}
 	if err != nil {
-		s.log.WarnContext(ctx, "failed to restart a BGP session", "neighbour", at, "err", err)
+		s.log.WarnContext(ctx, "failed to restart a BGP session", "neighbour", neighbor, "err", err)
 	}
 }
 
-// resumeHeldDownSessions restarts the sessions that were closed because the router sent too many
+// restartSessionsAfterHoldDown restarts the sessions that were closed because the router sent too many
 // routes, once FloodHoldDown has passed.
-func (s *Speaker) resumeHeldDownSessions(ctx context.Context, heldDown map[netip.Addr]<-chan time.Time) {
+func (s *Speaker) restartSessionsAfterHoldDown(ctx context.Context, heldDown map[netip.Addr]<-chan time.Time) {
 	for at, due := range heldDown {
 		select {
 		case <-due:
@@ -256,7 +256,7 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 		return fmt.Errorf("%s: BFD is down: %s", label, change.Diagnostic)
 	}
 
-	for _, f := range n.families(s.options) {
+	for _, f := range n.announceableFamilies(s.options) {
 		if !isFamilyNegotiated(p, f) {
 			return fmt.Errorf("%s does not accept %s: activate this address family for this host on the router", label, f)
 		}

@@ -62,7 +62,7 @@ const probeTimeout = 2 * time.Second
 func (s *Speaker) queryRejectionReason(ctx context.Context, n Neighbor) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	d := net.Dialer{Control: n.socketControl(n.AS == s.options.AS)}
+	d := net.Dialer{Control: n.dialerControlFunc(n.AS == s.options.AS)}
 	if n.LocalAddress.IsValid() {
 		d.LocalAddr = &net.TCPAddr{IP: n.LocalAddress.AsSlice()}
 	}
@@ -77,7 +77,7 @@ func (s *Speaker) queryRejectionReason(ctx context.Context, n Neighbor) string {
 		as = uint16(s.options.AS)
 	}
 	capabilities := []gobgp.ParameterCapabilityInterface{gobgp.NewCapFourOctetASNumber(s.options.AS)}
-	for _, f := range n.families(s.options) {
+	for _, f := range n.announceableFamilies(s.options) {
 		capabilities = append(capabilities, gobgp.NewCapMultiProtocol(f))
 	}
 	open, err := gobgp.NewBGPOpenMessage(as, uint16(n.HoldTime/time.Second), s.options.RouterID,
@@ -124,19 +124,19 @@ func readMessage(conn io.Reader) (*gobgp.BGPMessage, error) {
 	return gobgp.ParseBGPBody(h, body)
 }
 
-// socketControl returns a dialer control function that sets the neighbour's TCP MD5 password and
+// dialerControlFunc returns a dialer control function that sets the neighbour's TCP MD5 password and
 // TTL.
-func (n Neighbor) socketControl(ownAS bool) func(network, address string, raw syscall.RawConn) error {
+func (n Neighbor) dialerControlFunc(isIBGP bool) func(network, address string, raw syscall.RawConn) error {
 	return func(_, _ string, raw syscall.RawConn) error {
 		var err error
-		if failed := raw.Control(func(fd uintptr) { err = n.setSocketOptions(int(fd), ownAS) }); failed != nil {
+		if failed := raw.Control(func(fd uintptr) { err = n.setSocketOptions(int(fd), isIBGP) }); failed != nil {
 			return failed
 		}
 		return err
 	}
 }
 
-func (n Neighbor) setSocketOptions(fd int, ownAS bool) error {
+func (n Neighbor) setSocketOptions(fd int, isIBGP bool) error {
 	if n.Password != "" {
 		sig := unix.TCPMD5Sig{Keylen: uint16(len(n.Password))}
 		copy(sig.Key[:], n.Password)
@@ -154,7 +154,7 @@ func (n Neighbor) setSocketOptions(fd int, ownAS bool) error {
 	ttl := n.Hops + 1
 	if n.TTLSecurity {
 		ttl = 255
-	} else if ownAS {
+	} else if isIBGP {
 		return nil // for iBGP, GoBGP also keeps the host's default TTL
 	}
 
