@@ -111,7 +111,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	}
 	var statusParts []string
 	for _, a := range e.o.Addresses {
-		advertised := slices.SortedFunc(slices.Values(v.advertisedNeighbors(a, nil)), netip.Addr.Compare)
+		advertised := slices.SortedFunc(slices.Values(v.neighborsThatReceived(a, nil)), netip.Addr.Compare)
 		statusParts = append(statusParts, fmt.Sprintf("FRR has advertised to %s: %s", strings.Trim(fmt.Sprint(advertised), "[]"), a))
 	}
 	e.statusText = strings.Join(statusParts, "; ")
@@ -129,7 +129,7 @@ func (e *Endpoint) checkAdvertised(v frrStatus) error {
 		if !v.announcements[a].active {
 			return e.explainNotAnnounced(a)
 		}
-		if len(v.advertisedNeighbors(a, e.o.Neighbors)) > 0 {
+		if len(v.neighborsThatReceived(a, e.o.Neighbors)) > 0 {
 			continue
 		}
 		if wrong := e.checkNeighbors(v.neighbors); wrong != nil {
@@ -228,10 +228,10 @@ func (e *Endpoint) findStrayAnnouncement(ctx context.Context, v frrStatus) (stra
 
 // syncNetworkStatements ensures that FRR has a `network` statement for each address if shouldExist
 // is true. Otherwise it removes these statements.
-func (e *Endpoint) syncNetworkStatements(ctx context.Context, v frrStatus, present bool) (changed bool, err error) {
-	r := v.config
-	if present && !r.importCheck {
-		if changed, err = e.syncNetworkStatements(ctx, v, false); err != nil {
+func (e *Endpoint) syncNetworkStatements(ctx context.Context, status frrStatus, shouldExist bool) (changed bool, err error) {
+	r := status.config
+	if shouldExist && !r.importCheck {
+		if changed, err = e.syncNetworkStatements(ctx, status, false); err != nil {
 			return changed, err
 		}
 		return changed, fmt.Errorf("FRR's BGP instance for AS %s has `no bgp network import-check`, so it would announce the addresses on every host: remove that line", r.localAS)
@@ -242,9 +242,9 @@ func (e *Endpoint) syncNetworkStatements(ctx context.Context, v frrStatus, prese
 		p := netip.PrefixFrom(a, a.BitLen())
 		has, ok := r.networks[p]
 		switch {
-		case present && (!ok || has != e.o.RouteMap):
+		case shouldExist && (!ok || has != e.o.RouteMap):
 			lines = append(lines, addressFamilyCommand(a), networkStatement(p, e.o.RouteMap), "exit-address-family")
-		case !present && ok:
+		case !shouldExist && ok:
 			lines = append(lines, addressFamilyCommand(a), "no "+networkStatement(p, has), "exit-address-family")
 		}
 	}

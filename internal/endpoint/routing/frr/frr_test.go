@@ -269,7 +269,7 @@ func testReportsDownNeighbours(t *testing.T, w testEnv) {
 
 // Without import-check, FRR would announce the addresses on every host. The line is in the initial
 // configuration because FRR 10.3 crashes if it is added later.
-func TestFRR_RejectsDisabledImportCheck(t *testing.T) {
+func TestFRR_FailsIfNetworkImportCheckIsDisabled(t *testing.T) {
 	t.Parallel()
 	w := testEnv{Topology: bgptest.New(t, 3, 4, 5, 6)}
 	w.Router.StartBIRD(t, routerBIRD(60))

@@ -72,7 +72,7 @@ func (e *Endpoint) queryStatus(ctx context.Context) (frrStatus, error) {
 		if v.announcements[a], err = readAnnouncement(answers); err != nil {
 			return frrStatus{}, fmt.Errorf("parse FRR's BGP entry for %s: %w", a, err)
 		}
-		if v.routeProtocol[a], err = readRoute(answers); err != nil {
+		if v.routeProtocol[a], err = readRouteProtocol(answers); err != nil {
 			return frrStatus{}, fmt.Errorf("read FRR's route to %s: %w", a, err)
 		}
 	}
@@ -128,9 +128,9 @@ type announcement struct {
 	advertisedTo []netip.Addr // BGP neighbours to which the prefix was advertised
 }
 
-// advertisedNeighbors returns the wanted neighbours that have received the address with a usable
+// neighborsThatReceived returns the wanted neighbours that have received the address with a usable
 // next hop. If wanted is empty, all neighbours are considered.
-func (v frrStatus) advertisedNeighbors(a netip.Addr, wanted []netip.Addr) []netip.Addr {
+func (v frrStatus) neighborsThatReceived(a netip.Addr, wanted []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(v.announcements[a].advertisedTo), func(n netip.Addr) bool {
 		return a.Is6() && v.neighbors[n].ipv6Unroutable || len(wanted) > 0 && !slices.Contains(wanted, n)
 	})
@@ -176,9 +176,9 @@ func readAnnouncement(answers *json.Decoder) (found announcement, err error) {
 	return found, nil
 }
 
-// readRoute decodes FRR's routes for one prefix, and returns the protocol that provides the route.
+// readRouteProtocol decodes FRR's routes for one prefix, and returns the protocol that provides the route.
 // It returns "" if there is no route to exactly that prefix, or only one learned through BGP.
-func readRoute(answers *json.Decoder) (protocol string, err error) {
+func readRouteProtocol(answers *json.Decoder) (protocol string, err error) {
 	var shown map[string][]struct {
 		Protocol string `json:"protocol"`
 	}
