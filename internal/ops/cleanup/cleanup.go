@@ -103,7 +103,7 @@ func (c *cleaner) removeAddresses() error {
 }
 
 func (c *cleaner) removeRoutes() error {
-	left, err := route.FindLeftovers()
+	left, err := route.FindInstalledObjects()
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (c *routeUpdate) buildRoute(t nextHopsWithMetric, addresses []netip.Addr) (
 		link, err := c.endpoint.tables.interfaceForGateway(h.gateway)
 		h.ifIndex = link
 		if err == nil && c.kernel.nexthops != nil {
-			id, err = c.groups.ensureGateway(h)
+			id, err = c.groups.ensureGatewayNexthop(h)
 		}
 		if err != nil {
 			c.unavailableGateways = append(c.unavailableGateways, fmt.Sprintf("gateway %s: %s", h.gateway, describeKernelError(err)))

@@ -260,7 +260,7 @@ func TestSet_KeepsNexthopsUsedByOtherRoutes(t *testing.T) {
 	}
 }
 
-func TestMaintain_MigratesMultipathRoutesToGroups(t *testing.T) {
+func TestDoPeriodicWork_MigratesMultipathRoutesToGroups(t *testing.T) {
 	h := newRouter(t)
 	mustSet(t, openWithoutGroups(t, routerOptions(h)), newTarget("db1", 1))
 	e := openEndpoint(t, routerOptions(h))

@@ -52,8 +52,8 @@ type hostRoute struct {
 	hops      []hop
 }
 
-// nexthop is a kernel nexthop object: either one gateway or a group of other objects.
-type nexthop struct {
+// nexthopObject is a kernel nexthop object: either one gateway or a group of other objects.
+type nexthopObject struct {
 	id       uint32
 	protocol uint8
 	hop      // the gateway, if this nexthop is not a group; its weight is unused
@@ -110,7 +110,7 @@ const maxDumpAttempts = 3
 // dumpNetlink runs a netlink dump and keeps only the entries for which parse returns want as true.
 // The filter saves memory: a router may hold the full Internet routing table, and this process's
 // memory is locked in RAM.
-func dumpNetlink[T any](t *routingTables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
+func dumpNetlink[T any](t *routingTables, kind uint16, header []byte, parse func(data []byte) (one T, want bool, err error),
 	attributes ...netlink.Attribute) ([]T, error) {
 	for try := 1; ; try++ {
 		m, err := newRequest(kind, netlink.Dump, header, attributes...)
@@ -119,7 +119,7 @@ func dumpNetlink[T any](t *routingTables, kind uint16, header []byte, read func(
 		}
 		var all []T
 		err = t.conn.Query(context.Background(), m, func(data []byte) error {
-			one, want, err := read(data)
+			one, want, err := parse(data)
 			if err == nil && want {
 				all = append(all, one)
 			}

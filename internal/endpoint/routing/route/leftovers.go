@@ -9,19 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Leftovers lists the routes and nexthop objects that Baton created on this host, for any endpoint
+// InstalledObjects lists the routes and nexthop objects that Baton created on this host, for any endpoint
 // of any cluster, so that they can be removed. The caller must call Close.
-type Leftovers struct {
-	Routes   []LeftoverRoute
+type InstalledObjects struct {
+	Routes   []InstalledRoute
 	Nexthops []uint32
 
 	tables *routingTables
 }
 
-// LeftoverRoute is one route that Baton has installed on this host.
-type LeftoverRoute struct{ route hostRoute }
+// InstalledRoute is one route that Baton has installed on this host.
+type InstalledRoute struct{ route hostRoute }
 
-func (r LeftoverRoute) String() string {
+func (r InstalledRoute) String() string {
 	text := fmt.Sprintf("%s metric %d", r.route.dest, r.route.metric)
 	if r.route.table != unix.RT_TABLE_MAIN {
 		text += fmt.Sprintf(" table %d", r.route.table)
@@ -29,23 +29,23 @@ func (r LeftoverRoute) String() string {
 	return text
 }
 
-// FindLeftovers lists Baton's routes and nexthop objects of all clusters on this host. It omits a
+// FindInstalledObjects lists Baton's routes and nexthop objects of all clusters on this host. It omits a
 // nexthop object that another program's route or group uses, because removing the object would also
 // delete that route or group.
-func FindLeftovers() (*Leftovers, error) {
+func FindInstalledObjects() (*InstalledObjects, error) {
 	t, err := openRoutingTables(0)
 	if err != nil {
 		return nil, err
 	}
-	l := &Leftovers{tables: t}
-	if err := l.load(); err != nil {
+	l := &InstalledObjects{tables: t}
+	if err := l.readFromKernel(); err != nil {
 		l.Close()
 		return nil, err
 	}
 	return l, nil
 }
 
-func (l *Leftovers) load() error {
+func (l *InstalledObjects) readFromKernel() error {
 	objects, _, err := l.tables.listNexthops()
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (l *Leftovers) load() error {
 
 	inUse := map[uint32]bool{} // nexthop objects that other programs' routes or groups use
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		paths, err := l.tables.listAllRoutes(family)
+		paths, err := l.tables.listBatonAndNexthopRoutes(family)
 		if errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EOPNOTSUPP) {
 			continue // this host has no IPv6 support
 		}
@@ -62,7 +62,7 @@ func (l *Leftovers) load() error {
 		}
 		for _, p := range paths {
 			if p.protocol == Protocol {
-				l.Routes = append(l.Routes, LeftoverRoute{p})
+				l.Routes = append(l.Routes, InstalledRoute{p})
 			} else {
 				inUse[p.nexthopID] = true
 			}
@@ -91,8 +91,8 @@ func (l *Leftovers) load() error {
 
 // FilterByEndpoints keeps only the listed routes and nexthop objects that belong to one of the
 // given endpoints. It changes nothing in the kernel.
-func (l *Leftovers) FilterByEndpoints(endpoints []Options) {
-	l.Routes = slices.DeleteFunc(l.Routes, func(r LeftoverRoute) bool {
+func (l *InstalledObjects) FilterByEndpoints(endpoints []Options) {
+	l.Routes = slices.DeleteFunc(l.Routes, func(r InstalledRoute) bool {
 		return !slices.ContainsFunc(endpoints, func(o Options) bool { return slices.Contains(o.Addresses, r.route.dest) })
 	})
 	l.Nexthops = slices.DeleteFunc(l.Nexthops, func(id uint32) bool {
@@ -103,9 +103,9 @@ func (l *Leftovers) FilterByEndpoints(endpoints []Options) {
 	})
 }
 
-// listAllRoutes returns Baton's routes from all tables, and all other routes that use a nexthop
+// listBatonAndNexthopRoutes returns Baton's routes from all tables, and all other routes that use a nexthop
 // object.
-func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
+func (t *routingTables) listBatonAndNexthopRoutes(family uint8) ([]hostRoute, error) {
 	all, err := dumpNetlink(t, unix.RTM_GETROUTE, routeHeader(family, 0, unix.RT_TABLE_UNSPEC, 0, 0, 0),
 		func(data []byte) (hostRoute, bool, error) {
 			if len(data) < unix.SizeofRtMsg || data[0] != family || data[5] != Protocol && nexthopIDOf(data) == 0 {
@@ -121,7 +121,7 @@ func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
 }
 
 // RemoveRoute removes one route. It succeeds if the route no longer exists.
-func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
+func (l *InstalledObjects) RemoveRoute(r InstalledRoute) error {
 	if err := l.tables.removeRoute(r.route); err != nil {
 		return fmt.Errorf("remove the route %s: %w", r, err)
 	}
@@ -129,7 +129,7 @@ func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
 }
 
 // RemoveNexthop removes one nexthop object. It succeeds if the object no longer exists.
-func (l *Leftovers) RemoveNexthop(id uint32) error {
+func (l *InstalledObjects) RemoveNexthop(id uint32) error {
 	if err := l.tables.removeNexthop(id); err != nil {
 		return fmt.Errorf("remove the nexthop object %d: %w", id, err)
 	}
@@ -137,4 +137,4 @@ func (l *Leftovers) RemoveNexthop(id uint32) error {
 }
 
 // Close closes the netlink socket.
-func (l *Leftovers) Close() { l.tables.conn.Close() }
+func (l *InstalledObjects) Close() { l.tables.conn.Close() }

@@ -34,14 +34,14 @@ func nexthopHeader(family, protocol uint8) []byte { return []byte{family, 0, pro
 
 // listNexthops returns all nexthop objects of the host. It returns false if the kernel does not
 // support them (before Linux 5.3).
-func (t *routingTables) listNexthops() (map[uint32]nexthop, bool, error) {
-	all, err := dumpNetlink(t, unix.RTM_GETNEXTHOP, nexthopHeader(unix.AF_UNSPEC, 0), func(data []byte) (nexthop, bool, error) {
+func (t *routingTables) listNexthops() (map[uint32]nexthopObject, bool, error) {
+	all, err := dumpNetlink(t, unix.RTM_GETNEXTHOP, nexthopHeader(unix.AF_UNSPEC, 0), func(data []byte) (nexthopObject, bool, error) {
 		if len(data) < unix.SizeofNhmsg {
-			return nexthop{}, false, nil
+			return nexthopObject{}, false, nil
 		}
 		n, err := readNexthop(data)
 		if err != nil {
-			return nexthop{}, false, fmt.Errorf("read a nexthop object: %w", err)
+			return nexthopObject{}, false, fmt.Errorf("read a nexthop object: %w", err)
 		}
 		return n, true, nil
 	})
@@ -51,18 +51,18 @@ func (t *routingTables) listNexthops() (map[uint32]nexthop, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("list the nexthop objects: %w", err)
 	}
-	objects := map[uint32]nexthop{}
+	objects := map[uint32]nexthopObject{}
 	for _, n := range all {
 		objects[n.id] = n
 	}
 	return objects, true, nil
 }
 
-func readNexthop(data []byte) (nexthop, error) {
-	n := nexthop{protocol: data[2]}
+func readNexthop(data []byte) (nexthopObject, error) {
+	n := nexthopObject{protocol: data[2]}
 	attributes, err := netlink.NewAttributeDecoder(data[unix.SizeofNhmsg:])
 	if err != nil {
-		return nexthop{}, err
+		return nexthopObject{}, err
 	}
 	for attributes.Next() {
 		switch attributes.Type() {
@@ -82,8 +82,8 @@ func readNexthop(data []byte) (nexthop, error) {
 	return n, attributes.Err()
 }
 
-// addGateway creates a nexthop object for one hop. It fails with EEXIST if the ID is taken.
-func (t *routingTables) addGateway(id uint32, h hop) error {
+// addGatewayNexthop creates a nexthop object for one hop. It fails with EEXIST if the ID is taken.
+func (t *routingTables) addGatewayNexthop(id uint32, h hop) error {
 	_, err := t.request(unix.RTM_NEWNEXTHOP, netlink.Create|netlink.Excl,
 		nexthopHeader(familyOf(h.gateway), Protocol),
 		uint32Attr(unix.NHA_ID, int(id)), netlink.Attribute{Type: unix.NHA_GATEWAY, Data: h.gateway.AsSlice()},
@@ -116,7 +116,7 @@ func (t *routingTables) removeNexthop(id uint32) error {
 // resolveHops returns the next hops of a route. If the route uses a nexthop object, it takes the
 // hops from that object, because the kernel may omit them from the route itself
 // (net.ipv4.nexthop_compat_mode).
-func resolveHops(p hostRoute, objects map[uint32]nexthop) []hop {
+func resolveHops(p hostRoute, objects map[uint32]nexthopObject) []hop {
 	n, ok := objects[p.nexthopID]
 	switch {
 	case p.nexthopID == 0 || !ok:
@@ -136,23 +136,23 @@ func resolveHops(p hostRoute, objects map[uint32]nexthop) []hop {
 type nexthopGroupManager struct {
 	tables    *routingTables
 	firstID   uint32 // first ID in the endpoint's range of nexthop IDs
-	nexthops  map[uint32]nexthop
+	nexthops  map[uint32]nexthopObject
 	idsToKeep map[uint32]bool // IDs of the nexthop objects to keep
 }
 
 // isOwned reports whether this endpoint created the nexthop object.
-func (g *nexthopGroupManager) isOwned(n nexthop) bool {
+func (g *nexthopGroupManager) isOwned(n nexthopObject) bool {
 	return n.protocol == Protocol && n.id >= g.firstID && n.id < g.firstID+idBlockSize
 }
 
 // createWithFreeID creates a nexthop object by calling the given function with a free ID from the
 // endpoint's ID range. It returns that ID.
-func (g *nexthopGroupManager) createWithFreeID(make func(id uint32) error) (uint32, error) {
+func (g *nexthopGroupManager) createWithFreeID(create func(id uint32) error) (uint32, error) {
 	for id := g.firstID; id < g.firstID+idBlockSize; id++ {
 		if _, taken := g.nexthops[id]; taken {
 			continue
 		}
-		err := make(id)
+		err := create(id)
 		switch {
 		case errors.Is(err, syscall.EEXIST): // another program took the ID first
 			continue
@@ -164,19 +164,19 @@ func (g *nexthopGroupManager) createWithFreeID(make func(id uint32) error) (uint
 	return 0, fmt.Errorf("all %d nexthop IDs starting at %d are in use", idBlockSize, g.firstID)
 }
 
-// ensureGateway returns the ID of the nexthop object for a hop, and creates the object if needed.
-func (g *nexthopGroupManager) ensureGateway(h hop) (uint32, error) {
+// ensureGatewayNexthop returns the ID of the nexthop object for a hop, and creates the object if needed.
+func (g *nexthopGroupManager) ensureGatewayNexthop(h hop) (uint32, error) {
 	for id, n := range g.nexthops {
 		if g.isOwned(n) && n.group == nil && n.gateway == h.gateway && n.ifIndex == h.ifIndex {
 			g.idsToKeep[id] = true
 			return id, nil
 		}
 	}
-	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.addGateway(id, h) })
+	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.addGatewayNexthop(id, h) })
 	if err != nil {
 		return 0, err
 	}
-	g.nexthops[id] = nexthop{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, ifIndex: h.ifIndex}}
+	g.nexthops[id] = nexthopObject{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, ifIndex: h.ifIndex}}
 	g.idsToKeep[id] = true
 	return id, nil
 }
@@ -184,8 +184,8 @@ func (g *nexthopGroupManager) ensureGateway(h hop) (uint32, error) {
 // ensureGroup returns the ID of a nexthop group with the given members. existingRoutes are the
 // routes that should use the group. If one of these routes already uses a group, that group gets
 // the new members, so that all routes change atomically. Otherwise a new group is created.
-func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
-	for _, p := range present {
+func (g *nexthopGroupManager) ensureGroup(members []groupMember, existingRoutes []hostRoute) (uint32, error) {
+	for _, p := range existingRoutes {
 		n, ok := g.nexthops[p.nexthopID]
 		if p.protocol != Protocol || !ok || !g.isOwned(n) || n.group == nil || g.idsToKeep[n.id] {
 			continue
@@ -205,7 +205,7 @@ func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostR
 	if err != nil {
 		return 0, err
 	}
-	g.nexthops[id] = nexthop{id: id, protocol: Protocol, group: members}
+	g.nexthops[id] = nexthopObject{id: id, protocol: Protocol, group: members}
 	g.idsToKeep[id] = true
 	return id, nil
 }
@@ -219,14 +219,14 @@ func sameMembers(a, b []groupMember) bool {
 // that this endpoint created, and Baton's objects that this endpoint's routes used. It keeps an
 // object that another route or group still uses, because removing the object would also delete that
 // route. It returns a message for each failed removal.
-func (g *nexthopGroupManager) pruneNexthops(used []uint32, routes []hostRoute) (stay []string) {
+func (g *nexthopGroupManager) pruneNexthops(ownRouteIDs []uint32, otherRoutes []hostRoute) (failures []string) {
 	busy := map[uint32]bool{}
-	for _, p := range routes {
+	for _, p := range otherRoutes {
 		busy[p.nexthopID] = true
 	}
-	var stale []nexthop
+	var stale []nexthopObject
 	for id, n := range g.nexthops {
-		if !g.idsToKeep[id] && !busy[id] && (g.isOwned(n) || n.protocol == Protocol && slices.Contains(used, id)) {
+		if !g.idsToKeep[id] && !busy[id] && (g.isOwned(n) || n.protocol == Protocol && slices.Contains(ownRouteIDs, id)) {
 			stale = append(stale, n)
 		}
 	}
@@ -242,15 +242,15 @@ func (g *nexthopGroupManager) pruneNexthops(used []uint32, routes []hostRoute) (
 	}
 
 	// Remove groups first, because they reference the other objects.
-	slices.SortFunc(stale, func(a, b nexthop) int { return len(b.group) - len(a.group) })
+	slices.SortFunc(stale, func(a, b nexthopObject) int { return len(b.group) - len(a.group) })
 	for _, n := range stale {
 		if n.group == nil && busy[n.id] {
 			continue
 		}
 		if err := g.tables.removeNexthop(n.id); err != nil {
-			stay = append(stay, fmt.Sprintf("remove the nexthop object %d: %s", n.id, describeKernelError(err)))
+			failures = append(failures, fmt.Sprintf("remove the nexthop object %d: %s", n.id, describeKernelError(err)))
 		}
 	}
 
-	return stay
+	return failures
 }

@@ -100,8 +100,8 @@ func (e *Endpoint) DoPeriodicWork(_ context.Context, target endpoint.Target) err
 
 // kernelState is a snapshot of the kernel's routes and nexthop objects.
 type kernelState struct {
-	routes   []hostRoute        // routes to the VIPs, and other routes that use a nexthop object
-	nexthops map[uint32]nexthop // nil if the kernel does not support nexthop objects
+	routes   []hostRoute              // routes to the VIPs, and other routes that use a nexthop object
+	nexthops map[uint32]nexthopObject // nil if the kernel does not support nexthop objects
 }
 
 func (e *Endpoint) readKernelState() (kernelState, error) {
@@ -164,9 +164,9 @@ func (e *Endpoint) nextHopsByMetric(node cluster.NodeName, is4 bool) []nextHopsW
 }
 
 // isSameRoute reports whether an existing route equals the desired route.
-func isSameRoute(there, want hostRoute) bool {
-	return there.protocol == want.protocol && there.nexthopID == want.nexthopID &&
-		(want.nexthopID != 0 || len(there.hops) == len(want.hops) && isSubsetOfHops(there.hops, want.hops))
+func isSameRoute(existing, want hostRoute) bool {
+	return existing.protocol == want.protocol && existing.nexthopID == want.nexthopID &&
+		(want.nexthopID != 0 || len(existing.hops) == len(want.hops) && isSubsetOfHops(existing.hops, want.hops))
 }
 
 // isSubsetOfHops reports whether every next hop of the first list is also in the second list. The
@@ -192,7 +192,7 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, err
 	}
 	for _, a := range e.o.Addresses {
-		node, err := e.resolveNode(h, a)
+		node, err := e.nodeRoutedTo(h, a)
 		if err != nil || node == "" {
 			return endpoint.Target{}, err
 		}
@@ -212,9 +212,9 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 // each address.
 func (e *Endpoint) StatusText() string { return strings.Join(e.statusParts, "; ") }
 
-// resolveNode returns the node that the routes to an address point to.
-func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, error) {
-	present := h.routesTo(a)
+// nodeRoutedTo returns the node that the routes to an address point to.
+func (e *Endpoint) nodeRoutedTo(state kernelState, a netip.Addr) (cluster.NodeName, error) {
+	present := state.routesTo(a)
 	if len(present) == 0 {
 		return "", nil
 	}
@@ -223,7 +223,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 			routes.RouteProtocol(first.protocol), endpoint.ErrUnmanagedTarget)
 	}
 	present = slices.DeleteFunc(present, func(p hostRoute) bool { return p.protocol != Protocol })
-	first := formatGateways(resolveHops(present[0], h.nexthops))
+	first := formatGateways(resolveHops(present[0], state.nexthops))
 	nodes := []cluster.NodeName{e.lastTarget}
 	for node := range e.o.NextHops {
 		nodes = append(nodes, node)
@@ -232,7 +232,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 	for _, node := range nodes {
 		tiers := e.nextHopsByMetric(node, a.Is4())
 		if len(tiers) > 0 && !slices.ContainsFunc(present, func(p hostRoute) bool {
-			hops := resolveHops(p, h.nexthops)
+			hops := resolveHops(p, state.nexthops)
 			return len(hops) == 0 || !slices.ContainsFunc(tiers,
 				func(t nextHopsWithMetric) bool { return t.metric == p.metric && isSubsetOfHops(hops, t.hops) })
 		}) {

@@ -87,7 +87,7 @@ func expectTarget(t *testing.T, e *route.Endpoint, want cluster.NodeName) {
 	}
 }
 
-func TestConformance_NexthopGroups(t *testing.T) {
+func TestEndpoint_PassesConformanceSuiteWithNexthopGroups(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		h := newRouter(t)
 		return endpointtest.Subject{
@@ -101,7 +101,7 @@ func TestConformance_NexthopGroups(t *testing.T) {
 	})
 }
 
-func TestConformance_MultipathRoutes(t *testing.T) {
+func TestEndpoint_PassesConformanceSuiteWithMultipathRoutes(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		h := newRouter(t)
 		again := func() endpoint.Endpoint { return openWithoutGroups(t, routerOptions(h)) }
@@ -231,7 +231,7 @@ func BenchmarkMove(b *testing.B) {
 }
 
 // Observe reads the unrelated routes of a large table but does not keep them in memory.
-func TestObserve_BoundsAllocationsOnLargeTable(t *testing.T) {
+func TestObserve_LimitsMemoryAllocationsOnLargeRoutingTable(t *testing.T) {
 	h := newRouter(t)
 	const many = 10_000
 	var lines strings.Builder

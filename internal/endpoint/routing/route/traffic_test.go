@@ -287,7 +287,7 @@ func TestTraffic_IsBalancedByWeight(t *testing.T) {
 
 // Every packet reaches one of the database hosts, no matter how often the routes change under
 // traffic.
-func TestTraffic_NoLossWhileTargetChanges(t *testing.T) {
+func TestTraffic_LosesNoPacketsWhileTargetChanges(t *testing.T) {
 	for family, service := range serviceAddrsByFamily() {
 		t.Run(family, func(t *testing.T) {
 			n := newNetwork(t, service)
