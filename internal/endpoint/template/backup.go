@@ -36,23 +36,23 @@ func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
 // never loaded.
 func (e *Endpoint) removeBackup() { _ = os.Remove(e.backupPath()) }
 
-// previousContent returns the file content to restore if an update fails. Normally this is the
+// contentForRollback returns the file content to restore if an update fails. Normally this is the
 // current content. The exception is an agent crash after new content was written and before it was
 // loaded or rolled back. In that case the result is the content of the backup.
-func (e *Endpoint) previousContent(now fileSnapshot, loaded loadedContentState) (fileSnapshot, error) {
-	if !now.exists || checksum(now.content) == loaded.Sum {
-		return now, nil
+func (e *Endpoint) contentForRollback(current fileSnapshot, loaded loadedContentState) (fileSnapshot, error) {
+	if !current.exists || checksum(current.content) == loaded.Sum {
+		return current, nil
 	}
 	text, err := os.ReadFile(e.backupPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		return now, nil
+		return current, nil
 	}
 	if err != nil {
 		return fileSnapshot{}, fmt.Errorf("read the backup of the output file: %w", err)
 	}
 	var a fileBackup
-	if json.Unmarshal(text, &a) != nil || a.NewSum != checksum(now.content) {
-		return now, nil // the file was changed externally since the backup
+	if json.Unmarshal(text, &a) != nil || a.NewSum != checksum(current.content) {
+		return current, nil // the file was changed externally since the backup
 	}
 	return fileSnapshot{a.Existed, a.Content}, nil
 }

@@ -143,17 +143,17 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		return e.saveState(want)
 	}
 
-	if before, err = e.previousContent(before, have); err != nil {
+	if before, err = e.contentForRollback(before, have); err != nil {
 		return err
 	}
-	if err := e.replaceFile(ctx, before, []byte(text), e.environment(target)); err != nil {
+	if err := e.replaceFile(ctx, before, []byte(text), e.commandEnvironment(target)); err != nil {
 		return err
 	}
 	return e.saveState(want)
 }
 
-// environment returns the environment variables for the check and reload commands.
-func (e *Endpoint) environment(target endpoint.Target) []string {
+// commandEnvironment returns the environment variables for the check and reload commands.
+func (e *Endpoint) commandEnvironment(target endpoint.Target) []string {
 	return []string{"BATON_ENDPOINT=" + e.guard.Endpoint, "BATON_CLUSTER=" + e.o.Cluster, "BATON_FILE=" + e.o.File,
 		"BATON_PRIMARY=" + string(target.Node), fmt.Sprintf("BATON_EPOCH=%d", target.Epoch)}
 }

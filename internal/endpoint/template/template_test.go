@@ -84,7 +84,7 @@ func db2Target() endpoint.Target { return targetAt("db2", 8, "10.77.0.12") }
 
 const db1Content = "primary 10.77.0.11:3306\nreplica 10.77.0.12:3306\nepoch 7\n"
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		w := newFixture(t)
 		return endpointtest.Subject{
