@@ -49,7 +49,7 @@ type Options struct {
 
 // ICMPEchoListener detects the echo requests that reach this host.
 type ICMPEchoListener interface {
-	Received(ctx context.Context, token string, ip netip.Addr) bool
+	WaitForEchoRequest(ctx context.Context, token string, ip netip.Addr) bool
 	Close()
 }
 
@@ -240,9 +240,9 @@ func (o *VIPVerifier) vipsReachedByPing(ctx context.Context, lookups []vip.Looku
 			continue
 		}
 		if arrived == nil {
-			arrived = map[netip.Addr]bool{o.HostAddr: listener.Received(wait, token, o.HostAddr)}
+			arrived = map[netip.Addr]bool{o.HostAddr: listener.WaitForEchoRequest(wait, token, o.HostAddr)}
 		}
-		arrived[s.IP] = listener.Received(wait, token, s.IP)
+		arrived[s.IP] = listener.WaitForEchoRequest(wait, token, s.IP)
 	}
 	return arrived
 }

@@ -35,8 +35,8 @@ type fakeNetwork struct {
 	reaches map[cluster.NodeName][]string
 }
 
-// Received blocks for a missing echo, like the real listener.
-func (n *fakeNetwork) Received(ctx context.Context, token string, ip netip.Addr) bool {
+// WaitForEchoRequest blocks for a missing echo, like the real listener.
+func (n *fakeNetwork) WaitForEchoRequest(ctx context.Context, token string, ip netip.Addr) bool {
 	n.mu.Lock()
 	arrived := slices.Contains(n.reaches[n.tokens[token]], ip.String())
 	n.mu.Unlock()

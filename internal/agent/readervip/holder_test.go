@@ -184,7 +184,7 @@ func TestReaderVIP_CancelsRequestToFailedPrimary(t *testing.T) {
 
 func (h *fakeHost) Bind(_ context.Context, claim vip.BindRequest) (report vip.BindReport, err error) {
 	for _, ip := range claim.IPs {
-		a := vip.AddressReport{Address: vip.Address{IP: ip, Interface: "eth0"}, BindOutcome: vip.Bound}
+		a := vip.AddressBindReport{Address: vip.Address{IP: ip, Interface: "eth0"}, BindOutcome: vip.Bound}
 		switch {
 		case h.broken:
 			a.BindOutcome, a.Owner, err = vip.OwnedOutsideCluster, net.HardwareAddr{2, 0, 0, 0, 0, 0x99}, vip.ErrOwnedOutsideCluster

@@ -95,12 +95,12 @@ func (s *Set) Reannounce() error {
 	return s.reannounce(func(*boundAddress) bool { return true })
 }
 
-func (s *Set) reannounce(wanted func(*boundAddress) bool) error {
+func (s *Set) reannounce(shouldAnnounce func(*boundAddress) bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
 	for _, h := range s.boundAddresses {
-		if h.announcementsSent >= 0 && wanted(h) {
+		if h.announcementsSent >= 0 && shouldAnnounce(h) {
 			h.restartAnnouncements(clock.Now())
 			errs = append(errs, s.announceLocked(h))
 		}

@@ -53,9 +53,9 @@ const (
 	Failed              BindOutcome = "failed"
 )
 
-// AddressReport holds the result of binding one address and the duration of each step. A skipped
+// AddressBindReport holds the result of binding one address and the duration of each step. A skipped
 // step has duration 0.
-type AddressReport struct {
+type AddressBindReport struct {
 	Address
 	BindOutcome BindOutcome
 	// Reason is AddressDuplicate if a former primary of this cluster replied to the duplicate
@@ -75,13 +75,13 @@ type AddressReport struct {
 }
 
 // BindReport is one report per address, in the order of the configuration.
-type BindReport []AddressReport
+type BindReport []AddressBindReport
 
 // Bind adds the VIPs to this host and announces them, all concurrently. It is idempotent, and
 // finishes work that an earlier call or process left incomplete. The returned error joins the
 // errors of the VIPs that were not bound or not announced. The remaining VIPs stay bound. Later
 // announcements are sent by Run.
-func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
+func (s *Set) Bind(ctx context.Context, request BindRequest) (BindReport, error) {
 	s.mu.Lock()
 	drops := s.dropCount
 	s.mu.Unlock()
@@ -98,12 +98,12 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 		return len(removed) > 0, err
 	})
 	addresses := s.cfg.Addresses
-	if claim.IPs != nil {
+	if request.IPs != nil {
 		addresses = slices.DeleteFunc(slices.Clone(addresses),
-			func(a Address) bool { return !slices.Contains(claim.IPs, a.IP) })
+			func(a Address) bool { return !slices.Contains(request.IPs, a.IP) })
 	}
-	reports := mapConcurrently(addresses, func(a Address) AddressReport {
-		b := bindOperation{set: s, request: claim, dropCountAtStart: drops, unsilenceARP: unmute, report: AddressReport{Address: a}}
+	reports := mapConcurrently(addresses, func(a Address) AddressBindReport {
+		b := bindOperation{set: s, request: request, dropCountAtStart: drops, unsilenceARP: unmute, report: AddressBindReport{Address: a}}
 		if err := b.run(ctx); err != nil {
 			b.report.Err = fmt.Errorf("bind VIP %s: %w", a, err)
 		}
@@ -122,7 +122,7 @@ type bindOperation struct {
 	request          BindRequest
 	dropCountAtStart uint64
 	unsilenceARP     func() (changed bool, err error)
-	report           AddressReport
+	report           AddressBindReport
 }
 
 func (b *bindOperation) run(ctx context.Context) error {
@@ -160,7 +160,7 @@ func (b *bindOperation) run(ctx context.Context) error {
 		return err
 	}
 	if !known { // skip a VIP that is already announced; Run sends any remaining announcements
-		r.AnnounceDuration = measureDuration(func() { err = b.announce(l) })
+		r.AnnounceDuration = measureDuration(func() { err = b.sendFirstAnnouncement(l) })
 	}
 	r.BindOutcome = Bound
 	if marked {
@@ -200,7 +200,7 @@ func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 
 // addAddress adds the VIP to the kernel and returns its interface. It fails if the request has
 // expired or Drop was called in the meantime.
-func (b *bindOperation) addAddress(on link) (l link, err error) {
+func (b *bindOperation) addAddress(parent link) (l link, err error) {
 	s := b.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,7 +210,7 @@ func (b *bindOperation) addAddress(on link) (l link, err error) {
 	if clock.Now() >= b.request.Until {
 		return l, ErrExpired
 	}
-	if l, err = s.bringUpMacvlanLocked(b.report.Address, on); err != nil {
+	if l, err = s.bringUpMacvlanLocked(b.report.Address, parent); err != nil {
 		return l, err
 	}
 	now := clock.Now()
@@ -226,14 +226,14 @@ func (b *bindOperation) addAddress(on link) (l link, err error) {
 		h = &boundAddress{Address: b.report.Address, announcementsSent: -1}
 		s.boundAddresses[b.report.IP] = h
 	}
-	h.parent, h.link, h.expiresAt, h.kernelExpiry = on, l, b.request.Until, now.Add(time.Duration(seconds)*time.Second)
+	h.parent, h.link, h.expiresAt, h.kernelExpiry = parent, l, b.request.Until, now.Add(time.Duration(seconds)*time.Second)
 	return l, nil
 }
 
-// announce sends the first announcement of the VIP. Run sends the later ones. announce first checks
+// sendFirstAnnouncement sends the first announcement of the VIP. Run sends the later ones. announce first checks
 // again that the VIP has not expired, because this process may have been paused and another host
 // may have the VIP now.
-func (b *bindOperation) announce(l link) error {
+func (b *bindOperation) sendFirstAnnouncement(l link) error {
 	s := b.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -257,8 +257,8 @@ func (b *bindOperation) announce(l link) error {
 const lifetimeMargin = 50 * time.Millisecond
 
 // lifetimeSeconds returns the remaining time plus lifetimeMargin, rounded up to whole seconds.
-func lifetimeSeconds(left time.Duration) uint32 {
-	return uint32((left + lifetimeMargin + time.Second - 1) / time.Second)
+func lifetimeSeconds(remaining time.Duration) uint32 {
+	return uint32((remaining + lifetimeMargin + time.Second - 1) / time.Second)
 }
 
 // isAnnounced reports whether this process has bound and announced the address.

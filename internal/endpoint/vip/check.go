@@ -18,7 +18,7 @@ func CheckHost(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.tableName()))
+	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.qualifiedSetName()))
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	}
 
 	if a.hasVirtualMAC() {
-		if wrong := k.checkVirtualMAC(a, l); wrong != nil {
+		if wrong := k.checkVirtualMACSupport(a, l); wrong != nil {
 			return wrong
 		}
 	}
@@ -97,9 +97,9 @@ func (k *kernelClient) isAddressLeftByPreviousTool(p kernelAddress, a Address) b
 	return p.prefix == a.hostPrefix() && p.validLifetime != infiniteLifetime && k.interfaceName(p.ifIndex) == a.Interface
 }
 
-// checkVirtualMAC returns why the interface cannot carry a virtual MAC address, or nil.
-func (k *kernelClient) checkVirtualMAC(a Address, on link) *ConfigError {
-	if on.isLoopback {
+// checkVirtualMACSupport returns why the interface cannot carry a virtual MAC address, or nil.
+func (k *kernelClient) checkVirtualMACSupport(a Address, parent link) *ConfigError {
+	if parent.isLoopback {
 		return &ConfigError{"mac", "lo has no MAC addresses", "remove mac"}
 	}
 	l, err := k.handle.LinkByName(a.Interface)

@@ -131,7 +131,7 @@ func parseEchoPayload(packet []byte, v6 bool) []byte {
 }
 
 // listenICMP opens a socket that receives either echo requests to this host or echo replies.
-func (s *Set) listenICMP(v6, requests bool) (conn net.PacketConn, err error) {
+func (s *Set) listenICMP(v6, receiveRequests bool) (conn net.PacketConn, err error) {
 	network, at := "ip4:icmp", "0.0.0.0"
 	if v6 {
 		network, at = "ip6:ipv6-icmp", "::"
@@ -144,7 +144,7 @@ func (s *Set) listenICMP(v6, requests bool) (conn net.PacketConn, err error) {
 		return nil, err
 	}
 	kind4, kind6 := ipv4.ICMPTypeEchoReply, ipv6.ICMPTypeEchoReply
-	if requests {
+	if receiveRequests {
 		kind4, kind6 = ipv4.ICMPTypeEcho, ipv6.ICMPTypeEchoRequest
 	}
 	if v6 {
@@ -225,9 +225,9 @@ func (e *EchoListener) readEchoes(conn net.PacketConn, v6 bool, tokens []string)
 	}
 }
 
-// Received reports whether an echo request with the token, sent to ip, has arrived. It waits for
+// WaitForEchoRequest reports whether an echo request with the token, sent to ip, has arrived. It waits for
 // the request until ctx ends.
-func (e *EchoListener) Received(ctx context.Context, token string, ip netip.Addr) bool {
+func (e *EchoListener) WaitForEchoRequest(ctx context.Context, token string, ip netip.Addr) bool {
 	for {
 		e.mu.Lock()
 		came, updated := e.received[token+" "+ip.String()], e.updated

@@ -79,12 +79,12 @@ func ethernetHeader(dst, src net.HardwareAddr, proto uint16, payload int) []byte
 }
 
 // arpFrame builds a broadcast ARP packet for IPv4 over Ethernet, RFC 826.
-func arpFrame(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) []byte {
-	f := ethernetHeader(broadcastMAC(), sha, etherARP, 28)
+func arpFrame(op uint16, senderMAC net.HardwareAddr, senderIP netip.Addr, targetMAC net.HardwareAddr, targetIP netip.Addr) []byte {
+	f := ethernetHeader(broadcastMAC(), senderMAC, etherARP, 28)
 	f = append(f, 0, 1, 8, 0, 6, 4) // ARP header: hardware type Ethernet, protocol IPv4, and both address lengths
 	f = binary.BigEndian.AppendUint16(f, op)
-	f = append(append(f, sha...), spa.AsSlice()...)
-	return append(append(f, tha...), tpa.AsSlice()...)
+	f = append(append(f, senderMAC...), senderIP.AsSlice()...)
+	return append(append(f, targetMAC...), targetIP.AsSlice()...)
 }
 
 func advertisementFrame(ip netip.Addr, mac net.HardwareAddr) []byte {

@@ -143,7 +143,7 @@ func FuzzParseClaim(f *testing.F) {
 	})
 }
 
-func TestAnnouncements_BurstThenPeriodicRefresh(t *testing.T) {
+func TestAnnouncements_StartWithBurstAndThenRepeatPeriodically(t *testing.T) {
 	var h boundAddress
 	now := cluster.Instant(0)
 	h.restartAnnouncements(now)
@@ -180,7 +180,7 @@ func TestOwnerMark_IsUniquePerClusterAndFitsAddressLabel(t *testing.T) {
 	}
 	for ifname, want := range map[string]string{"eth0": "eth0:" + a.hash, "enp129s0f0np0": "enp129s0f0np0",
 		"enp129s0f0": "enp129s0f0:" + a.hash[:4]} {
-		if got := a.label(ifname); got != want || len(got) > 15 {
+		if got := a.addressLabel(ifname); got != want || len(got) > 15 {
 			t.Errorf("label on %s: %q, want %q", ifname, got, want)
 		}
 	}

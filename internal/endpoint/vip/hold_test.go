@@ -18,7 +18,7 @@ func (h *host) hasAddress(t testing.TB, text string) bool {
 	return strings.Contains(h.ip(t, "addr show"), text)
 }
 
-func TestBind_AddressExpiresWithoutExtend(t *testing.T) {
+func TestBind_AddressExpiresUnlessLifetimeIsExtended(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -81,7 +81,7 @@ func TestBind_RejectsExpiredRequest(t *testing.T) {
 	}
 }
 
-func TestDrop_AbortsBindDuringProbe(t *testing.T) {
+func TestDrop_AbortsBindDuringDuplicateAddressProbe(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t, func(c *vip.Config) { c.ProbeTimeout = waitTimeout })
@@ -122,7 +122,7 @@ func TestBind_IsIdempotent(t *testing.T) {
 	}
 }
 
-func TestBind_CompletesAfterCrash(t *testing.T) {
+func TestBind_FinishesPartialWorkAfterCrash(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)

@@ -208,7 +208,7 @@ func (k *kernelClient) putAddress(a Address, index int, seconds uint32) error {
 	req.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(k.mark.metric)))
 	req.AddData(nl.NewRtAttr(ifaProto, []byte{addressProtocol}))
 	if a.IP.Is4() {
-		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(k.mark.label(a.Interface))))
+		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(k.mark.addressLabel(a.Interface))))
 	}
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return err

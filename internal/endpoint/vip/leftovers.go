@@ -9,9 +9,9 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Leftover is a VIP, firewall table or macvlan interface that Baton created on this host. Baton
+// HostResource is a VIP, firewall table or macvlan interface that Baton created on this host. Baton
 // recognizes it by the cluster's ownership mark.
-type Leftover struct {
+type HostResource struct {
 	Address InterfaceAddress // The VIP; zero if the resource is a table or an interface.
 	Table   string           // The name of the firewall table; empty for other resources.
 	Device  string           // name of a macvlan interface that Baton created
@@ -20,7 +20,7 @@ type Leftover struct {
 	link    netlink.Link
 }
 
-func (l Leftover) String() string {
+func (l HostResource) String() string {
 	switch {
 	case l.Table != "":
 		return "table " + l.Table
@@ -32,50 +32,50 @@ func (l Leftover) String() string {
 
 // BelongsTo reports whether the address or interface was created for the given cluster, in one of
 // the given VIP groups.
-func (l Leftover) BelongsTo(cluster string, groups ...string) bool {
+func (l HostResource) BelongsTo(cluster string, groups ...string) bool {
 	return slices.ContainsFunc(groups, func(group string) bool {
-		mark := ownerMarkForCluster(Config{Cluster: cluster, Group: group}.tableName())
+		mark := ownerMarkForCluster(Config{Cluster: cluster, Group: group}.qualifiedSetName())
 		return mark.matchesMetric(l.metric) || l.link != nil && mark.ownsLink(l.link)
 	})
 }
 
-// listLeftoverResources returns the addresses with the cluster's ownership mark, followed by the macvlan
+// listMarkedResources returns the addresses with the cluster's ownership mark, followed by the macvlan
 // interfaces of VIPs with a virtual MAC.
-func (k *kernelClient) listLeftoverResources() (found []Leftover, err error) {
+func (k *kernelClient) listMarkedResources() (found []HostResource, err error) {
 	addresses, err := k.listAddresses()
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range addresses {
 		if k.mark.ownsAddress(p) {
-			found = append(found, Leftover{Address: InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}, index: p.ifIndex, metric: p.metric})
+			found = append(found, HostResource{Address: InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}, index: p.ifIndex, metric: p.metric})
 		}
 	}
 	devices, err := k.listMacvlans()
 	for _, d := range devices {
-		found = append(found, Leftover{Device: d.Attrs().Name, link: d})
+		found = append(found, HostResource{Device: d.Attrs().Name, link: d})
 	}
 	return found, err
 }
 
-// removeLeftoverResource removes an address or an interface. It is not an error if it no longer exists.
-func (k *kernelClient) removeLeftoverResource(one Leftover) error {
-	if one.link != nil {
-		return k.deleteMacvlan(one.link)
+// removeResource removes an address or an interface. It is not an error if it no longer exists.
+func (k *kernelClient) removeResource(resource HostResource) error {
+	if resource.link != nil {
+		return k.deleteMacvlan(resource.link)
 	}
 	of := *k
-	of.mark.metric = one.metric
-	if err := of.removeAddress(one.Address.Prefix.Addr(), one.index); err != nil {
-		return fmt.Errorf("remove address %s: %w", one.Address, err)
+	of.mark.metric = resource.metric
+	if err := of.removeAddress(resource.Address.Prefix.Addr(), resource.index); err != nil {
+		return fmt.Errorf("remove address %s: %w", resource.Address, err)
 	}
 	return nil
 }
 
-// removeLeftoverResources removes as many of the given resources as it can, and returns those that
+// removeResources removes as many of the given resources as it can, and returns those that
 // it removed.
-func (k *kernelClient) removeLeftoverResources(found []Leftover) (removed []Leftover, err error) {
+func (k *kernelClient) removeResources(found []HostResource) (removed []HostResource, err error) {
 	for _, l := range found {
-		if one := k.removeLeftoverResource(l); one != nil {
+		if one := k.removeResource(l); one != nil {
 			err = errors.Join(err, one)
 			continue
 		}
@@ -86,16 +86,16 @@ func (k *kernelClient) removeLeftoverResources(found []Leftover) (removed []Left
 
 // cleanupLocked removes this cluster's VIPs, macvlan interfaces and firewall tables from the host,
 // including those that are no longer configured. It returns what it removed.
-func (s *Set) cleanupLocked() ([]Leftover, error) {
-	found, err := s.kernel.listLeftoverResources()
+func (s *Set) cleanupLocked() ([]HostResource, error) {
+	found, err := s.kernel.listMarkedResources()
 	if err != nil && len(found) == 0 {
 		return nil, err
 	}
-	removed, removeErr := s.kernel.removeLeftoverResources(found)
+	removed, removeErr := s.kernel.removeResources(found)
 	s.multicast.close()
 	errs := []error{err, removeErr}
 	if len(removed) == len(found) { // Without the rules, a remaining macvlan would reply for other addresses.
-		tables, err := s.removeTables(VirtualMACTableName(s.cfg.tableName()))
+		tables, err := s.removeTables(VirtualMACTableName(s.cfg.qualifiedSetName()))
 		removed, errs = append(removed, tables...), append(errs, err)
 	}
 	tables, err := s.unblockARPLocked() // do this last, so that ARP stays silenced until the VIPs are removed
@@ -106,17 +106,17 @@ func (s *Set) cleanupLocked() ([]Leftover, error) {
 // configuration of the cluster left on the host. Unlike VIPs, these do not expire. It keeps the
 // interfaces and rules that cfg still needs. cfg may have no addresses. The agent calls this
 // function at startup.
-func RemoveStaleDevices(cfg Config) ([]Leftover, error) {
-	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.tableName()))
+func RemoveStaleDevices(cfg Config) ([]HostResource, error) {
+	k, err := newKernelClient(cfg.namespace(), ownerMarkForCluster(cfg.qualifiedSetName()))
 	if err != nil {
 		return nil, err
 	}
 	defer k.close()
-	found, err := k.listLeftoverResources()
+	found, err := k.listMarkedResources()
 	if err != nil {
 		return nil, err
 	}
-	removed, err := k.removeLeftoverResources(slices.DeleteFunc(found, func(l Leftover) bool {
+	removed, err := k.removeResources(slices.DeleteFunc(found, func(l HostResource) bool {
 		return l.link == nil || slices.ContainsFunc(cfg.Addresses,
 			func(a Address) bool { return a.hasVirtualMAC() && k.mark.macvlanName(a) == l.Device })
 	}))
@@ -127,30 +127,32 @@ func RemoveStaleDevices(cfg Config) ([]Leftover, error) {
 	return removed, err
 }
 
-// Leftovers lists the VIPs and macvlan interfaces of all clusters on this host. The caller must
+// HostResourceList lists the VIPs and macvlan interfaces of all clusters on this host. The caller must
 // close it.
-type Leftovers struct {
-	All    []Leftover
+type HostResourceList struct {
+	All    []HostResource
 	kernel *kernelClient
 }
 
-// FindLeftovers lists Baton's VIPs and interfaces of all clusters on this host. Each interface is
+// FindHostResources lists Baton's VIPs and interfaces of all clusters on this host. Each interface is
 // listed after its addresses.
-func FindLeftovers() (*Leftovers, error) {
+func FindHostResources() (*HostResourceList, error) {
 	k, err := newKernelClient(netns.None(), ownerMark{anyCluster: true})
 	if err != nil {
 		return nil, err
 	}
-	all, err := k.listLeftoverResources()
+	all, err := k.listMarkedResources()
 	if err != nil {
 		k.close()
 		return nil, err
 	}
-	return &Leftovers{all, k}, nil
+	return &HostResourceList{all, k}, nil
 }
 
 // Remove removes one VIP or interface from the host.
-func (l *Leftovers) Remove(one Leftover) error { return l.kernel.removeLeftoverResource(one) }
+func (l *HostResourceList) Remove(resource HostResource) error {
+	return l.kernel.removeResource(resource)
+}
 
 // Close closes the netlink sockets.
-func (l *Leftovers) Close() { l.kernel.close() }
+func (l *HostResourceList) Close() { l.kernel.close() }

@@ -126,17 +126,17 @@ func (k *kernelClient) interfaceForAddress(ip netip.Addr, all []kernelAddress) (
 }
 
 // readNeighbourCache copies the kernel's cached ARP or NDP entry for result.IP into result.
-func (k *kernelClient) readNeighbourCache(index int, s *LookupResult) error {
-	list, err := k.handle.NeighList(index, familyOf(s.IP))
+func (k *kernelClient) readNeighbourCache(index int, result *LookupResult) error {
+	list, err := k.handle.NeighList(index, familyOf(result.IP))
 	if err != nil {
 		return fmt.Errorf("list the kernel's neighbour entries: %w", err)
 	}
 	i := slices.IndexFunc(list, func(n netlink.Neigh) bool {
 		ip, ok := netip.AddrFromSlice(n.IP)
-		return ok && ip.Unmap() == s.IP && n.State&(resolvedStates|unix.NUD_PERMANENT) != 0 && len(n.HardwareAddr) > 0
+		return ok && ip.Unmap() == result.IP && n.State&(resolvedStates|unix.NUD_PERMANENT) != 0 && len(n.HardwareAddr) > 0
 	})
 	if i >= 0 {
-		s.Cached, s.CachedIsStatic = list[i].HardwareAddr.String(), list[i].State&unix.NUD_PERMANENT != 0
+		result.Cached, result.CachedIsStatic = list[i].HardwareAddr.String(), list[i].State&unix.NUD_PERMANENT != 0
 	}
 	return nil
 }

@@ -169,7 +169,7 @@ func TestLookup_UsesICMPEchoForVIPBehindRouter(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		if !listener.Received(ctx, token, own) {
+		if !listener.WaitForEchoRequest(ctx, token, own) {
 			t.Error("the echo request to the control address did not arrive")
 		}
 		gone, cancel := context.WithCancel(t.Context())
@@ -179,10 +179,10 @@ func TestLookup_UsesICMPEchoForVIPBehindRouter(t *testing.T) {
 			if strings.HasPrefix(token, "elsewhere") {
 				wait = gone
 			}
-			came[ip] = listener.Received(wait, token, ip)
+			came[ip] = listener.WaitForEchoRequest(wait, token, ip)
 		}
 
-		if listener.Received(gone, "another", vip4) {
+		if listener.WaitForEchoRequest(gone, "another", vip4) {
 			t.Error("an echo request with an unknown token was recorded")
 		}
 		return came, routed
@@ -217,7 +217,7 @@ func TestLookup_UsesICMPEchoForVIPBehindRouter(t *testing.T) {
 	}
 }
 
-func TestVIPPlacements_ReportInterfaceMACs(t *testing.T) {
+func TestBoundLocations_ReportsInterfaceMACs(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -286,7 +286,7 @@ func TestRemove_DeletesManuallyAddedAddress(t *testing.T) {
 
 // The kernel removes the secondary addresses of a network together with its primary address. Here
 // they include the host's own address.
-func TestRemove_RefusesAddressWithSecondaries(t *testing.T) {
+func TestRemove_RefusesIfKernelWouldAlsoRemoveSecondaryAddresses(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db2.ip(t, "addr del 10.78.0.12/24 dev eth0", "addr add "+vip4.String()+"/24 dev eth0",

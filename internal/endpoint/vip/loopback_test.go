@@ -19,7 +19,7 @@ func useLoopbackVIPs(c *vip.Config) {
 		{IP: netip.MustParseAddr("fd99::50"), Interface: "lo"}}
 }
 
-func TestLoopbackVIP_BindsWithoutProbe(t *testing.T) {
+func TestLoopbackVIP_BindsWithoutDuplicateAddressProbe(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t, useLoopbackVIPs)

@@ -155,7 +155,7 @@ func (h *host) synRetransmissions(t testing.TB) int {
 // The test follows the agent's order in a switchover. The old host is muted, and the new host binds
 // and announces. Only after the clients have moved does the old host reset the remaining
 // connections and drop the address.
-func TestSwitchover_NoFailedConnectsOrSYNRetries(t *testing.T) {
+func TestSwitchover_CausesNoFailedConnectionsOrSYNRetransmissions(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)

@@ -45,10 +45,10 @@ func (s *frameSender) send(index int, frames ...[]byte) error {
 	return nil
 }
 
-// neighbourFilter returns a BPF filter that accepts only IPv6 neighbour solicitations and
+// neighbourDiscoveryFilter returns a BPF filter that accepts only IPv6 neighbour solicitations and
 // advertisements. It checks the next header and the ICMPv6 type at fixed offsets, because neighbour
 // discovery uses no extension headers.
-func neighbourFilter() ([]bpf.RawInstruction, error) {
+func neighbourDiscoveryFilter() ([]bpf.RawInstruction, error) {
 	return bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: etherLen + 6, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoICMPv6, SkipTrue: 4},
@@ -66,7 +66,7 @@ func neighbourFilter() ([]bpf.RawInstruction, error) {
 func (s *Set) listenForNeighbourFrames(l link, v6 bool) (*packet.Conn, error) {
 	proto, cfg := etherARP, &packet.Config{}
 	if v6 {
-		filter, err := neighbourFilter()
+		filter, err := neighbourDiscoveryFilter()
 		if err != nil {
 			return nil, fmt.Errorf("assemble the packet filter: %w", err)
 		}
@@ -94,7 +94,7 @@ func (s *Set) closeSocketInBackground(conn *packet.Conn) {
 // each frame in which another host claims to have ip. It stops when onClaim returns true or ctx
 // ends.
 func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query []byte, interval time.Duration,
-	f func(c addressOwnershipClaim, frame []byte) (enough bool)) error {
+	onClaim func(c addressOwnershipClaim, frame []byte) (enough bool)) error {
 	conn, err := s.listenForNeighbourFrames(l, ip.Is6())
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query 
 				return fmt.Errorf("receive neighbour replies for %s on %s: %w", ip, l.name, err)
 			}
 			c, ok := parseOwnershipClaim(buf[:n])
-			if ok && c.ip == ip && c.mac.String() != l.mac.String() && f(c, buf[:n]) {
+			if ok && c.ip == ip && c.mac.String() != l.mac.String() && onClaim(c, buf[:n]) {
 				return nil
 			}
 		}

@@ -81,7 +81,7 @@ func (s *Set) Run(ctx context.Context) error {
 		listeners: map[string]linkListener{}, hasCarrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
 		lastReported: map[netip.Addr]cluster.Instant{},
 	}
-	watch, err := s.subscribe()
+	watch, err := s.subscribeToKernelEvents()
 	if err != nil {
 		return fmt.Errorf("watch the VIP interfaces: %w", err)
 	}
@@ -178,7 +178,7 @@ func (r *runner) readOwnershipClaims(ctx context.Context, name string, conn *pac
 		switch {
 		case errors.Is(err, net.ErrClosed) || isTimeout(err) || ctx.Err() != nil:
 			return
-		case isDown(err):
+		case isInterfaceDownError(err):
 			continue // The socket returns this once when the interface goes down. Keep reading.
 		case err != nil:
 			r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)

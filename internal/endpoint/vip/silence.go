@@ -44,8 +44,8 @@ func (s *Set) ResumeARP(_ context.Context) error {
 
 // unblockARPLocked removes the nftables tables that block ARP for the VIPs, and returns them. The
 // caller holds mu.
-func (s *Set) unblockARPLocked() ([]Leftover, error) {
-	removed, err := s.removeTables(ARPSuppressionTableName(s.cfg.tableName()))
+func (s *Set) unblockARPLocked() ([]HostResource, error) {
+	removed, err := s.removeTables(ARPSuppressionTableName(s.cfg.qualifiedSetName()))
 	if err != nil {
 		return nil, fmt.Errorf("unmute the VIPs: %w", err)
 	}
@@ -59,7 +59,7 @@ func (s *Set) isARPBlocked() (bool, error) { return s.hasTables(s.arpBlockingTab
 
 // arpBlockingTables returns the nftables tables that block ARP and neighbour discovery for the
 // configured VIPs.
-func (s *Set) arpBlockingTables() (tables []table) {
+func (s *Set) arpBlockingTables() (tables []firewallTable) {
 	for _, f := range []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyIPv6} {
 		var in, out [][]expr.Any
 		for _, a := range s.cfg.Addresses {
@@ -69,8 +69,8 @@ func (s *Set) arpBlockingTables() (tables []table) {
 			}
 		}
 		if len(in) > 0 {
-			tables = append(tables, table{name: ARPSuppressionTableName(s.cfg.tableName()), family: f,
-				priority: nftables.ChainPriorityFilter, chains: []chain{{chainIn, in}, {chainOut, out}}})
+			tables = append(tables, firewallTable{name: ARPSuppressionTableName(s.cfg.qualifiedSetName()), family: f,
+				priority: nftables.ChainPriorityFilter, chains: []firewallChain{{chainIn, in}, {chainOut, out}}})
 		}
 	}
 	return tables

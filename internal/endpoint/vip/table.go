@@ -11,18 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// table is one of this cluster's nftables tables, for one family.
-type table struct {
+// firewallTable is one of this cluster's nftables tables, for one family.
+type firewallTable struct {
 	name     string
 	family   nftables.TableFamily
 	priority *nftables.ChainPriority
-	chains   []chain
+	chains   []firewallChain
 	// version is the comment stored with every rule. It changes when the set of addresses changes.
 	version []byte
 }
 
-// chain is a base chain with its rules.
-type chain struct {
+// firewallChain is a base chain with its rules.
+type firewallChain struct {
 	name  string
 	rules [][]expr.Any
 }
@@ -34,7 +34,7 @@ const (
 )
 
 // hook returns the netfilter hook for a chain of the table.
-func (t table) hook(c chain) *nftables.ChainHook {
+func (t firewallTable) hook(c firewallChain) *nftables.ChainHook {
 	hooks := map[string]*nftables.ChainHook{chainIn: nftables.ChainHookInput, chainOut: nftables.ChainHookOutput,
 		chainForward: nftables.ChainHookForward}
 	if t.family == nftables.TableFamilyARP { // ARP has its own hooks: NF_ARP_IN and NF_ARP_OUT
@@ -45,11 +45,11 @@ func (t table) hook(c chain) *nftables.ChainHook {
 
 // applyTables atomically installs the nftables tables, replacing any existing tables with the same
 // names.
-func (s *Set) applyTables(tables []table) error {
+func (s *Set) applyTables(tables []firewallTable) error {
 	return s.firewall.withConn(func(c *nftables.Conn) error { return installTables(c, tables) })
 }
 
-func installTables(c *nftables.Conn, tables []table) error {
+func installTables(c *nftables.Conn, tables []firewallTable) error {
 	for _, t := range tables {
 		at := &nftables.Table{Name: t.name, Family: t.family}
 		c.AddTable(at) // Add the table first, so that deleting it cannot fail.
@@ -67,15 +67,15 @@ func installTables(c *nftables.Conn, tables []table) error {
 }
 
 // hasTables reports whether the kernel has every rule of the tables.
-func (s *Set) hasTables(tables []table) (are bool, err error) {
+func (s *Set) hasTables(tables []firewallTable) (installed bool, err error) {
 	err = s.firewall.withConn(func(c *nftables.Conn) (err error) {
-		are, err = areTablesInstalled(c, tables)
+		installed, err = areTablesInstalled(c, tables)
 		return err
 	})
-	return are, err
+	return installed, err
 }
 
-func areTablesInstalled(c *nftables.Conn, tables []table) (bool, error) {
+func areTablesInstalled(c *nftables.Conn, tables []firewallTable) (bool, error) {
 	for _, t := range tables {
 		there, err := listTables(c, t.name)
 		i := slices.IndexFunc(there, func(at *nftables.Table) bool { return at.Family == t.family })
@@ -97,7 +97,7 @@ func areTablesInstalled(c *nftables.Conn, tables []table) (bool, error) {
 }
 
 // removeTables atomically removes all tables with the given name and returns them.
-func (s *Set) removeTables(name string) (removed []Leftover, err error) {
+func (s *Set) removeTables(name string) (removed []HostResource, err error) {
 	err = s.firewall.withConn(func(c *nftables.Conn) (err error) {
 		removed, err = deleteTablesByName(c, name)
 		return err
@@ -105,14 +105,14 @@ func (s *Set) removeTables(name string) (removed []Leftover, err error) {
 	return removed, err
 }
 
-func deleteTablesByName(c *nftables.Conn, name string) (removed []Leftover, err error) {
+func deleteTablesByName(c *nftables.Conn, name string) (removed []HostResource, err error) {
 	there, err := listTables(c, name)
 	if err != nil || len(there) == 0 {
 		return nil, err
 	}
 	for _, t := range there {
 		c.DelTable(t)
-		removed = append(removed, leftoverFromTable(t))
+		removed = append(removed, resourceFromTable(t))
 	}
 	if err := c.Flush(); err != nil {
 		return nil, fmt.Errorf("remove the tables %s from nftables: %w", name, err)
@@ -132,10 +132,10 @@ func listTables(c *nftables.Conn, name string) ([]*nftables.Table, error) {
 	return slices.DeleteFunc(all, func(t *nftables.Table) bool { return t.Name != name }), nil
 }
 
-func leftoverFromTable(t *nftables.Table) Leftover {
+func resourceFromTable(t *nftables.Table) HostResource {
 	families := map[nftables.TableFamily]string{nftables.TableFamilyARP: "arp", nftables.TableFamilyINet: "inet",
 		nftables.TableFamilyIPv6: "ip6"}
-	return Leftover{Table: families[t.Family] + " " + t.Name}
+	return HostResource{Table: families[t.Family] + " " + t.Name}
 }
 
 func matchPayload(base expr.PayloadBase, offset uint32, value []byte) []expr.Any {

@@ -108,7 +108,7 @@ func newSet(cfg Config, log *slog.Logger) (*Set, error) {
 	}
 	s.multicast.ns, s.firewall.namespace = s.ns, cfg.Namespace
 	var err error
-	if s.kernel, err = newKernelClient(s.ns, ownerMarkForCluster(cfg.tableName())); err != nil {
+	if s.kernel, err = newKernelClient(s.ns, ownerMarkForCluster(cfg.qualifiedSetName())); err != nil {
 		return nil, err
 	}
 	if s.sender, err = newFrameSender(s.ns); err != nil {

@@ -63,23 +63,23 @@ func (m ownerMark) ownsLink(l netlink.Link) bool {
 // resolveLinks returns the configured interface of a VIP (parent) and the interface on which the
 // VIP is bound (bound). They differ only for a VIP with a virtual MAC. bound has index 0 if the
 // VIP's macvlan does not exist yet.
-func (k *kernelClient) resolveLinks(a Address) (on, at link, err error) {
-	if on, err = k.usableLink(a.Interface); err != nil || !a.hasVirtualMAC() {
-		return on, on, err
+func (k *kernelClient) resolveLinks(a Address) (parent, bound link, err error) {
+	if parent, err = k.usableLink(a.Interface); err != nil || !a.hasVirtualMAC() {
+		return parent, parent, err
 	}
-	if !on.hasARP {
-		return on, at, fmt.Errorf("interface %s does not support ARP, so it cannot carry a virtual MAC", a.Interface)
+	if !parent.hasARP {
+		return parent, bound, fmt.Errorf("interface %s does not support ARP, so it cannot carry a virtual MAC", a.Interface)
 	}
-	l, err := k.findMacvlan(a, on)
+	l, err := k.findMacvlan(a, parent)
 	if l != nil {
-		at = linkOf(l)
+		bound = linkOf(l)
 	}
-	return on, at, err
+	return parent, bound, err
 }
 
 // findMacvlan returns the VIP's macvlan, or nil if it is missing or does not match the
 // configuration.
-func (k *kernelClient) findMacvlan(a Address, on link) (netlink.Link, error) {
+func (k *kernelClient) findMacvlan(a Address, parent link) (netlink.Link, error) {
 	l, err := k.handle.LinkByName(k.mark.macvlanName(a))
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
 		return nil, nil
@@ -87,7 +87,7 @@ func (k *kernelClient) findMacvlan(a Address, on link) (netlink.Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look up the interface of %s: %w", a, err)
 	}
-	if at := l.Attrs(); !k.mark.ownsLink(l) || at.ParentIndex != on.index || at.HardwareAddr.String() != a.MAC.String() {
+	if at := l.Attrs(); !k.mark.ownsLink(l) || at.ParentIndex != parent.index || at.HardwareAddr.String() != a.MAC.String() {
 		return nil, nil
 	}
 	return l, nil
@@ -95,8 +95,8 @@ func (k *kernelClient) findMacvlan(a Address, on link) (netlink.Link, error) {
 
 // ensureMacvlan creates the VIP's macvlan interface if needed. A new macvlan stays down, so it does
 // not attract traffic to the virtual MAC yet.
-func (k *kernelClient) ensureMacvlan(ns netns.NsHandle, a Address, on link) (netlink.Link, error) {
-	l, err := k.findMacvlan(a, on)
+func (k *kernelClient) ensureMacvlan(ns netns.NsHandle, a Address, parent link) (netlink.Link, error) {
+	l, err := k.findMacvlan(a, parent)
 	if l != nil || err != nil {
 		return l, err
 	}
@@ -111,12 +111,12 @@ func (k *kernelClient) ensureMacvlan(ns netns.NsHandle, a Address, on link) (net
 	}
 
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.HardwareAddr, attrs.Group = name, on.index, a.MAC[:], k.mark.metric
+	attrs.Name, attrs.ParentIndex, attrs.HardwareAddr, attrs.Group = name, parent.index, a.MAC[:], k.mark.metric
 
 	// In bridge mode, containers on other macvlans of the same interface can also reach the VIP.
 	l = &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}
 	if err := k.handle.LinkAdd(l); err != nil {
-		return nil, fmt.Errorf("create the macvlan for %s on %s: %w%s", a, on.name, err, macvlanErrorHint(err))
+		return nil, fmt.Errorf("create the macvlan for %s on %s: %w%s", a, parent.name, err, macvlanErrorHint(err))
 	}
 	if l, err = k.handle.LinkByName(name); err != nil {
 		return nil, fmt.Errorf("look up the interface of %s: %w", a, err)
@@ -217,14 +217,14 @@ func (s *Set) prepareMacvlan(a Address) error {
 
 // bringUpMacvlanLocked brings up the VIP's macvlan, if it needs one, and returns the interface to
 // bind on. The caller holds mu and binds the address next.
-func (s *Set) bringUpMacvlanLocked(a Address, on link) (link, error) {
+func (s *Set) bringUpMacvlanLocked(a Address, parent link) (link, error) {
 	if !a.hasVirtualMAC() {
-		return on, nil
+		return parent, nil
 	}
 	if err := s.ensureMACRulesLocked(a); err != nil {
 		return link{}, err
 	}
-	l, err := s.kernel.ensureMacvlan(s.ns, a, on)
+	l, err := s.kernel.ensureMacvlan(s.ns, a, parent)
 	if err != nil {
 		return link{}, err
 	}
@@ -236,7 +236,7 @@ func (s *Set) bringUpMacvlanLocked(a Address, on link) (link, error) {
 
 	at := linkOf(l)
 	at.up = true
-	return at, s.multicast.join(a.IP, on.index)
+	return at, s.multicast.join(a.IP, parent.index)
 }
 
 // removeMacvlanLocked removes the macvlan of a VIP that was dropped or has expired. The caller

@@ -109,7 +109,7 @@ func TestSet_BindsAndDropsIndividualAddresses(t *testing.T) {
 	}
 }
 
-func TestVirtualMAC_ReportsDuplicateOwner(t *testing.T) {
+func TestVirtualMAC_ReportsOtherHostWithSameVIP(t *testing.T) {
 	t.Parallel()
 	l := newLabWithoutDAD(t)
 	s := l.db1.newSet(t, withMACs)

@@ -47,17 +47,17 @@ type virtualMACRuleTarget struct {
 }
 
 // virtualMACFirewallTables returns the firewall tables that the given VIPs need.
-func (s *Set) virtualMACFirewallTables(of []virtualMACRuleTarget) []table {
+func (s *Set) virtualMACFirewallTables(vips []virtualMACRuleTarget) []firewallTable {
 	const sender, target = 14, 24 // offsets of the IP addresses in an ARP packet
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	var arpIn, arpOut, in, out, forward [][]expr.Any
-	for _, a := range of {
+	for _, a := range vips {
 		device, ip := s.kernel.mark.macvlanName(a.Address), a.IP.AsSlice()
 		on, onOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpEq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpEq)
 		if a.IP.Is4() {
 			off, offOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpNeq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpNeq)
 			arpIn = append(arpIn, dropRule(off, matchPayload(network, target, ip)), dropRule(on, matchPayloadNotEqual(network, target, ip)))
-			arpOut = append(arpOut, rewriteARPSender(a.hostAddr, offOut, matchPayload(network, sender, ip)), dropRule(onOut, matchPayloadNotEqual(network, sender, ip)))
+			arpOut = append(arpOut, rewriteARPSenderRule(a.hostAddr, offOut, matchPayload(network, sender, ip)), dropRule(onOut, matchPayloadNotEqual(network, sender, ip)))
 		} else {
 			arpIn, arpOut = append(arpIn, dropRule(on)), append(arpOut, dropRule(onOut))
 			out = append(out, acceptRule(onOut, matchICMPv6Type(ndAdvert), matchPayload(transport, 8, ip)))
@@ -66,10 +66,10 @@ func (s *Set) virtualMACFirewallTables(of []virtualMACRuleTarget) []table {
 		out, forward = append(out, dropRule(onOut)), append(forward, dropRule(on))
 	}
 
-	name, priority, version := VirtualMACTableName(s.cfg.tableName()), nftables.ChainPriorityRef(macRulesPriority), s.rulesVersion(of)
-	return []table{
-		{name, nftables.TableFamilyARP, priority, []chain{{chainIn, arpIn}, {chainOut, arpOut}}, version},
-		{name, nftables.TableFamilyINet, priority, []chain{{chainIn, in}, {chainOut, out}, {chainForward, forward}}, version},
+	name, priority, version := VirtualMACTableName(s.cfg.qualifiedSetName()), nftables.ChainPriorityRef(macRulesPriority), s.rulesVersion(vips)
+	return []firewallTable{
+		{name, nftables.TableFamilyARP, priority, []firewallChain{{chainIn, arpIn}, {chainOut, arpOut}}, version},
+		{name, nftables.TableFamilyINet, priority, []firewallChain{{chainIn, in}, {chainOut, out}, {chainForward, forward}}, version},
 	}
 }
 
@@ -80,13 +80,13 @@ const (
 
 // ensureMACRulesLocked atomically installs the virtual MAC firewall rules for every VIP whose
 // macvlan exists, and for the VIPs passed as arguments. The caller holds mu.
-func (s *Set) ensureMACRulesLocked(next ...Address) error {
-	of, err := s.listMACRuleTargets(next...)
+func (s *Set) ensureMACRulesLocked(additional ...Address) error {
+	of, err := s.listVIPsNeedingMACRules(additional...)
 	if err != nil {
 		return err
 	}
 	if len(of) == 0 {
-		_, err := s.removeTables(VirtualMACTableName(s.cfg.tableName()))
+		_, err := s.removeTables(VirtualMACTableName(s.cfg.qualifiedSetName()))
 		return err
 	}
 	tables := s.virtualMACFirewallTables(of)
@@ -99,8 +99,8 @@ func (s *Set) ensureMACRulesLocked(next ...Address) error {
 	return nil
 }
 
-// listMACRuleTargets returns the VIPs that need virtual MAC rules.
-func (s *Set) listMACRuleTargets(next ...Address) ([]virtualMACRuleTarget, error) {
+// listVIPsNeedingMACRules returns the VIPs that need virtual MAC rules.
+func (s *Set) listVIPsNeedingMACRules(additional ...Address) ([]virtualMACRuleTarget, error) {
 	links, err := s.kernel.listMacvlans()
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (s *Set) listMACRuleTargets(next ...Address) ([]virtualMACRuleTarget, error
 	var of []virtualMACRuleTarget
 	for _, a := range s.cfg.Addresses {
 		is := func(l netlink.Link) bool { return l.Attrs().Name == s.kernel.mark.macvlanName(a) }
-		if a.hasVirtualMAC() && (slices.Contains(next, a) || slices.ContainsFunc(links, is)) {
+		if a.hasVirtualMAC() && (slices.Contains(additional, a) || slices.ContainsFunc(links, is)) {
 			of = append(of, virtualMACRuleTarget{Address: a})
 		}
 	}
@@ -132,9 +132,9 @@ func (s *Set) listMACRuleTargets(next ...Address) ([]virtualMACRuleTarget, error
 
 // rulesVersion returns the nftables comment that is stored with every virtual MAC rule. The comment
 // changes when the set of addresses changes, so that outdated rules can be detected.
-func (s *Set) rulesVersion(of []virtualMACRuleTarget) []byte {
+func (s *Set) rulesVersion(vips []virtualMACRuleTarget) []byte {
 	h := fnv.New32a()
-	for _, a := range of {
+	for _, a := range vips {
 		fmt.Fprint(h, a.IP, s.kernel.mark.macvlanName(a.Address), a.hostAddr)
 	}
 	return userdata.AppendString(nil, userdata.TypeComment, fmt.Sprintf("baton %08x", h.Sum32()))
@@ -142,7 +142,7 @@ func (s *Set) rulesVersion(of []virtualMACRuleTarget) []byte {
 
 // areMACRulesInstalled reports whether the kernel has all virtual MAC rules.
 func (s *Set) areMACRulesInstalled() (bool, error) {
-	of, err := s.listMACRuleTargets()
+	of, err := s.listVIPsNeedingMACRules()
 	if len(of) == 0 || err != nil {
 		return err == nil, err
 	}
@@ -160,9 +160,9 @@ func acceptRule(conditions ...[]expr.Any) []expr.Any {
 	return append(slices.Concat(conditions...), &expr.Verdict{Kind: expr.VerdictAccept})
 }
 
-// rewriteARPSender returns a rule that replaces the sender address of an ARP packet. If sender is
+// rewriteARPSenderRule returns a rule that replaces the sender address of an ARP packet. If sender is
 // invalid, the rule drops the packet.
-func rewriteARPSender(sender netip.Addr, conditions ...[]expr.Any) []expr.Any {
+func rewriteARPSenderRule(sender netip.Addr, conditions ...[]expr.Any) []expr.Any {
 	if !sender.IsValid() {
 		return dropRule(conditions...)
 	}

@@ -23,19 +23,19 @@ type kernelEvent struct {
 	overflow bool
 }
 
-// subscription receives the kernel's notifications about links and addresses.
-type subscription struct{ socket *nl.NetlinkSocket }
+// netlinkSubscription receives the kernel's notifications about links and addresses.
+type netlinkSubscription struct{ socket *nl.NetlinkSocket }
 
-func (s *Set) subscribe() (subscription, error) {
+func (s *Set) subscribeToKernelEvents() (netlinkSubscription, error) {
 	socket, err := nl.SubscribeAt(s.ns, netns.None(), unix.NETLINK_ROUTE,
 		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
-	return subscription{socket}, err
+	return netlinkSubscription{socket}, err
 }
 
-func (w subscription) close() { w.socket.Close() }
+func (w netlinkSubscription) close() { w.socket.Close() }
 
 // read forwards the notifications until ctx ends or the socket is closed.
-func (w subscription) read(ctx context.Context, to chan<- kernelEvent, log *slog.Logger) {
+func (w netlinkSubscription) read(ctx context.Context, to chan<- kernelEvent, log *slog.Logger) {
 	forward := func(c kernelEvent) {
 		select {
 		case to <- c:
@@ -99,7 +99,7 @@ func (r *runner) handleLinkChange(ctx context.Context, name string) {
 	worked, seen := r.hasCarrier[name]
 	r.hasCarrier[name] = works
 	if err == nil {
-		r.refreshLink(l)
+		r.handleMACChange(l)
 	}
 	r.ensureListeners(ctx)
 	if seen && works == worked {
@@ -124,9 +124,9 @@ func (r *runner) handleLinkChange(ctx context.Context, name string) {
 	}
 }
 
-// refreshLink checks whether the interface's MAC address has changed. If so, it updates the VIPs
+// handleMACChange checks whether the interface's MAC address has changed. If so, it updates the VIPs
 // that are bound on the interface and restarts their announcements.
-func (r *runner) refreshLink(l link) {
+func (r *runner) handleMACChange(l link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.boundAddresses {
@@ -169,4 +169,6 @@ func (r *runner) handleAddressRemoved(ctx context.Context, a Address) {
 	}
 }
 
-func isDown(err error) bool { return errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENODEV) }
+func isInterfaceDownError(err error) bool {
+	return errors.Is(err, unix.ENETDOWN) || errors.Is(err, unix.ENODEV)
+}

@@ -182,7 +182,7 @@ func TestSilenceARP_HostRepliesOnlyForNonVIPAddresses(t *testing.T) {
 	}
 }
 
-func TestObserve_DetectsFlushedARPSilenceRules(t *testing.T) {
+func TestObserve_DetectsThatARPBlockingRulesWereDeleted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -201,7 +201,7 @@ func TestObserve_DetectsFlushedARPSilenceRules(t *testing.T) {
 	}
 }
 
-func TestRun_ReportsDuplicateOwnerAndReannounces(t *testing.T) {
+func TestRun_ReportsOtherHostWithSameVIPAndReannounces(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)

@@ -84,7 +84,7 @@ func Clean(ctx context.Context, o Options) (Report, error) {
 }
 
 func (c *cleaner) removeAddresses() error {
-	left, err := vip.FindLeftovers()
+	left, err := vip.FindHostResources()
 	if err != nil {
 		return err
 	}
