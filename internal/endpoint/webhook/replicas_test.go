@@ -28,7 +28,7 @@ func TestSet_SendsEachListOfReplicasOnce(t *testing.T) {
 	}
 }
 
-func TestMaintain_ResendsReplicasThatCannotBeReadBack(t *testing.T) {
+func TestDoPeriodicWork_ResendsReplicaListThatCannotBeReadBack(t *testing.T) {
 	c := startConfigService(t)
 	o := testOptions(c)
 	o.Requests[0].Body = "primary={{.Primary.Node}} sequence={{.Sequence}} readers={{range .Healthy}}{{.HostPort}}{{end}}"
@@ -52,7 +52,7 @@ func TestMaintain_ResendsReplicasThatCannotBeReadBack(t *testing.T) {
 	}
 }
 
-func TestSet_TemplateDataHasNoNewFieldsWithoutReplicas(t *testing.T) {
+func TestSet_TemplateDataOmitsHealthyReplicasIfNoListIsPublished(t *testing.T) {
 	c := startConfigService(t)
 	o := testOptions(c)
 	o.Requests[0].Body = "{{json .}}"

@@ -191,9 +191,9 @@ func (e *Endpoint) send(ctx context.Context, r requestTemplate, d tmpl.Data) err
 func (e *Endpoint) secretsToRedact() []string { return []string{e.o.Secret} }
 
 // doRequest sends one request with all configured headers and the signature.
-func (e *Endpoint) doRequest(ctx context.Context, method string, at tmpl.Template, body []byte,
+func (e *Endpoint) doRequest(ctx context.Context, method string, urlTemplate tmpl.Template, body []byte,
 	d tmpl.Data) ([]byte, error) {
-	url, err := at.Render(d)
+	url, err := urlTemplate.Render(d)
 	if err != nil {
 		return nil, fmt.Errorf("render the request URL: %w", err)
 	}

@@ -118,7 +118,7 @@ func targetAt(node string, epoch cluster.Epoch, address string) endpoint.Target 
 
 func db1Target() endpoint.Target { return targetAt("db1", 7, "10.77.0.11") }
 
-func TestEndpoint_Conformance(t *testing.T) {
+func TestEndpoint_PassesSharedConformanceSuite(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		c := startConfigService(t)
 		return endpointtest.Subject{
