@@ -109,7 +109,7 @@ func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 	poll := time.NewTimer(0)
 	defer poll.Stop()
-	var tampered <-chan fence.Tampering
+	var tampered <-chan fence.ExternalFirewallChange
 	for {
 		if f := h.firewall(); f != nil {
 			tampered = f.ExternalChanges()

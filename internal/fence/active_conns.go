@@ -9,8 +9,8 @@ import (
 // CountActiveConns counts the client connections that were opened or received data within the last
 // period. It works in the network namespace of the calling thread.
 func CountActiveConns(ctx context.Context, scope TrafficScope, period time.Duration) (n int, err error) {
-	err = forEachClient(ctx, scope, true, func(s diagSocket) {
-		if s.sinceLastData() < period {
+	err = forEachClientConn(ctx, scope, true, func(s diagSocket) {
+		if s.timeSinceLastReceive() < period {
 			n++
 		}
 	})
@@ -23,7 +23,7 @@ func CountActiveConns(ctx context.Context, scope TrafficScope, period time.Durat
 // CountClientConns counts the established client connections. It works in the network namespace of
 // the calling thread.
 func CountClientConns(ctx context.Context, scope TrafficScope) (n int, err error) {
-	if err = forEachClient(ctx, scope, false, func(diagSocket) { n++ }); err != nil {
+	if err = forEachClientConn(ctx, scope, false, func(diagSocket) { n++ }); err != nil {
 		return 0, fmt.Errorf("count the connections on ports %v: %w", scope.Ports, err)
 	}
 	return n, nil

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestCountActiveConns_CountsRecentClientsOfVIPs(t *testing.T) {
+func TestCountActiveConns_CountsRecentlyActiveClientsOnVIPs(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	scope := testScope()

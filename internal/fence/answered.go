@@ -16,12 +16,12 @@ const tcpInfoLastSentOffset = 44
 // and received data within the last maxRequestAge. The function works in the network namespace of
 // the calling thread.
 func CountConnsWithRecentResponse(ctx context.Context, scope TrafficScope, maxRequestAge, period time.Duration) (n int, err error) {
-	err = forEachClient(ctx, scope, true, func(s diagSocket) {
+	err = forEachClientConn(ctx, scope, true, func(s diagSocket) {
 		if len(s.tcpInfo) < tcpInfoBytesReceivedOffset+8 || binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 {
 			return
 		}
 		sent := time.Duration(binary.NativeEndian.Uint32(s.tcpInfo[tcpInfoLastSentOffset:])) * time.Millisecond
-		if sent < period && s.sinceLastData() < maxRequestAge {
+		if sent < period && s.timeSinceLastReceive() < maxRequestAge {
 			n++
 		}
 	})

@@ -48,12 +48,12 @@ func batchDelimiter(kind netlink.HeaderType) netlink.Message {
 }
 
 // commit sends the transaction and waits until the kernel has applied it.
-func (b *nftBatch) commit(ctx context.Context, c *nlconn.Conn) error {
+func (b *nftBatch) commit(ctx context.Context, conn *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
 	last := len(b.msgs) - 1
-	return c.SendBatch(ctx, append(b.msgs, batchDelimiter(unix.NFNL_MSG_BATCH_END)), last)
+	return conn.SendBatch(ctx, append(b.msgs, batchDelimiter(unix.NFNL_MSG_BATCH_END)), last)
 }
 
 // nftMessage encodes one nftables message for the inet family.
@@ -134,14 +134,14 @@ func (b *nftBatch) addSet(s setSpec, id uint32) {
 		if s.flags&nftSetConcat != 0 {
 			// Without the lengths of the key's fields, nft(8) prints the set incorrectly.
 			ae.Nested(unix.NFTA_SET_DESC, func(ae *netlink.AttributeEncoder) error {
-				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, encodeConcatFieldLengths(s.key))
+				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, encodeSetKeyFieldLengths(s.key))
 				return nil
 			})
 		}
 	})
 }
 
-func encodeConcatFieldLengths(key nftables.SetDatatype) func(*netlink.AttributeEncoder) error {
+func encodeSetKeyFieldLengths(key nftables.SetDatatype) func(*netlink.AttributeEncoder) error {
 	return func(ae *netlink.AttributeEncoder) error {
 		for _, part := range nftables.ConcatSetTypeElements(key) {
 			ae.Nested(unix.NFTA_LIST_ELEM, func(ae *netlink.AttributeEncoder) error {

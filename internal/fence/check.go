@@ -17,14 +17,14 @@ import (
 // gate.
 const dryRunTableName = "baton-check"
 
-// CheckGateSupport tests whether this host supports the given firewall gate, and returns the
+// CheckFirewallGateSupport tests whether this host supports the given firewall gate, and returns the
 // fallbacks that are needed for missing kernel features. The kernel validates the whole gate,
 // including the rules that open it for a lease. The kernel then discards the gate, because the
 // transaction lacks its final message. `nft --check` works the same way. An existing gate is
 // ignored.
 //
 // Errors: ErrUnavailable, ErrMissingKernelFeature.
-func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.KernelFallback, err error) {
+func CheckFirewallGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.KernelFallback, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("gate of cluster %q: %w", cfg.Cluster, err)
 	}
@@ -38,7 +38,7 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", wrapGateError("connect", err))
 	}
 	defer g.nftConn.Close()
-	if g.missingFeatures, err = probeFeatures(ctx, g.nftConn, g.diagConn); err != nil {
+	if g.missingKernelFeatures, err = probeKernelFeatures(ctx, g.nftConn, g.diagConn); err != nil {
 		return nil, err
 	}
 
@@ -50,7 +50,7 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	}
 	// Testing RequestsPaused is enough: its rules use every nftables expression that the other
 	// modes use.
-	if err := tryBuild(RequestsPaused); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
+	if err := tryBuild(RequestsPaused); isUnsupportedByKernel(err) || errors.Is(err, unix.ENOENT) {
 		return nil, fmt.Errorf("%w: the kernel cannot open the gate for a lease: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("check kernel support for the firewall gate: %w", err)
@@ -58,14 +58,14 @@ func CheckGateSupport(ctx context.Context, cfg GateConfig) (fallbacks []cluster.
 	return g.fallbacks(), nil
 }
 
-// missingFeatures records which optional features the kernel lacks. The firewall gate uses a
+// missingKernelFeatures records which optional features the kernel lacks. The firewall gate uses a
 // fallback for each of them.
-type missingFeatures struct {
+type missingKernelFeatures struct {
 	lacksMetaTime      bool // the kernel lacks `meta time`; see leaseTimer
 	lacksSocketDestroy bool // the kernel cannot destroy sockets; see packetResetter
 }
 
-func (m missingFeatures) fallbacks() (all []cluster.KernelFallback) {
+func (m missingKernelFeatures) fallbacks() (all []cluster.KernelFallback) {
 	if m.lacksMetaTime {
 		all = append(all, cluster.FallbackLeaseTimer)
 	}
@@ -75,15 +75,15 @@ func (m missingFeatures) fallbacks() (all []cluster.KernelFallback) {
 	return all
 }
 
-// probeFeatures detects which optional features the kernel lacks. It tries each feature in a way
+// probeKernelFeatures detects which optional features the kernel lacks. It tries each feature in a way
 // that changes nothing.
-func probeFeatures(ctx context.Context, nft, diag *nlconn.Conn) (m missingFeatures, err error) {
+func probeKernelFeatures(ctx context.Context, nft, diag *nlconn.Conn) (m missingKernelFeatures, err error) {
 	b := newNftBatch(dryRunTableName)
 	b.addTable(0, "")
 	b.addChain(chain{name: chainLeaseEnd})
 	b.addRule(leaseDeadline{wallEnd: time.Now()}.acceptRule())
 	err = b.dryRun(ctx, nft)
-	if m.lacksMetaTime = isUnsupported(err) || errors.Is(err, unix.ENOENT); err != nil && !m.lacksMetaTime {
+	if m.lacksMetaTime = isUnsupportedByKernel(err) || errors.Is(err, unix.ENOENT); err != nil && !m.lacksMetaTime {
 		return m, wrapGateError("probe for meta time", err)
 	}
 

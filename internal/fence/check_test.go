@@ -9,11 +9,11 @@ import (
 )
 
 func checkGateSupport(s *namespace) (fallbacks []cluster.KernelFallback, err error) {
-	err = s.run(func() (err error) { fallbacks, err = CheckGateSupport(s.t.Context(), testConfig()); return err })
+	err = s.run(func() (err error) { fallbacks, err = CheckFirewallGateSupport(s.t.Context(), testConfig()); return err })
 	return fallbacks, err
 }
 
-func TestCheckGateSupport_LeavesNftablesRulesetUnchanged(t *testing.T) {
+func TestCheckFirewallGateSupport_LeavesNftablesRulesetUnchanged(t *testing.T) {
 	s := newNamespace(t)
 	before := s.runCommand("nft", "list", "ruleset")
 	for range 2 {
@@ -26,7 +26,7 @@ func TestCheckGateSupport_LeavesNftablesRulesetUnchanged(t *testing.T) {
 	}
 }
 
-func TestCheckGateSupport_DoesNotAffectExistingFirewallGate(t *testing.T) {
+func TestCheckFirewallGateSupport_DoesNotAffectExistingFirewallGate(t *testing.T) {
 	s := newNamespace(t)
 	g := openGate(s, testConfig())
 	if _, err := checkGateSupport(s); err != nil {

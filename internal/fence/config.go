@@ -115,9 +115,9 @@ func (s TrafficScope) coversAddr(local netip.Addr) bool {
 	return len(s.Only) == 0 || slices.Contains(s.Only, local)
 }
 
-// isNodeTraffic reports whether a connection goes from another node to one of this node's own
+// isTrafficFromPeer reports whether a connection goes from another node to one of this node's own
 // addresses. The firewall gate passes such traffic in every mode.
-func (s TrafficScope) isNodeTraffic(local, remote netip.Addr) bool {
+func (s TrafficScope) isTrafficFromPeer(local, remote netip.Addr) bool {
 	if !slices.Contains(s.LocalNodeAddrs, local) {
 		return false
 	}

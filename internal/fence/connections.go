@@ -41,15 +41,15 @@ type ConnectionLister struct {
 
 // NewConnectionLister returns a lister for connections to the given local addresses, in the network
 // namespace of the calling thread.
-func NewConnectionLister(at []netip.AddrPort) (*ConnectionLister, error) {
-	if len(at) == 0 {
+func NewConnectionLister(localAddrs []netip.AddrPort) (*ConnectionLister, error) {
+	if len(localAddrs) == 0 {
 		return nil, errors.New("list connections: no local address specified")
 	}
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return nil, fmt.Errorf("list the connections of %v: %w", at, err)
+		return nil, fmt.Errorf("list the connections of %v: %w", localAddrs, err)
 	}
-	return &ConnectionLister{conn: c, addrs: at, query: localAddrQuery(at)}, nil
+	return &ConnectionLister{conn: c, addrs: localAddrs, query: localAddrQuery(localAddrs)}, nil
 }
 
 // Close closes the netlink socket.
@@ -66,17 +66,17 @@ func (c *ConnectionLister) Each(ctx context.Context, states TCPStates, f func(So
 
 // localAddrQuery returns a sock_diag query for all connections that use one of the given local
 // addresses and ports.
-func localAddrQuery(at []netip.AddrPort) diagQuery {
+func localAddrQuery(localAddrs []netip.AddrPort) diagQuery {
 	q := diagQuery{states: AnyConnected, onlyIPv6: true}
 	var conditions [][]byte
-	for _, a := range at {
+	for _, a := range localAddrs {
 		family := byte(unix.AF_INET6)
 		if a.Addr().Is4() {
 			family, q.onlyIPv6 = unix.AF_INET, false
 		}
 		conditions = append(conditions, socketFilterCondition(diagLocal, a.Port(), family, a.Addr().AsSlice()))
 	}
-	q.filter = anyOfFilter(conditions)
+	q.filter = filterMatchingAny(conditions)
 	return q
 }
 
@@ -84,10 +84,10 @@ func localAddrQuery(at []netip.AddrPort) diagQuery {
 // returns their number. Call it before an address moves to another host, while the resets can still
 // be sent. Connections on other addresses are not affected. It works in the network namespace of
 // the calling thread.
-func ResetConnsOnLocalAddrs(ctx context.Context, at []netip.AddrPort) (int, error) {
-	n, err := resetSockets(ctx, localAddrQuery(at), 1, func(diagSocket) bool { return true })
+func ResetConnsOnLocalAddrs(ctx context.Context, localAddrs []netip.AddrPort) (int, error) {
+	n, err := resetSockets(ctx, localAddrQuery(localAddrs), 1, func(diagSocket) bool { return true })
 	if err != nil {
-		return n, fmt.Errorf("reset the connections of %v (%d were reset): %w", at, n, err)
+		return n, fmt.Errorf("reset the connections of %v (%d were reset): %w", localAddrs, n, err)
 	}
 	return n, nil
 }
@@ -96,11 +96,11 @@ func ResetConnsOnLocalAddrs(ctx context.Context, at []netip.AddrPort) (int, erro
 // and returns their number. Without a reset, connections to a dead host take minutes to time out,
 // and writes to them block until then. The function works in the network namespace of the calling
 // thread.
-func ResetPeerConns(ctx context.Context, other netip.Addr, ports []uint16) (int, error) {
+func ResetPeerConns(ctx context.Context, peer netip.Addr, ports []uint16) (int, error) {
 	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(ports, diagLocal, diagRemote)}, 1,
-		func(s diagSocket) bool { return s.Remote.Addr() == other })
+		func(s diagSocket) bool { return s.Remote.Addr() == peer })
 	if err != nil {
-		return n, fmt.Errorf("reset the connections with %s (%d were reset): %w", other, n, err)
+		return n, fmt.Errorf("reset the connections with %s (%d were reset): %w", peer, n, err)
 	}
 	return n, nil
 }

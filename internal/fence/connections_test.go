@@ -85,7 +85,7 @@ func TestConnectionLister_ListsHalfClosedConnOfWaitingClient(t *testing.T) {
 	}
 }
 
-func TestResetLocalAddrConns_KeepsOtherAddresses(t *testing.T) {
+func TestResetConnsOnLocalAddrs_KeepsConnsOnOtherAddresses(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	four, six, node := l.client.dial(vip4, dbPort), l.client.dial(vip6, dbPort), l.peer.dial(own4, dbPort)
@@ -106,7 +106,7 @@ func TestResetLocalAddrConns_KeepsOtherAddresses(t *testing.T) {
 	}
 }
 
-func TestResetPeerConns_KeepsOtherHosts(t *testing.T) {
+func TestResetPeerConns_KeepsConnsWithOtherHosts(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	client, node := l.client.dial(own4, dbPort), l.peer.dial(own4, dbPort)

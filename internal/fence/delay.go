@@ -13,13 +13,13 @@ import (
 // DelayNewConns drops connection attempts from other hosts to localAddrs, for at most maxDelay.
 // Existing connections are not affected. The delay ends early if DelayNewConns is called again
 // without addresses, or if the firewall gate is closed or opened read-only.
-func (g *Gate) DelayNewConns(ctx context.Context, at []netip.Addr, d time.Duration) error {
+func (g *Gate) DelayNewConns(ctx context.Context, localAddrs []netip.Addr, maxDelay time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := newNftBatch(g.table)
-	setDelayedAddrs(b, at, d)
+	setDelayedAddrs(b, localAddrs, maxDelay)
 	if err := b.commit(ctx, g.nftConn); err != nil {
-		return fmt.Errorf("delay new connections to %v: firewall gate %s: %w", at, g.table, err)
+		return fmt.Errorf("delay new connections to %v: firewall gate %s: %w", localAddrs, g.table, err)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ type Gate struct {
 	desired    desiredState
 	// lacksSetConcat is true if the kernel does not support NFT_SET_CONCAT.
 	lacksSetConcat bool
-	missingFeatures
+	missingKernelFeatures
 	timer leaseTimer // the timer that chain "until" used last; set only if lacksMetaTime is true
 	// beforeLeaseTimerStart runs after a lease timer's timeout is computed and before it is sent to
 	// the kernel. Only tests set it.
@@ -56,7 +56,7 @@ type Gate struct {
 	diagConn *nlconn.Conn
 
 	watcher          *rulesetWatcher
-	tamperingReports chan Tampering
+	tamperingReports chan ExternalFirewallChange
 	releaseOnce      sync.Once
 }
 
@@ -85,7 +85,7 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 		log:              log.With("table", TableName(cfg.Cluster)),
 		tableFlags:       nftTableOwner | nftTablePersist,
 		desired:          desiredState{mode: cmp.Or(cfg.InitialMode, Closed), leaseEnd: cfg.InitialLeaseEnd},
-		tamperingReports: make(chan Tampering, 16),
+		tamperingReports: make(chan ExternalFirewallChange, 16),
 	}
 
 	if cfg.noOwnerFlag {
@@ -95,7 +95,7 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 		return nil, fmt.Errorf("firewall gate %s: %w", g.table, wrapGateError("connect", err))
 	}
 	var err error
-	if g.missingFeatures, err = probeFeatures(ctx, g.nftConn, g.diagConn); err == nil {
+	if g.missingKernelFeatures, err = probeKernelFeatures(ctx, g.nftConn, g.diagConn); err == nil {
 		err = g.adoptOrInstallTable(ctx)
 	}
 	if err != nil {
@@ -155,20 +155,20 @@ func (g *Gate) installTable(ctx context.Context, replace bool) error {
 	if err != nil || !g.needsLeaseTimer() {
 		return err
 	}
-	return g.sendMode(ctx)
+	return g.sendDesiredMode(ctx)
 }
 
 // sendBatchWithFallbacks sends a transaction, and retries it without the optional features that the
 // kernel rejects.
 func (g *Gate) sendBatchWithFallbacks(send func() error) error {
 	err := send()
-	if g.tableFlags != 0 && isUnsupported(err) {
+	if g.tableFlags != 0 && isUnsupportedByKernel(err) {
 		// Before Linux 6.9, a table with an owner is deleted when the owner exits. The firewall
 		// gate must outlive the agent, so create it without an owner.
 		g.tableFlags = 0
 		err = send()
 	}
-	if !g.lacksSetConcat && isUnsupported(err) {
+	if !g.lacksSetConcat && isUnsupportedByKernel(err) {
 		// The nftables sets also work without the flag NFT_SET_CONCAT. Baton still sends the flag
 		// if the kernel supports it, because an agent can adopt an existing set only by sending the
 		// flags with which the set was created.
@@ -179,7 +179,7 @@ func (g *Gate) sendBatchWithFallbacks(send func() error) error {
 	return err
 }
 
-func isUnsupported(err error) bool {
+func isUnsupportedByKernel(err error) bool {
 	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
 }
 
@@ -217,7 +217,7 @@ func (g *Gate) addStaticRules(b *nftBatch) {
 	setDelayedAddrs(b, nil, 0) // stop delaying new connections: only the previous agent knew which clients were waiting
 	rules := gateRules(g.cfg.TrafficScope)
 	if g.lacksSocketDestroy {
-		rules = append(resetPacketRules(), rules...)
+		rules = append(rulesForResetPackets(), rules...)
 	}
 	for _, r := range rules {
 		b.addRule(r)

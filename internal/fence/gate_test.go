@@ -169,7 +169,7 @@ func TestFirewallGate_StaysClosedIfLeaseRenewalArrivesLate(t *testing.T) {
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	end := clock.Now().Add(50 * time.Millisecond)
-	timeout, wallEnd, ok := kernelLeaseLimits(end)
+	timeout, wallEnd, ok := leaseLimitsForKernel(end)
 	if !ok {
 		t.Fatal("the test itself was paused for 50ms")
 	}

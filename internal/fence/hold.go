@@ -85,7 +85,7 @@ func matchPacketLength(n uint32) []expr.Any {
 // CountConnsWithUnreadData counts the client connections with received data that the server has not read
 // yet. It works in the network namespace of the calling thread.
 func CountConnsWithUnreadData(ctx context.Context, scope TrafficScope) (n int, err error) {
-	err = forEachClient(ctx, scope, false, func(s diagSocket) {
+	err = forEachClientConn(ctx, scope, false, func(s diagSocket) {
 		if s.unreadBytes > 0 {
 			n++
 		}
@@ -100,8 +100,8 @@ func CountConnsWithUnreadData(ctx context.Context, scope TrafficScope) (n int, e
 // sent any data yet. Such clients are about to log in. It works in the network namespace of the
 // calling thread.
 func CountPreLoginConns(ctx context.Context, scope TrafficScope, maxAge time.Duration) (n int, err error) {
-	err = forEachClient(ctx, scope, true, func(s diagSocket) {
-		if len(s.tcpInfo) >= tcpInfoBytesReceivedOffset+8 && binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 && s.sinceLastData() < maxAge {
+	err = forEachClientConn(ctx, scope, true, func(s diagSocket) {
+		if len(s.tcpInfo) >= tcpInfoBytesReceivedOffset+8 && binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 && s.timeSinceLastReceive() < maxAge {
 			n++
 		}
 	})

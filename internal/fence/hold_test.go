@@ -166,7 +166,7 @@ func TestClientTrafficPause_SurvivesAgentRestart(t *testing.T) {
 	wantLine(t, clients[0], "insert\n")
 }
 
-func TestCountUnreadConns_CountsRequestsNotYetReadByServer(t *testing.T) {
+func TestCountConnsWithUnreadData_CountsRequestsNotYetReadByServer(t *testing.T) {
 	l, _, srv, clients := newLabWithClients(t)
 	unread := func() (n int) {
 		l.host.mustRun(func() (err error) { n, err = CountConnsWithUnreadData(t.Context(), testScope()); return err })

@@ -53,7 +53,7 @@ func (g *Gate) startLeaseTimer(ctx context.Context) (leaseTimer, error) {
 	}
 
 	for range leaseTimerAttempts {
-		timeout, _, ok := kernelLeaseLimits(next.leaseEnd.Add(-leaseTimerAllowance))
+		timeout, _, ok := leaseLimitsForKernel(next.leaseEnd.Add(-leaseTimerAllowance))
 		if !ok {
 			return leaseTimer{}, nil
 		}
@@ -69,15 +69,15 @@ func (g *Gate) startLeaseTimer(ctx context.Context) (leaseTimer, error) {
 		if err := b.commit(ctx, g.nftConn); err != nil {
 			return leaseTimer{}, fmt.Errorf("start the lease timer: %w", err)
 		}
-		if isValid, err := g.expiresInTime(ctx, next); isValid || err != nil {
+		if isValid, err := g.timerExpiresByLeaseEnd(ctx, next); isValid || err != nil {
 			return next, err
 		}
 	}
 	return leaseTimer{}, fmt.Errorf("start the lease timer: this process was delayed in each of %d attempts", leaseTimerAttempts)
 }
 
-// expiresInTime reports whether a timer is running and expires no later than its lease.
-func (g *Gate) expiresInTime(ctx context.Context, t leaseTimer) (bool, error) {
+// timerExpiresByLeaseEnd reports whether a timer is running and expires no later than its lease.
+func (g *Gate) timerExpiresByLeaseEnd(ctx context.Context, t leaseTimer) (bool, error) {
 	elements, err := dumpElements(ctx, g.nftConn, g.table, t.set)
 	if errors.Is(err, nlconn.ErrDumpInterrupted) {
 		err = nil // another table changed; the element that was read is still correct

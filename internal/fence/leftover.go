@@ -55,14 +55,14 @@ func ListLeftoverTables() ([]LeftoverTable, error) {
 		if left.Family == "" || !strings.HasPrefix(t.Name, TableName("")) {
 			continue
 		}
-		if left.Ports, err = protectedPorts(c, t); err != nil {
+		if left.Ports, err = readProtectedPorts(c, t); err != nil {
 			return nil, err
 		}
 		if len(left.Ports) == 0 {
 			others = append(others, left)
 			continue
 		}
-		if left.ServiceVIPs, err = serviceVIPs(t.Name); err != nil {
+		if left.ServiceVIPs, err = readProtectedVIPs(t.Name); err != nil {
 			return nil, err
 		}
 		gates = append(gates, left)
@@ -71,8 +71,8 @@ func ListLeftoverTables() ([]LeftoverTable, error) {
 	return append(others, gates...), nil
 }
 
-// protectedPorts returns the database ports that a table protects.
-func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
+// readProtectedPorts returns the database ports that a table protects.
+func readProtectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return nil, fmt.Errorf("read nftables table %s: %w", t.Name, err)
@@ -95,8 +95,8 @@ func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	return ports, nil
 }
 
-// serviceVIPs returns the VIPs that a firewall gate is limited to.
-func serviceVIPs(table string) ([]netip.Addr, error) {
+// readProtectedVIPs returns the VIPs that a firewall gate is limited to.
+func readProtectedVIPs(table string) ([]netip.Addr, error) {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)

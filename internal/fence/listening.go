@@ -27,16 +27,16 @@ func IsListening(ctx context.Context, ports []uint16) (found bool, err error) {
 // given addresses. The result keeps the order of ports. The function works in the network namespace
 // of the calling thread.
 func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr) ([]uint16, error) {
-	l := ListenerLister{Ports: ports, Addresses: addresses}
+	l := ListeningSocketLister{Ports: ports, Addresses: addresses}
 	defer l.Close()
 	sockets, err := l.List(ctx)
 	return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return len(sockets[port]) == 0 }), err
 }
 
-// ListenerLister lists the listening TCP sockets on Ports that accept connections to at least one
+// ListeningSocketLister lists the listening TCP sockets on Ports that accept connections to at least one
 // of Addresses. These addresses need not be on this host. The lister keeps its netlink connection
 // between calls, so that frequent polling is cheap. It is not safe for concurrent use.
-type ListenerLister struct {
+type ListeningSocketLister struct {
 	Ports     []uint16
 	Addresses []netip.Addr
 
@@ -44,7 +44,7 @@ type ListenerLister struct {
 }
 
 // List returns the inode numbers of the listening sockets, by port.
-func (l *ListenerLister) List(ctx context.Context) (map[uint16][]uint32, error) {
+func (l *ListeningSocketLister) List(ctx context.Context) (map[uint16][]uint32, error) {
 	inodes := map[uint16][]uint32{}
 	var err error
 	if l.conn == nil {
@@ -66,7 +66,7 @@ func (l *ListenerLister) List(ctx context.Context) (map[uint16][]uint32, error) 
 }
 
 // Close closes the netlink connection. A later call of List opens a new one.
-func (l *ListenerLister) Close() {
+func (l *ListeningSocketLister) Close() {
 	if l.conn != nil {
 		l.conn.Close()
 		l.conn = nil

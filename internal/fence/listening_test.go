@@ -29,7 +29,7 @@ func TestIsListening_DetectsListeningTCPPort(t *testing.T) {
 	}
 }
 
-func TestListeningPorts_CountsOnlyListenersThatClientsReach(t *testing.T) {
+func TestListeningPorts_CountsOnlyListenersReachableByClients(t *testing.T) {
 	host := newNamespace(t)
 	for i, tt := range []struct {
 		network, address, device string

@@ -88,26 +88,26 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 //
 // If the lease has already expired, OpenUntil closes the gate and returns ErrLeaseExpired. Paused
 // client traffic (see PauseClientTraffic) stays paused until the new expiry time.
-func (g *Gate) OpenUntil(ctx context.Context, end cluster.Instant) error {
+func (g *Gate) OpenUntil(ctx context.Context, leaseEnd cluster.Instant) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("open firewall gate %s for the lease: %w", g.table, err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.desired.leaseEnd = end; !g.desired.mode.isPausingClients() {
+	if g.desired.leaseEnd = leaseEnd; !g.desired.mode.isPausingClients() {
 		g.desired.mode = Leased
 	}
 	if g.lacksMetaTime {
-		end = end.Add(-leaseTimerAllowance)
+		leaseEnd = leaseEnd.Add(-leaseTimerAllowance)
 	}
-	if _, _, ok := kernelLeaseLimits(end); !ok {
-		return g.closeAfterLeaseExpiry(ctx, end)
+	if _, _, ok := leaseLimitsForKernel(leaseEnd); !ok {
+		return g.closeAfterLeaseExpiry(ctx, leaseEnd)
 	}
 	if err := g.applyMode(ctx, "open for the lease"); err != nil {
 		return err
 	}
-	if clock.Now() >= end {
-		return g.closeAfterLeaseExpiry(ctx, end)
+	if clock.Now() >= leaseEnd {
+		return g.closeAfterLeaseExpiry(ctx, leaseEnd)
 	}
 	return nil
 }
@@ -124,18 +124,18 @@ func (g *Gate) closeAfterLeaseExpiry(ctx context.Context, end cluster.Instant) e
 // set element never expires if its timeout is shorter than one tick.
 const maxKernelTick = 10 * time.Millisecond
 
-// kernelLeaseLimits converts the end of the lease to a relative timeout and a wall-clock time for
+// leaseLimitsForKernel converts the end of the lease to a relative timeout and a wall-clock time for
 // the kernel. ok is false if less than one tick remains.
-func kernelLeaseLimits(end cluster.Instant) (timeout time.Duration, wallEnd time.Time, ok bool) {
+func leaseLimitsForKernel(leaseEnd cluster.Instant) (timeout time.Duration, wallEnd time.Time, ok bool) {
 	wall := time.Now() // read the wall clock before the boot clock; see OpenUntil
-	left := clock.KernelTimeout(end.Sub(clock.Now()))
+	left := clock.KernelTimeout(leaseEnd.Sub(clock.Now()))
 	return left.Truncate(time.Millisecond), wall.Add(left), left >= maxKernelTick
 }
 
 // applyMode sends the desired mode to the kernel. If another process has just removed the table,
 // applyMode reinstalls it.
 func (g *Gate) applyMode(ctx context.Context, operation string) error {
-	err := g.sendMode(ctx)
+	err := g.sendDesiredMode(ctx)
 	if errors.Is(err, unix.ENOENT) {
 		err = g.reinstallTable(ctx)
 	}
@@ -145,7 +145,7 @@ func (g *Gate) applyMode(ctx context.Context, operation string) error {
 	return nil
 }
 
-func (g *Gate) sendMode(ctx context.Context) (err error) {
+func (g *Gate) sendDesiredMode(ctx context.Context) (err error) {
 	timer := g.timer
 	if g.needsLeaseTimer() {
 		if timer, err = g.startLeaseTimer(ctx); err != nil {
@@ -177,7 +177,7 @@ func (g *Gate) needsLeaseTimer() bool {
 // "open" must be empty at that point of the transaction. timerSet names the nftables set of a
 // verified leaseTimer, or is empty.
 func (g *Gate) addModeRules(b *nftBatch, m Mode, timerSet string) {
-	timeout, wallEnd, hasLease := kernelLeaseLimits(g.desired.leaseEnd)
+	timeout, wallEnd, hasLease := leaseLimitsForKernel(g.desired.leaseEnd)
 	switch {
 	case m == ReadOnly:
 		g.addOpenGateRules(b, m, 0, leaseDeadline{})

@@ -19,7 +19,7 @@ func emulateLinux419(t *testing.T) {
 	t.Setenv(kernel.MissingFeaturesEnv, string(kernel.MetaTime+","+kernel.SetConcat+","+kernel.TableOwner+","+kernel.SocketDestroy))
 }
 
-func TestCheckGateSupport_DetectsFeaturesMissingInOldKernels(t *testing.T) {
+func TestCheckFirewallGateSupport_DetectsFeaturesMissingInOldKernels(t *testing.T) {
 	s := newNamespace(t)
 	for missing, want := range map[kernel.Feature][]cluster.KernelFallback{
 		kernel.SetConcat: nil, kernel.TableOwner: nil,
@@ -49,10 +49,10 @@ func TestOldKernel_GateAndResetsBehaveAsOnCurrentKernel(t *testing.T) {
 		"late response":       TestClosedFirewallGate_DropsLateServerResponse,
 		"pause and resume":    TestClientTrafficPause_ClientsContinueAfterResume,
 		"pause is adopted":    TestClientTrafficPause_SurvivesAgentRestart,
-		"reset clients":       TestDestroyClientSockets_KeepsNodeConnections,
+		"reset clients":       TestDestroyClientSockets_KeepsConnectionsBetweenNodes,
 		"reset many clients":  TestDestroyClientSockets_ResetsManyIPv4AndIPv6Clients,
-		"reset local address": TestResetLocalAddrConns_KeepsOtherAddresses,
-		"reset peer":          TestResetPeerConns_KeepsOtherHosts,
+		"reset local address": TestResetConnsOnLocalAddrs_KeepsConnsOnOtherAddresses,
+		"reset peer":          TestResetPeerConns_KeepsConnsWithOtherHosts,
 		"block replica":       TestReplicationBlock_RejectsPeerThatClosedFirewallGateAllows,
 		"block source":        TestReplicationBlock_InterruptsWaitingReplicationReceiver,
 	} {
@@ -71,14 +71,14 @@ func TestLeaseTimer_IsDiscardedIfAgentWasPaused(t *testing.T) {
 	g.beforeLeaseTimerStart = func() { waitUntil(t, "the lease has expired", func() bool { return clock.Now() >= end }) }
 	g.mu.Lock()
 	g.desired.mode, g.desired.leaseEnd = Leased, end
-	err := g.sendMode(t.Context()) // unlike OpenUntil, this does not close the gate afterwards
+	err := g.sendDesiredMode(t.Context()) // unlike OpenUntil, this does not close the gate afterwards
 	g.mu.Unlock()
 	must(t, err)
 	l.client.wantRefused(vip4, dbPort)
 }
 
 // The agent is paused after it has checked the timer, so the timeout of the set "open" starts late.
-func TestLeaseTimer_ClosesGateAlthoughOtherTimeoutIsLate(t *testing.T) {
+func TestLeaseTimer_ClosesGateEvenIfOtherTimeoutExpiresLate(t *testing.T) {
 	emulateLinux419(t)
 	l := newLab(t)
 	startEchoServer(l.host)
@@ -119,7 +119,7 @@ func TestLeaseTimer_IsAdoptedAndRenewedInOtherSet(t *testing.T) {
 	}
 }
 
-func TestResetPackets_ResetBothEndsInEveryGateMode(t *testing.T) {
+func TestPacketResetter_ResetsBothEndsInEveryGateMode(t *testing.T) {
 	emulateLinux419(t)
 	for name, change := range map[string]func(*Gate) error{
 		"closed":           func(g *Gate) error { return g.Close(t.Context()) },
@@ -150,7 +150,7 @@ func TestResetPackets_ResetBothEndsInEveryGateMode(t *testing.T) {
 }
 
 // The next primary resets the clients only if this host does not claim to have done so.
-func TestResetPackets_ReportConnectionsOfRemovedVIP(t *testing.T) {
+func TestPacketResetter_ReportsConnectionsOfRemovedVIP(t *testing.T) {
 	emulateLinux419(t)
 	l := newLab(t)
 	startEchoServer(l.host)
@@ -176,8 +176,8 @@ func TestFirewallGate_StaysOpenWhenAdoptedOnKernelWithoutSetConcat(t *testing.T)
 	}
 }
 
-func TestKernelLeaseLimits_RejectsLeaseShorterThanOneKernelTick(t *testing.T) {
-	if timeout, _, ok := kernelLeaseLimits(clock.Now().Add(9 * time.Millisecond)); ok {
+func TestLeaseLimitsForKernel_RejectsLeaseShorterThanOneKernelTick(t *testing.T) {
+	if timeout, _, ok := leaseLimitsForKernel(clock.Now().Add(9 * time.Millisecond)); ok {
 		t.Errorf("the kernel would get a timeout of %v, which may never expire", timeout)
 	}
 }

@@ -52,7 +52,7 @@ func (g *Gate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) e
 	return nil
 }
 
-func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeName, cut bool) error {
+func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeName, block bool) error {
 	for _, n := range nodes {
 		if len(g.cfg.Peers[n]) == 0 {
 			return fmt.Errorf("node %q is not a peer with a known address", n)
@@ -60,7 +60,7 @@ func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeNa
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.desired.blockedReplicas = withItemsAddedOrRemoved(g.desired.blockedReplicas, nodes, cut)
+	g.desired.blockedReplicas = withItemsAddedOrRemoved(g.desired.blockedReplicas, nodes, block)
 	return g.replaceSetElements(ctx, blockedReplicasSet, func(f ipFamily) []setElement { return f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)) })
 }
 
@@ -125,8 +125,8 @@ func (g *Gate) replaceSetElements(ctx context.Context, name string, elems func(i
 
 // withItemsAddedOrRemoved returns a copy of list. If include is true, the copy contains each of
 // items exactly once. Otherwise it contains none of them.
-func withItemsAddedOrRemoved[T comparable](have, items []T, include bool) []T {
-	all := slices.DeleteFunc(slices.Clone(have), func(h T) bool { return slices.Contains(items, h) })
+func withItemsAddedOrRemoved[T comparable](list, items []T, include bool) []T {
+	all := slices.DeleteFunc(slices.Clone(list), func(h T) bool { return slices.Contains(items, h) })
 	for _, v := range items {
 		if include && !slices.Contains(all, v) {
 			all = append(all, v)

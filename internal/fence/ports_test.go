@@ -2,7 +2,7 @@ package fence
 
 import "testing"
 
-func TestDiscoveredPorts_AreGatedAdoptedAndReplaced(t *testing.T) {
+func TestDiscoveredPorts_AreProtectedByGateAndCanBeAdoptedAndReplaced(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	cfg := testConfig()

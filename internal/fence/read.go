@@ -23,9 +23,9 @@ type tableInfo struct {
 	owner   uint32 // netlink port of the owning socket; 0 if there is no owner
 }
 
-// dumpNft runs an nftables dump and calls f with the attributes of each response. It reads only the
+// dumpNftablesObjects runs an nftables dump and calls f with the attributes of each response. It reads only the
 // inet family.
-func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*netlink.AttributeEncoder),
+func dumpNftablesObjects(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*netlink.AttributeEncoder),
 	f func(*netlink.AttributeDecoder) error) error {
 	req, err := nftMessage(kind, netlink.Dump, encodeRequest)
 	if err != nil {
@@ -86,7 +86,7 @@ func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, err
 func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, error) {
 	var chains []chain
 	encodeRequest := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_CHAIN_TABLE, table) }
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETCHAIN, encodeRequest, func(ad *netlink.AttributeDecoder) error {
+	err := dumpNftablesObjects(ctx, c, unix.NFT_MSG_GETCHAIN, encodeRequest, func(ad *netlink.AttributeDecoder) error {
 		var got chain
 		var tableName string
 		for ad.Next() {
@@ -130,7 +130,7 @@ type kernelRule struct {
 func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]kernelRule, error) {
 	var rules []kernelRule
 	encodeRequest := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_RULE_TABLE, table) }
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETRULE, encodeRequest, func(ad *netlink.AttributeDecoder) error {
+	err := dumpNftablesObjects(ctx, c, unix.NFT_MSG_GETRULE, encodeRequest, func(ad *netlink.AttributeDecoder) error {
 		var got kernelRule
 		var tableName string
 		for ad.Next() {
@@ -210,7 +210,7 @@ func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, table)
 		ae.String(unix.NFTA_SET_ELEM_LIST_SET, setName)
 	}
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETSETELEM, encodeRequest, func(ad *netlink.AttributeDecoder) error {
+	err := dumpNftablesObjects(ctx, c, unix.NFT_MSG_GETSETELEM, encodeRequest, func(ad *netlink.AttributeDecoder) error {
 		for ad.Next() {
 			if ad.Type() != unix.NFTA_SET_ELEM_LIST_ELEMENTS {
 				continue

@@ -56,7 +56,7 @@ func (r packetResetter) resetBothEnds(ctx context.Context, socks []diagSocket) (
 	defer time.AfterFunc(netlinkCloseDelay, func() { c.Close() })
 	table := fmt.Sprintf("%s/%d", TableName("reset"), c.Port) // concurrent calls need separate tables
 
-	before, err := r.listRemaining(ctx, socks)
+	before, err := r.listRemainingSockets(ctx, socks)
 	if err != nil {
 		return 0, err
 	}
@@ -73,9 +73,9 @@ func (r packetResetter) resetBothEnds(ctx context.Context, socks []diagSocket) (
 
 	sentBefore := map[Socket]uint32{}
 	for _, s := range before {
-		sentBefore[s.Socket] = s.segmentsOut()
+		sentBefore[s.Socket] = s.sentSegmentCount()
 	}
-	if _, err := r.elicitACKs(ctx, before, func(s diagSocket) bool { return s.segmentsOut() != sentBefore[s.Socket] }); err != nil {
+	if _, err := r.triggerACKs(ctx, before, func(s diagSocket) bool { return s.sentSegmentCount() != sentBefore[s.Socket] }); err != nil {
 		return 0, err
 	}
 
@@ -96,7 +96,7 @@ func (r packetResetter) resetBothEnds(ctx context.Context, socks []diagSocket) (
 func (r packetResetter) resetLocalEnds(ctx context.Context, socks []diagSocket) (closed int, err error) {
 	// Wait only for established sockets. A socket that is still opening or is already closing may
 	// ignore the packet, and ends by itself.
-	open, err := r.elicitACKs(ctx, socks, func(s diagSocket) bool { return s.state&Established == 0 })
+	open, err := r.triggerACKs(ctx, socks, func(s diagSocket) bool { return s.state&Established == 0 })
 	if err != nil {
 		return 0, err
 	}
@@ -107,15 +107,15 @@ func (r packetResetter) resetLocalEnds(ctx context.Context, socks []diagSocket) 
 	return len(socks), nil
 }
 
-// elicitACKs makes each socket send ACKs until the socket has closed or isDone returns true for it.
+// triggerACKs makes each socket send ACKs until the socket has closed or isDone returns true for it.
 // It returns the sockets that are still pending after maxResetRounds rounds.
-func (r packetResetter) elicitACKs(ctx context.Context, pending []diagSocket, isDone func(diagSocket) bool) ([]diagSocket, error) {
+func (r packetResetter) triggerACKs(ctx context.Context, pending []diagSocket, isDone func(diagSocket) bool) ([]diagSocket, error) {
 	for round := 0; round < maxResetRounds && len(pending) > 0; round++ {
 		clock.Sleep(ctx, time.Duration(round)*time.Millisecond) // wait, because the kernel may have deferred the previous round's packets
-		if err := sendToLocalSockets(pending, round); err != nil {
+		if err := sendFINToLocalSockets(pending, round); err != nil {
 			return nil, err
 		}
-		remaining, err := r.listRemaining(ctx, pending)
+		remaining, err := r.listRemainingSockets(ctx, pending)
 		if err != nil {
 			return nil, err
 		}
@@ -124,11 +124,11 @@ func (r packetResetter) elicitACKs(ctx context.Context, pending []diagSocket, is
 	return pending, nil
 }
 
-// sendToLocalSockets sends each local socket a TCP segment without data. The segment goes over the
+// sendFINToLocalSockets sends each local socket a TCP segment without data. The segment goes over the
 // loopback interface, with the remote end's address as its source. Its sequence numbers are
 // arbitrary and differ in each round, so the socket responds with an ACK. The segment is a FIN,
 // because Linux limits the rate of its responses to bare ACKs and SYNs.
-func sendToLocalSockets(socks []diagSocket, round int) error {
+func sendFINToLocalSockets(socks []diagSocket, round int) error {
 	raw := rawtcp.Sockets{}
 	defer raw.Close()
 	fin := rawtcp.Fields{Seq: uint32(round&1) << 31, Ack: uint32(round&2) << 30, Flags: rawtcp.FlagFIN | rawtcp.FlagACK}
@@ -145,8 +145,8 @@ func sendToLocalSockets(socks []diagSocket, round int) error {
 	return nil
 }
 
-// listRemaining returns the current state of those sockets that still exist.
-func (r packetResetter) listRemaining(ctx context.Context, socks []diagSocket) (remaining []diagSocket, err error) {
+// listRemainingSockets returns the current state of those sockets that still exist.
+func (r packetResetter) listRemainingSockets(ctx context.Context, socks []diagSocket) (remaining []diagSocket, err error) {
 	wanted := make(map[[diagIDLen]byte]bool, len(socks))
 	for _, s := range socks {
 		wanted[s.id] = true // the ID includes the socket's cookie, so a new connection never matches
@@ -220,11 +220,11 @@ func setResetFlag() []expr.Any {
 
 const commentResetPackets = "resets without socket destruction"
 
-// resetPacketRules returns the rules that let the packets of a packetResetter pass the firewall
+// rulesForResetPackets returns the rules that let the packets of a packetResetter pass the firewall
 // gate in every mode. The rules accept only FINs and resets without data on the loopback interface.
 // The output chain needs them too, because a packet sent on behalf of a replication source has the
 // database port as its source port.
-func resetPacketRules() (rules []rule) {
+func rulesForResetPackets() (rules []rule) {
 	for _, f := range ipFamilies() {
 		accept := concatExprs(matchTCP(), f.matchFamily(), matchPacketLength(f.headerLen+rawtcp.TCPHeaderLen),
 			matchTCPFlags(rawtcp.FlagFIN|rawtcp.FlagRST), verdict(expr.VerdictAccept))
@@ -235,8 +235,8 @@ func resetPacketRules() (rules []rule) {
 	return rules
 }
 
-// segmentsOut returns the number of segments that the connection has sent, or 0 if it is unknown.
-func (s diagSocket) segmentsOut() uint32 {
+// sentSegmentCount returns the number of segments that the connection has sent, or 0 if it is unknown.
+func (s diagSocket) sentSegmentCount() uint32 {
 	if len(s.tcpInfo) < tcpInfoMinLen {
 		return 0
 	}

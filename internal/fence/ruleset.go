@@ -160,8 +160,8 @@ func gateRules(scope TrafficScope) []rule {
 	rules := append(trafficSelectionRules(scope), []rule{
 		// Always accept outgoing TCP resets, including those that the firewall gate itself
 		// generates.
-		{chainResponses, "resets leave", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
-		{chainBlockedSource, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
+		{chainResponses, "resets leave", concatExprs(matchRSTFlag(), verdict(expr.VerdictAccept))},
+		{chainBlockedSource, "resets pass", concatExprs(matchRSTFlag(), verdict(expr.VerdictAccept))},
 		{chainBlockedSource, "no replication from an old source", rejectWithReset()},
 	}...)
 
@@ -185,7 +185,7 @@ func gateRules(scope TrafficScope) []rule {
 		)
 	}
 
-	open := concatExprs(matchWhileElementExists(gateOpenSet), jump(expr.VerdictJump, chainLeaseEnd))
+	open := concatExprs(matchWhileSetHasOpenElement(gateOpenSet), jump(expr.VerdictJump, chainLeaseEnd))
 	return append(rules,
 		rule{chainRequests, "clients, while the gate is open", open},
 		rule{chainRequests, "closed", rejectWithReset()},
@@ -215,7 +215,7 @@ type leaseDeadline struct {
 
 func (d leaseDeadline) acceptRule() rule {
 	if d.timerSet != "" {
-		return rule{chainLeaseEnd, commentLeaseTimer + d.timerSet, concatExprs(matchWhileElementExists(d.timerSet), verdict(expr.VerdictAccept))}
+		return rule{chainLeaseEnd, commentLeaseTimer + d.timerSet, concatExprs(matchWhileSetHasOpenElement(d.timerSet), verdict(expr.VerdictAccept))}
 	}
 	return rule{chainLeaseEnd, commentLeaseEnd, concatExprs(matchTimeBefore(d.wallEnd), verdict(expr.VerdictAccept))}
 }
@@ -256,7 +256,7 @@ func loadPort(offset, register uint32) []expr.Any {
 
 const tcpFlagsOffset = 13 // offset of the flags in the TCP header
 
-func matchReset() []expr.Any { return matchTCPFlags(rawtcp.FlagRST) }
+func matchRSTFlag() []expr.Any { return matchTCPFlags(rawtcp.FlagRST) }
 
 // matchTCPFlags matches packets that have any of the given TCP flags.
 func matchTCPFlags(flags byte) []expr.Any { return compareTCPFlagsToZero(flags, expr.CmpOpNeq) }
@@ -310,9 +310,9 @@ func (f ipFamily) matchAddrPorts(set string, ends ...packetEnd) []expr.Any {
 	return append(match, &expr.Lookup{SourceRegister: first, SetName: set})
 }
 
-// matchWhileElementExists matches TCP packets as long as the given nftables set contains the
+// matchWhileSetHasOpenElement matches TCP packets as long as the given nftables set contains the
 // element from gateOpenElement.
-func matchWhileElementExists(set string) []expr.Any {
+func matchWhileSetHasOpenElement(set string) []expr.Any {
 	return matchSet(singleExpr(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}), set)
 }
 

@@ -69,9 +69,9 @@ type diagSocket struct {
 	tcpInfo        []byte // struct tcp_info, if requested; valid until the next netlink response
 }
 
-// sinceLastData returns the time since the connection last received data, or since it was opened.
+// timeSinceLastReceive returns the time since the connection last received data, or since it was opened.
 // It returns 0 if the kernel does not report it.
-func (s diagSocket) sinceLastData() time.Duration {
+func (s diagSocket) timeSinceLastReceive() time.Duration {
 	if len(s.tcpInfo) < tcpInfoLastDataOffset+4 {
 		return 0
 	}
@@ -141,7 +141,7 @@ func portFilter(ports []uint16, sides ...socketSide) []byte {
 			conditions = append(conditions, socketFilterCondition(side, port, unix.AF_UNSPEC, nil))
 		}
 	}
-	return anyOfFilter(conditions)
+	return filterMatchingAny(conditions)
 }
 
 const (
@@ -157,11 +157,11 @@ func socketFilterCondition(side socketSide, port uint16, family byte, ip []byte)
 	return append(b, ip...)
 }
 
-// anyOfFilter returns a kernel filter that accepts a socket if any of the conditions matches. The
+// filterMatchingAny returns a kernel filter that accepts a socket if any of the conditions matches. The
 // kernel accepts a socket if the filter program stops exactly at its end. A matching condition
 // therefore leads to the end, and a failing condition jumps to the next condition. If the last
 // condition fails, it jumps past the end, which rejects the socket.
-func anyOfFilter(conditions [][]byte) []byte {
+func filterMatchingAny(conditions [][]byte) []byte {
 	left := 0
 	for _, b := range conditions {
 		left += len(b) + diagOpLen
@@ -183,7 +183,7 @@ func anyOfFilter(conditions [][]byte) []byte {
 	return program
 }
 
-func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
+func parseDiagSocket(body []byte, includeTCPInfo bool) (diagSocket, error) {
 	if len(body) < diagMsgLen {
 		return diagSocket{}, fmt.Errorf("sock_diag response has %d bytes, want %d", len(body), diagMsgLen)
 	}
@@ -200,7 +200,7 @@ func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 	}
 	s.Local = netip.AddrPortFrom(addr(4), binary.BigEndian.Uint16(s.id[0:]))
 	s.Remote = netip.AddrPortFrom(addr(20), binary.BigEndian.Uint16(s.id[2:]))
-	if !info {
+	if !includeTCPInfo {
 		return s, nil
 	}
 

@@ -41,7 +41,7 @@ func DestroyClientSockets(ctx context.Context, scope TrafficScope) (int, error) 
 }
 
 func (s TrafficScope) isClient(c diagSocket) bool {
-	return s.coversAddr(c.Local.Addr()) && !s.isNodeTraffic(c.Local.Addr(), c.Remote.Addr())
+	return s.coversAddr(c.Local.Addr()) && !s.isTrafficFromPeer(c.Local.Addr(), c.Remote.Addr())
 }
 
 // resetSockets is like destroyMatchingSockets, but opens its own netlink connection.

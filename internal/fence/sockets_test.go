@@ -38,7 +38,7 @@ func listClients(ctx context.Context, scope TrafficScope) (clients []Socket, err
 	return clients, err
 }
 
-func TestDestroyClientSockets_KeepsNodeConnections(t *testing.T) {
+func TestDestroyClientSockets_KeepsConnectionsBetweenNodes(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	reset := map[string]net.Conn{
@@ -100,7 +100,7 @@ func TestDestroyClientSockets_SucceedsWithoutClients(t *testing.T) {
 }
 
 // The check for kernel support must not destroy any connection.
-func TestCheckGateSupport_KeepsConnections(t *testing.T) {
+func TestCheckFirewallGateSupport_DoesNotResetExistingConnections(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	connected := []net.Conn{l.client.dial(vip4, dbPort), l.client.dial(vip6, dbPort)}

@@ -22,7 +22,7 @@ func ResetStalledConns(ctx context.Context, peer netip.Addr, ports []uint16, idl
 	// Scan the sockets only once, because a client whose connection is reset reconnects
 	// immediately.
 	n, err := resetSockets(ctx, q, 1, func(s diagSocket) bool {
-		return s.Remote.Addr() == peer && (s.retransmitting || idleLimit > 0 && s.sinceLastData() >= idleLimit)
+		return s.Remote.Addr() == peer && (s.retransmitting || idleLimit > 0 && s.timeSinceLastReceive() >= idleLimit)
 	})
 	if err != nil {
 		return n, fmt.Errorf("reset stalled connections with %s on ports %v (%d were reset): %w", peer, ports, n, err)

@@ -16,8 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// State is the current state of the firewall gate in the kernel.
-type State struct {
+// GateState is the current state of the firewall gate in the kernel.
+type GateState struct {
 	Mode Mode
 	// Remaining is how long clients can still pass, or how long their traffic stays paused. It is
 	// not set in mode ReadOnly.
@@ -28,12 +28,12 @@ type State struct {
 
 // State reads the firewall gate's state from the kernel, never from a cache. A table that lacks any
 // of its chains, hooks or rules is reported as Missing.
-func (g *Gate) State(ctx context.Context) (State, error) {
+func (g *Gate) State(ctx context.Context) (GateState, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	seen, err := g.observe(ctx)
 	if err != nil {
-		return State{}, fmt.Errorf("read firewall gate %s: %w", g.table, err)
+		return GateState{}, fmt.Errorf("read firewall gate %s: %w", g.table, err)
 	}
 	return seen.state(g.cfg.TrafficScope), nil
 }
@@ -87,9 +87,9 @@ func (s observedGate) mode() (Mode, time.Duration) {
 	return s.leaseChainMode, remaining
 }
 
-func (s observedGate) state(scope TrafficScope) State {
+func (s observedGate) state(scope TrafficScope) GateState {
 	mode, remaining := s.mode()
-	st := State{Mode: mode, Remaining: remaining, BlockedReplicas: s.blockedReplicas(scope), Blocked: slices.Clone(s.blockedSources)}
+	st := GateState{Mode: mode, Remaining: remaining, BlockedReplicas: s.blockedReplicas(scope), Blocked: slices.Clone(s.blockedSources)}
 	slices.SortFunc(st.Blocked, netip.AddrPort.Compare)
 	return st
 }

@@ -31,7 +31,7 @@ type ConnTimers struct {
 
 // ListConnTimers lists the client connections on the database ports, with their timers.
 func ListConnTimers(ctx context.Context, scope TrafficScope) (all []ConnTimers, err error) {
-	err = forEachClient(ctx, scope, true, func(s diagSocket) {
+	err = forEachClientConn(ctx, scope, true, func(s diagSocket) {
 		w := ConnTimers{Socket: s.Socket, Timer: s.timer, Expires: int64(s.timerExpiresMs)}
 		if w.HasInfo = len(s.tcpInfo) >= tcpInfoMinLen; w.HasInfo {
 			at := func(offset int) uint32 { return binary.NativeEndian.Uint32(s.tcpInfo[offset:]) }
@@ -45,10 +45,10 @@ func ListConnTimers(ctx context.Context, scope TrafficScope) (all []ConnTimers, 
 	return all, nil
 }
 
-// forEachClient calls f for each established client connection on the database ports. If
+// forEachClientConn calls f for each established client connection on the database ports. If
 // includeTCPInfo is true, each connection includes its struct tcp_info.
-func forEachClient(ctx context.Context, scope TrafficScope, info bool, f func(diagSocket)) error {
-	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), includeTCPInfo: info}
+func forEachClientConn(ctx context.Context, scope TrafficScope, includeTCPInfo bool, f func(diagSocket)) error {
+	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), includeTCPInfo: includeTCPInfo}
 	return dialAndListSockets(ctx, q, func(s diagSocket) {
 		if scope.isClient(s) {
 			f(s)

@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Tampering describes a change to the firewall gate by another process.
-type Tampering struct {
+// ExternalFirewallChange describes a change to the firewall gate by another process.
+type ExternalFirewallChange struct {
 	At        cluster.Instant // when the change was detected
 	By        string          // name and PID of the process, as far as the kernel reports them
 	RepairErr error           // nil if the gate was restored
@@ -28,18 +28,18 @@ type Tampering struct {
 //
 // If the kernel supports the table owner flag (Linux 6.9), no other process can change the gate,
 // not even by flushing the ruleset, so nothing is reported.
-func (g *Gate) ExternalChanges() <-chan Tampering { return g.tamperingReports }
+func (g *Gate) ExternalChanges() <-chan ExternalFirewallChange { return g.tamperingReports }
 
 // repair restores the desired state of the firewall gate. The lease keeps its original expiry time.
-func (g *Gate) repair(by string) {
+func (g *Gate) repair(changedBy string) {
 	g.mu.Lock()
 	err := g.reinstallTable(context.Background())
 	g.mu.Unlock()
-	t := Tampering{At: clock.Now(), By: by, RepairErr: err}
+	t := ExternalFirewallChange{At: clock.Now(), By: changedBy, RepairErr: err}
 	if err != nil {
 		t.RepairErr = fmt.Errorf("repair firewall gate %s: %w", g.table, err)
 	}
-	g.log.Warn("the firewall gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
+	g.log.Warn("the firewall gate was changed by another process", "by", changedBy, "repaired", err == nil, "err", err)
 	select {
 	case g.tamperingReports <- t:
 	default: // drop the report if the channel is full; the change is already logged
@@ -68,7 +68,7 @@ type rulesetWatcher struct {
 	done            sync.WaitGroup
 }
 
-func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatcher, error) {
+func newRulesetWatcher(table string, gateNetlinkPort uint32, log *slog.Logger) (*rulesetWatcher, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to nftables changes: %w", err)
@@ -80,7 +80,7 @@ func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatc
 	// Enlarge the socket buffer, because a host with many nftables rules sends many notifications.
 	// If some are lost anyway, the firewall gate is just read again.
 	_ = conn.SetReadBuffer(1 << 20)
-	return &rulesetWatcher{table: table, gateNetlinkPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
+	return &rulesetWatcher{table: table, gateNetlinkPort: gateNetlinkPort, conn: conn, log: log, stopping: make(chan struct{})}, nil
 }
 
 // start watches for nftables changes until stop is called. It calls changed whenever another

@@ -45,7 +45,7 @@ type ListenerOptions struct {
 // WatchListeners polls the kernel for the service's listening sockets until ctx is done. A failed
 // query says nothing about the service, so it does not change the reported state.
 func WatchListeners(ctx context.Context, o ListenerOptions) {
-	lister := fence.ListenerLister{Ports: o.Ports, Addresses: o.Addresses}
+	lister := fence.ListeningSocketLister{Ports: o.Ports, Addresses: o.Addresses}
 	defer lister.Close()
 	tracker := listenerTracker{ports: o.Ports, isSocketOpen: func(inodes []uint32) bool {
 		ctx, cancel := context.WithTimeout(ctx, closedListenerGrace)

@@ -91,7 +91,7 @@ func TestWatchListeners_ReportsStopAndStart(t *testing.T) {
 // number through netlink and in /proc.
 func TestPausedListeningSocket_IsStillFoundAmongOpenFiles(t *testing.T) {
 	l, port := listen(t, 0)
-	lister := fence.ListenerLister{Ports: []uint16{port}, Addresses: loopback}
+	lister := fence.ListeningSocketLister{Ports: []uint16{port}, Addresses: loopback}
 	defer lister.Close()
 	before, err := lister.List(t.Context())
 	raw, rawErr := l.SyscallConn()

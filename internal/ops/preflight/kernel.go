@@ -22,7 +22,7 @@ func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gat
 	if c.IsWitness() || c.IsService() && len(c.WriterVIPsOf(c.Node)) == 0 {
 		return k, nil
 	}
-	k.Fallbacks, gateErr = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c)})
+	k.Fallbacks, gateErr = fence.CheckFirewallGateSupport(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c)})
 	if gateErr != nil {
 		k.Fallbacks = []cluster.KernelFallback{cluster.FallbackNoGate}
 	}
