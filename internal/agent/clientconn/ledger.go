@@ -73,12 +73,12 @@ type ConnectionTracker struct {
 	openLister func() (connLister, error)
 
 	mu             sync.Mutex
-	primary        cluster.NodeName     // the node that serves clients, as far as this node knows
-	primaryChanged chan struct{}        // closed when another node becomes the primary
-	feed           *conntable.Publisher // this node's own connections, while it is the primary
-	primaryCopy    *conntable.Mirror    // a copy of the connection list of the last primary other than this node
-	copiedFrom     cluster.NodeName     // the node from which primaryCopy was received
-	staleReason    string               // why the copy of the primary's connections is outdated
+	primary        cluster.NodeName       // the node that serves clients, as far as this node knows
+	primaryChanged chan struct{}          // closed when another node becomes the primary
+	feed           *conntable.Publisher   // this node's own connections, while it is the primary
+	primaryCopy    *conntable.TableMirror // a copy of the connection list of the last primary other than this node
+	copiedFrom     cluster.NodeName       // the node from which primaryCopy was received
+	staleReason    string                 // why the copy of the primary's connections is outdated
 }
 
 // NewConnectionTracker returns a ConnectionTracker that tracks no client connections yet.
@@ -250,7 +250,7 @@ func (k *ConnectionTracker) streamChanges(ctx context.Context, w io.Writer) erro
 	for {
 		frames, newest, changed, open := feed.FramesAfter(cursor, clock.Now())
 		for _, f := range frames {
-			wire = f.Append(wire[:0])
+			wire = f.AppendEncoded(wire[:0])
 			if _, err := w.Write(wire); err != nil {
 				return fmt.Errorf("send the list of client connections: %w", err)
 			}

@@ -86,7 +86,7 @@ func (k *ConnectionTracker) copyConnectionsFrom(ctx context.Context, primary clu
 
 // applyUpdateFromPrimary applies one update from the primary to the new copy of its connection list. The copy
 // is used only once it is complete.
-func (k *ConnectionTracker) applyUpdateFromPrimary(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
+func (k *ConnectionTracker) applyUpdateFromPrimary(fresh *conntable.TableMirror, primary cluster.NodeName, f conntable.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if fresh.Apply(f, clock.Now()); !f.HasMoreFrames {
@@ -121,7 +121,7 @@ func (k *ConnectionTracker) takePreviousPrimaryConns() Snapshot {
 	if k.primaryCopy == nil {
 		return Snapshot{}
 	}
-	i := Snapshot{SourceNode: k.copiedFrom, State: k.primaryCopy.State()}
+	i := Snapshot{SourceNode: k.copiedFrom, TableSnapshot: k.primaryCopy.State()}
 	k.primaryCopy, k.copiedFrom = nil, ""
 	return i
 }
@@ -129,7 +129,7 @@ func (k *ConnectionTracker) takePreviousPrimaryConns() Snapshot {
 // Snapshot lists the known client connections: those of this node while it is the primary, and
 // otherwise those copied from the last primary.
 type Snapshot struct {
-	conntable.State
+	conntable.TableSnapshot
 	SourceNode cluster.NodeName
 	Why        string // why the snapshot is incomplete
 }
@@ -140,11 +140,11 @@ func (k *ConnectionTracker) Snapshot() Snapshot {
 	primary, feed := k.primary, k.feed
 	known := Snapshot{SourceNode: k.copiedFrom, Why: k.staleReason}
 	if feed == nil && k.primaryCopy != nil {
-		known.State = k.primaryCopy.State()
+		known.TableSnapshot = k.primaryCopy.State()
 	}
 	k.mu.Unlock()
 	if feed != nil {
-		known = Snapshot{SourceNode: k.Self, State: feed.State()}
+		known = Snapshot{SourceNode: k.Self, TableSnapshot: feed.State()}
 	}
 
 	switch {

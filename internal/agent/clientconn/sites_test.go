@@ -16,7 +16,7 @@ func TestStaleConnResetter_SkipsConnectionsToVIPOfOtherSite(t *testing.T) {
 	other := conntable.Connection{Local: netip.MustParseAddrPort("127.0.1.50:3306"), Remote: netip.MustParseAddrPort("127.0.1.99:40000")}
 	resetter := NewStaleConnResetter(k, func(cluster.Epoch) bool { return true }, nil, nil)
 	summary, err := resetter.sendTickleACKs(t.Context(), connResetRequest{epoch: 6,
-		Snapshot: Snapshot{SourceNode: "db1", State: conntable.State{Entries: []conntable.Entry{{Connection: other}}}}})
+		Snapshot: Snapshot{SourceNode: "db1", TableSnapshot: conntable.TableSnapshot{Entries: []conntable.Entry{{Connection: other}}}}})
 	if want := "0 notified, 1 cannot be reset from this site"; err != nil || summary != want {
 		t.Errorf("%q and %v, want %q", summary, err, want)
 	}

@@ -182,7 +182,7 @@ func TestStaleConnResetter_SkipsReconnectedClients(t *testing.T) {
 		return may && epoch == 6
 	}, nil, recorder)
 	request := connResetRequest{epoch: 6, Snapshot: Snapshot{SourceNode: "db1",
-		State: conntable.State{At: clock.Now(), Entries: []conntable.Entry{{Connection: back}, {Connection: gone}}}}}
+		TableSnapshot: conntable.TableSnapshot{At: clock.Now(), Entries: []conntable.Entry{{Connection: back}, {Connection: gone}}}}}
 
 	to.resetClientConnections(ctx, request)
 	summary, err := to.sendTickleACKs(t.Context(), request)

@@ -108,8 +108,8 @@ func (t *Table) removeAt(i int) {
 	t.rows = t.rows[:last]
 }
 
-// A Change is the difference between one scan of the client connections and the previous one.
-type Change struct {
+// A ScanChanges is the difference between one scan of the client connections and the previous one.
+type ScanChanges struct {
 	Added    []Entry
 	Removed  []Connection
 	Overflow int // number of connections omitted because the table was full
@@ -119,7 +119,7 @@ type Change struct {
 type Scan struct {
 	table     *Table
 	startedAt cluster.Instant
-	change    Change
+	change    ScanChanges
 }
 
 // BeginScan starts a scan. The caller must call Add for every connection, and then End.
@@ -150,7 +150,7 @@ func (l *Scan) rollback() {
 }
 
 // End removes the connections that the scan did not see, and returns the changes.
-func (l *Scan) End() Change {
+func (l *Scan) End() ScanChanges {
 	for i := 0; i < len(l.table.rows); {
 		if r := l.table.rows[i]; r.lastScanID != l.table.scanID {
 			l.change.Removed = append(l.change.Removed, r.unpack())

@@ -47,7 +47,7 @@ func mustScan(t *testing.T, f *Publisher, at cluster.Instant, there ...Connectio
 }
 
 // formatState formats a state as text: each client port with the time when it was first seen.
-func formatState(s State) string {
+func formatState(s TableSnapshot) string {
 	slices.SortFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(a.Remote.Port(), b.Remote.Port()) })
 	var b strings.Builder
 	for _, e := range s.Entries {
@@ -57,7 +57,7 @@ func formatState(s State) string {
 	return b.String()
 }
 
-func wantState(t *testing.T, s State, text string) {
+func wantState(t *testing.T, s TableSnapshot, text string) {
 	t.Helper()
 	if got := formatState(s); got != text {
 		t.Errorf("got  %s\nwant %s", got, text)
@@ -68,7 +68,7 @@ const ms = cluster.Instant(time.Millisecond)
 
 // feedReader mirrors a feed through the wire format. Its clock is 1 s ahead.
 type feedReader struct {
-	mirror   *Mirror
+	mirror   *TableMirror
 	lastScan uint64
 }
 
@@ -78,7 +78,7 @@ func (r *feedReader) catchUp(t *testing.T, f *Publisher, now cluster.Instant) {
 	r.lastScan = newest
 	var wire []byte
 	for _, f := range frames {
-		wire = f.Append(wire)
+		wire = f.AppendEncoded(wire)
 	}
 	for in := bytes.NewReader(wire); ; {
 		frame, err := ReadFrame(in)
@@ -92,7 +92,7 @@ func (r *feedReader) catchUp(t *testing.T, f *Publisher, now cluster.Instant) {
 	}
 }
 
-func TestMirror_MatchesLatestConnectionScan(t *testing.T) {
+func TestTableMirror_MatchesLatestConnectionScan(t *testing.T) {
 	f, r := NewPublisher(100), feedReader{mirror: NewMirror(100)}
 	r.catchUp(t, f, 0)
 	wantState(t, r.mirror.State(), "beyond 0 at 0") // no scan has run yet
@@ -154,16 +154,16 @@ func TestTable_OmitsNewestConnectionsWhenFull(t *testing.T) {
 }
 
 // A snapshot that does not fit into one frame is split, and takes effect only when it is complete.
-func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
+func TestTableMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
 	const many = 2*maxFrameConnections + 17
 	c := NewMirror(many)
-	old := SplitIntoFrames(true, Change{Added: []Entry{{Connection: testConn(7), FirstSeen: 1}}}, 1)
+	old := SplitIntoFrames(true, ScanChanges{Added: []Entry{{Connection: testConn(7), FirstSeen: 1}}}, 1)
 	c.Apply(old[0], 5)
 	var entries []Entry
 	for _, x := range testConns(1, many+1) {
 		entries = append(entries, Entry{Connection: x})
 	}
-	frames := SplitIntoFrames(true, Change{Added: entries}, 0)
+	frames := SplitIntoFrames(true, ScanChanges{Added: entries}, 0)
 	if len(frames) != 3 {
 		t.Fatalf("%d frames, want 3", len(frames))
 	}
@@ -178,7 +178,7 @@ func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
 	}
 
 	// Removals are applied before additions, also across several frames.
-	for _, f := range SplitIntoFrames(false, Change{Removed: testConns(1, many+1), Added: []Entry{{Connection: testConn(3)}}}, 20) {
+	for _, f := range SplitIntoFrames(false, ScanChanges{Removed: testConns(1, many+1), Added: []Entry{{Connection: testConn(3)}}}, 20) {
 		c.Apply(f, 20)
 	}
 	wantState(t, c.State(), "3@0 beyond 0 at 20")
@@ -186,7 +186,7 @@ func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
 
 func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
 	good := Frame{StartsSnapshot: true, Removed: []Connection{testConn(1)},
-		Added: []ConnectionWithAge{{Connection: testConn(2), Age: time.Second}}}.Append(nil)
+		Added: []ConnectionWithAge{{Connection: testConn(2), Age: time.Second}}}.AppendEncoded(nil)
 	for name, tt := range map[string]struct {
 		wire      []byte
 		wantState string
@@ -212,14 +212,14 @@ func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
 func FuzzFrame(f *testing.F) {
 	for _, frame := range []Frame{{}, {StartsSnapshot: true, HasMoreFrames: true, Overflow: 3},
 		{Removed: testConns(1, 3), Added: []ConnectionWithAge{{Connection: testConn(2), Age: time.Second}}}} {
-		f.Add(frame.Append(nil)[4:])
+		f.Add(frame.AppendEncoded(nil)[4:])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		frame, err := decodeFrame(b)
 		if err != nil {
 			return
 		}
-		again, err := decodeFrame(frame.Append(nil)[4:])
+		again, err := decodeFrame(frame.AppendEncoded(nil)[4:])
 		if err != nil || !reflect.DeepEqual(frame, again) {
 			t.Errorf("%+v came back as %+v (%v)", frame, again, err)
 		}

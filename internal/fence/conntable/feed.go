@@ -19,7 +19,7 @@ type Publisher struct {
 	overflow  int
 	scannedAt cluster.Instant // start time of the latest scan
 	scanCount uint64          // number of completed scans
-	changes   []Change        // changes of the latest scans
+	changes   []ScanChanges   // changes of the latest scans
 	updated   chan struct{}   // closed after the next scan, and by Close, to wake the readers
 	closed    bool
 }
@@ -50,7 +50,7 @@ func (f *Publisher) Update(at cluster.Instant, scan func(saw func(Connection)) e
 // retainChange stores the changes of one connection scan for readers that lag slightly. It discards
 // the oldest changes, so that the stored changes never contain more connections than the table's
 // limit.
-func (f *Publisher) retainChange(c Change) {
+func (f *Publisher) retainChange(c ScanChanges) {
 	f.changes = append(f.changes, c)
 	size := 0
 	for i := len(f.changes) - 1; i >= 0; i-- {
@@ -86,7 +86,7 @@ func (f *Publisher) FramesAfter(lastScan uint64, now cluster.Instant) (frames []
 	switch missed := f.scanCount - lastScan; {
 	case f.scanCount == 0 || missed == 0:
 	case lastScan == 0 || missed > uint64(len(f.changes)):
-		frames = SplitIntoFrames(true, Change{Added: f.table.Entries(), Overflow: f.overflow}, now)
+		frames = SplitIntoFrames(true, ScanChanges{Added: f.table.Entries(), Overflow: f.overflow}, now)
 	default:
 		for _, c := range f.changes[len(f.changes)-int(missed):] {
 			frames = append(frames, SplitIntoFrames(false, c, now)...)
@@ -102,24 +102,24 @@ func (f *Publisher) OmittedConnCount() int {
 	return f.overflow
 }
 
-// State is a snapshot of a connection table.
-type State struct {
+// TableSnapshot is a snapshot of a connection table.
+type TableSnapshot struct {
 	Entries  []Entry
 	Overflow int             // number of connections omitted because the table was full
 	At       cluster.Instant // time of the snapshot; 0 if there is no data yet
 }
 
 // State returns a snapshot of the Publisher's connection table.
-func (f *Publisher) State() State {
+func (f *Publisher) State() TableSnapshot {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return State{Entries: f.table.Entries(), Overflow: f.overflow, At: f.scannedAt}
+	return TableSnapshot{Entries: f.table.Entries(), Overflow: f.overflow, At: f.scannedAt}
 }
 
-// Mirror is a copy of another node's connection table, built from its frames. It reflects the
+// TableMirror is a copy of another node's connection table, built from its frames. It reflects the
 // latest received update. A full snapshot replaces the previous table only when it is complete. A
 // Mirror is not safe for concurrent use.
-type Mirror struct {
+type TableMirror struct {
 	table            *Table
 	incomingSnapshot *Table // a full snapshot that is still being received
 	limit            int
@@ -129,10 +129,10 @@ type Mirror struct {
 }
 
 // NewMirror returns an empty mirror for up to limit connections.
-func NewMirror(limit int) *Mirror { return &Mirror{limit: limit, table: NewTable(limit)} }
+func NewMirror(limit int) *TableMirror { return &TableMirror{limit: limit, table: NewTable(limit)} }
 
 // Apply applies a frame that was received at the time now.
-func (c *Mirror) Apply(f Frame, now cluster.Instant) {
+func (c *TableMirror) Apply(f Frame, now cluster.Instant) {
 	if f.StartsSnapshot {
 		c.incomingSnapshot, c.localOverflow = NewTable(c.limit), 0
 	}
@@ -160,6 +160,6 @@ func (c *Mirror) Apply(f Frame, now cluster.Instant) {
 }
 
 // State returns a snapshot of the mirrored table.
-func (c *Mirror) State() State {
-	return State{Entries: c.table.Entries(), Overflow: c.overflow + c.localOverflow, At: c.updatedAt}
+func (c *TableMirror) State() TableSnapshot {
+	return TableSnapshot{Entries: c.table.Entries(), Overflow: c.overflow + c.localOverflow, At: c.updatedAt}
 }

@@ -52,11 +52,11 @@ const (
 
 // SplitIntoFrames splits the changes of one scan into frames, with connection ages computed at the
 // time now. If isSnapshot is true, c.Added must contain all connections.
-func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
+func SplitIntoFrames(isSnapshot bool, c ScanChanges, now cluster.Instant) []Frame {
 	var all []Frame
 	gone, added := c.Removed, c.Added
 	for first := true; first || len(gone)+len(added) > 0; first = false {
-		f := Frame{StartsSnapshot: full && first, Overflow: c.Overflow}
+		f := Frame{StartsSnapshot: isSnapshot && first, Overflow: c.Overflow}
 		n := min(len(gone), maxFrameConnections)
 		f.Removed, gone = gone[:n], gone[n:]
 		m := min(len(added), maxFrameConnections-n)
@@ -70,8 +70,8 @@ func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
 	return all
 }
 
-// Append appends the wire encoding of the frame to b.
-func (f Frame) Append(b []byte) []byte {
+// AppendEncoded appends the wire encoding of the frame to b.
+func (f Frame) AppendEncoded(b []byte) []byte {
 	begin := len(b)
 	b = append(b, 0, 0, 0, 0)
 	var flags byte
