@@ -131,7 +131,7 @@ func (r packetResetter) triggerACKs(ctx context.Context, pending []diagSocket, i
 func sendFINToLocalSockets(socks []diagSocket, round int) error {
 	raw := rawtcp.Sockets{}
 	defer raw.Close()
-	fin := rawtcp.Fields{Seq: uint32(round&1) << 31, Ack: uint32(round&2) << 30, Flags: rawtcp.FlagFIN | rawtcp.FlagACK}
+	fin := rawtcp.SegmentFields{Seq: uint32(round&1) << 31, Ack: uint32(round&2) << 30, Flags: rawtcp.FlagFIN | rawtcp.FlagACK}
 	for _, s := range socks {
 		local := s.Local.Addr()
 		err := raw.Open(local)

@@ -27,15 +27,15 @@ const (
 	tcpWindow = 1234 // the advertised TCP window; its value is arbitrary
 )
 
-// Fields holds the sequence number, the acknowledgement number and the flags of a TCP segment.
-type Fields struct {
+// SegmentFields holds the sequence number, the acknowledgement number and the flags of a TCP segment.
+type SegmentFields struct {
 	Seq, Ack uint32
 	Flags    byte
 }
 
 // BuildPacket returns a TCP segment without data (RFC 9293), including its IP header (RFC 791, RFC
 // 8200). The kernel fills in the IPv4 header checksum.
-func BuildPacket(from, to netip.AddrPort, n Fields) []byte {
+func BuildPacket(from, to netip.AddrPort, fields SegmentFields) []byte {
 	var b []byte
 	if from.Addr().Is4() {
 		b = make([]byte, IPv4HeaderLen+TCPHeaderLen)
@@ -57,9 +57,9 @@ func BuildPacket(from, to netip.AddrPort, n Fields) []byte {
 	t := b[len(b)-TCPHeaderLen:]
 	binary.BigEndian.PutUint16(t[0:], from.Port())
 	binary.BigEndian.PutUint16(t[2:], to.Port())
-	binary.BigEndian.PutUint32(t[4:], n.Seq)
-	binary.BigEndian.PutUint32(t[8:], n.Ack)
-	t[12], t[13] = TCPHeaderLen/4<<4, n.Flags
+	binary.BigEndian.PutUint32(t[4:], fields.Seq)
+	binary.BigEndian.PutUint32(t[8:], fields.Ack)
+	t[12], t[13] = TCPHeaderLen/4<<4, fields.Flags
 	binary.BigEndian.PutUint16(t[14:], tcpWindow)
 	binary.BigEndian.PutUint16(t[16:], Checksum(from.Addr(), to.Addr(), t))
 	return b

@@ -22,7 +22,7 @@ func (s Sockets) Open(local netip.Addr) error {
 	if _, is := s[local]; is {
 		return nil
 	}
-	fd, err := unix.Socket(Family(local), unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+	fd, err := unix.Socket(AddressFamily(local), unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {
 		return fmt.Errorf("open a raw socket: %w", err)
 	}
@@ -55,8 +55,8 @@ func (s Sockets) Close() {
 	}
 }
 
-// Family returns AF_INET or AF_INET6.
-func Family(a netip.Addr) int {
+// AddressFamily returns AF_INET or AF_INET6.
+func AddressFamily(a netip.Addr) int {
 	if a.Is4() {
 		return unix.AF_INET
 	}

@@ -56,7 +56,7 @@ func newResponseTracker(all []Connection, from rawtcp.Sockets) (*responseTracker
 }
 
 func newRawListener(local netip.Addr) (rawListener, error) {
-	fd, err := unix.Socket(rawtcp.Family(local), unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
+	fd, err := unix.Socket(rawtcp.AddressFamily(local), unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
 	if err != nil {
 		return rawListener{}, err
 	}

@@ -123,12 +123,14 @@ func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 	return sent, nil
 }
 
-func tickleACKSegments() []rawtcp.Fields {
+func tickleACKSegments() []rawtcp.SegmentFields {
 	const half, ack = 1 << 31, rawtcp.FlagACK
-	return []rawtcp.Fields{{Flags: ack}, synAck(), {Seq: half, Ack: half, Flags: ack}, {Ack: half, Flags: ack}, {Seq: half, Flags: ack}}
+	return []rawtcp.SegmentFields{{Flags: ack}, synAck(), {Seq: half, Ack: half, Flags: ack}, {Ack: half, Flags: ack}, {Seq: half, Flags: ack}}
 }
 
-func synAck() rawtcp.Fields { return rawtcp.Fields{Flags: rawtcp.FlagSYN | rawtcp.FlagACK} }
+func synAck() rawtcp.SegmentFields {
+	return rawtcp.SegmentFields{Flags: rawtcp.FlagSYN | rawtcp.FlagACK}
+}
 
 // packetPacer limits the packet rate, so that no network switch or neighbour table on the path has
 // to drop packets.
@@ -147,6 +149,6 @@ func (p *packetPacer) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func sendSegment(s rawtcp.Sockets, c Connection, n rawtcp.Fields) error {
+func sendSegment(s rawtcp.Sockets, c Connection, n rawtcp.SegmentFields) error {
 	return s.Send(c.Local.Addr(), c.Remote.Addr(), rawtcp.BuildPacket(c.Local, c.Remote, n))
 }

@@ -200,7 +200,7 @@ func TestBuildPacket_MatchesRFCEncoding(t *testing.T) {
 				"0cea9c40" + "80000000" + "00000000" + "501004d2" + "8676" + "0000"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := rawtcp.BuildPacket(netip.MustParseAddrPort(tt.from), netip.MustParseAddrPort(tt.to), rawtcp.Fields{Seq: 1 << 31, Flags: rawtcp.FlagACK})
+			b := rawtcp.BuildPacket(netip.MustParseAddrPort(tt.from), netip.MustParseAddrPort(tt.to), rawtcp.SegmentFields{Seq: 1 << 31, Flags: rawtcp.FlagACK})
 			if got := hex.EncodeToString(b); got != tt.want {
 				t.Errorf("\ngot  %s\nwant %s", got, tt.want)
 			}
