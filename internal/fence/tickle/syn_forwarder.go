@@ -33,13 +33,13 @@ const (
 
 // NewSYNForwarder starts capturing connection attempts from other hosts to the given local
 // addresses. It works in the network namespace of the calling thread, and needs CAP_NET_RAW.
-func NewSYNForwarder(at []netip.AddrPort) (*SYNForwarder, error) {
-	c := &SYNForwarder{addrs: at}
+func NewSYNForwarder(localAddrs []netip.AddrPort) (*SYNForwarder, error) {
+	c := &SYNForwarder{addrs: localAddrs}
 	for _, protocol := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6} {
 		fd, err := openSYNSocket(protocol)
 		if err != nil {
 			c.Close()
-			return nil, fmt.Errorf("capture connection attempts to %v: %w", at, err)
+			return nil, fmt.Errorf("capture connection attempts to %v: %w", localAddrs, err)
 		}
 		c.sockets = append(c.sockets, fd)
 	}
@@ -104,11 +104,11 @@ func (c *SYNForwarder) Forward(ctx context.Context) (int, error) {
 // limited rate, and its kernel drops the excess.
 const synForwardRate = 4000
 
-func forwardSYNPackets(ctx context.Context, calls []synPacket) (sent int, err error) {
+func forwardSYNPackets(ctx context.Context, packets []synPacket) (sent int, err error) {
 	out := rawtcp.Sockets{}
 	defer out.Close()
 	p := packetPacer{packetsPerSecond: synForwardRate, startedAt: clock.Now()}
-	for _, c := range calls {
+	for _, c := range packets {
 		if err := p.wait(ctx); err != nil {
 			return p.sentPackets, err
 		}
@@ -139,7 +139,7 @@ func forwardSYN(s rawtcp.Sockets, c synPacket) error {
 }
 
 // readCapturedPackets returns the packets that were captured since the previous call.
-func (c *SYNForwarder) readCapturedPackets() (calls []synPacket) {
+func (c *SYNForwarder) readCapturedPackets() (packets []synPacket) {
 	b := make([]byte, maxSYNLen)
 	for _, fd := range c.sockets {
 		for {
@@ -154,11 +154,11 @@ func (c *SYNForwarder) readCapturedPackets() (calls []synPacket) {
 				continue
 			}
 			if call, ok := parseSYN(slices.Clone(b[:n])); ok && slices.Contains(c.addrs, call.destination) {
-				calls = append(calls, call)
+				packets = append(packets, call)
 			}
 		}
 	}
-	return calls
+	return packets
 }
 
 // parseSYN parses a captured SYN packet and prepares it for forwarding. It removes the padding of a

@@ -73,29 +73,29 @@ type Result struct {
 //
 // Send stops early and returns an error if ctx ends, if Options.IsAllowed returns false
 // (ErrNotAllowed), or if this host does not have one of the local addresses.
-func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
+func Send(ctx context.Context, conns []Connection, o Options) (Result, error) {
 	sockets := rawtcp.Sockets{}
 	defer sockets.Close()
-	for _, c := range all {
+	for _, c := range conns {
 		if err := sockets.Open(c.Local.Addr()); err != nil {
 			return Result{}, err
 		}
 	}
 
-	responses, err := newResponseTracker(all, sockets)
+	responses, err := newResponseTracker(conns, sockets)
 	if err != nil {
 		return Result{}, err
 	}
 	defer responses.closeSockets()
-	done := make([]bool, len(all)) // the client has responded, or sending to it failed
+	done := make([]bool, len(conns)) // the client has responded, or sending to it failed
 	var sent Result
 	p := packetPacer{packetsPerSecond: o.Rate, startedAt: clock.Now()}
 	if p.packetsPerSecond == 0 {
 		p.packetsPerSecond = defaultPacketsPerSecond
 	}
 	for round, n := range tickleACKSegments() {
-		for i, c := range all {
-			if (round*len(all)+i)%burstSize == 0 {
+		for i, c := range conns {
+			if (round*len(conns)+i)%burstSize == 0 {
 				if err := p.wait(ctx); err != nil {
 					return sent, err
 				}
@@ -119,7 +119,7 @@ func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 		}
 	}
 
-	sent.Connections = len(all) - sent.Failed
+	sent.Connections = len(conns) - sent.Failed
 	return sent, nil
 }
 
