@@ -124,7 +124,7 @@ func (f *fleetFlags) sources() fleet.Sources {
 	s := fleet.Sources{File: f.file, EtcdEndpoints: f.etcd, Credentials: f.credentials(), Timeout: f.agentTimeout}
 	switch _, err := os.Stat(f.fileName()); {
 	case f.sockets != "":
-		s.Local = func() ([]fleet.Entry, error) { return fleet.ListSockets(f.sockets) }
+		s.Local = func() ([]fleet.ClusterEntry, error) { return fleet.ListSockets(f.sockets) }
 	case f.file != "" || len(f.etcd) > 0:
 	case os.Getenv(fleetFileEnv) != "" || !errors.Is(err, fs.ErrNotExist):
 		s.File = f.fileName()
@@ -135,7 +135,7 @@ func (f *fleetFlags) sources() fleet.Sources {
 }
 
 // listLocalClusters returns the clusters of this host, including those whose agent is not running.
-func listLocalClusters() ([]fleet.Entry, error) {
+func listLocalClusters() ([]fleet.ClusterEntry, error) {
 	entries, err := fleet.ListSockets(defaultRunDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -148,7 +148,7 @@ func listLocalClusters() ([]fleet.Entry, error) {
 			socket = cfg.SocketPath()
 		}
 		if c.Name != "" {
-			entries = slices.Insert(entries, 0, fleet.Entry{Name: c.Name, Agents: []string{socket}}) // Insert at the front: if a name is listed twice, the first entry wins.
+			entries = slices.Insert(entries, 0, fleet.ClusterEntry{Name: c.Name, Agents: []string{socket}}) // Insert at the front: if a name is listed twice, the first entry wins.
 		}
 	}
 	return entries, nil

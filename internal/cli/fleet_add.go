@@ -29,7 +29,7 @@ certificate of --ca into the directory ca next to the fleet file, and records th
 			if err != nil {
 				return UsageErrorf("%w", err)
 			}
-			added, err := fleet.Add(cmd.Context(), flags.fileName(),
+			added, err := fleet.AddCluster(cmd.Context(), flags.fileName(),
 				fleet.AddOptions{Agent: args[0], Credentials: flags.credentials(), Labels: labels, Timeout: flags.agentTimeout})
 			if errors.Is(err, fleet.ErrNameInUse) {
 				return exitErrorf(exitRefused, "%w", err)

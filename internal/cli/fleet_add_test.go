@@ -32,7 +32,7 @@ func TestFleetAdd_AddsAllAgentsAndKeepsExistingFileContent(t *testing.T) {
 	before, _ := os.ReadFile(file)
 	wantContains(t, string(before), "# production", "# shared", "ca: ca/shop.crt")
 	loaded, err := fleet.LoadFile(file)
-	i := slices.IndexFunc(loaded.Clusters, func(e fleet.Entry) bool { return e.Name == "shop" })
+	i := slices.IndexFunc(loaded.Clusters, func(e fleet.ClusterEntry) bool { return e.Name == "shop" })
 	if err != nil || len(loaded.Clusters) != 2 || !slices.Equal(loaded.Clusters[i].Agents, []string{shop.URL, second.URL}) ||
 		loaded.Clusters[i].Labels["note"] != markup || loaded.Clusters[i].Labels["tier"] != "gold" {
 		t.Fatalf("%v in:\n%s", err, before)

@@ -38,7 +38,7 @@ func execBaton(t *testing.T, args ...string) fleetResult {
 }
 
 // readFleetStatus returns the result of `baton fleet status -o json`.
-func readFleetStatus(t *testing.T, args ...string) (r fleet.Report) {
+func readFleetStatus(t *testing.T, args ...string) (r fleet.StatusReport) {
 	t.Helper()
 	result := execFleet(t, append([]string{"status", "-o", "json"}, args...)...)
 	if err := json.Unmarshal([]byte(result.stdout), &r); err != nil {
@@ -48,7 +48,7 @@ func readFleetStatus(t *testing.T, args ...string) (r fleet.Report) {
 }
 
 // healthList returns NAME=HEALTH for every cluster, in the order of the report.
-func healthList(r fleet.Report) string {
+func healthList(r fleet.StatusReport) string {
 	var all []string
 	for _, c := range r.Clusters {
 		all = append(all, c.Name+"="+string(c.Health))

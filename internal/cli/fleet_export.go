@@ -34,7 +34,7 @@ The exit code is 4 if the state of a cluster is unknown. The output is complete 
 		if !fleet.IsTableName(table) {
 			return UsageErrorf("--table: %q is not a table name; use TABLE or DATABASE.TABLE, with letters, digits and underscores", table)
 		}
-		observations, err := all.Survey(ctx, filter)
+		observations, err := all.QueryClusters(ctx, filter)
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ func newFleetHistoryCommand(e *Env, f *fleetFlags) *cobra.Command {
 			if err != nil {
 				return UsageErrorf("--since: %w", err)
 			}
-			clusters, err := all.Survey(ctx, filter)
+			clusters, err := all.QueryClusters(ctx, filter)
 			if err != nil {
 				return err
 			}

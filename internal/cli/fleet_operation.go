@@ -81,7 +81,7 @@ func (o *fleetOperation) selectClusters(ctx context.Context, all *fleet.Fleet, f
 	if len(unknown) > 0 {
 		return nil, UsageErrorf("--skip: the fleet has no cluster %s; `baton fleet status` lists the clusters", strings.Join(unknown, ", "))
 	}
-	selected, err := all.Survey(ctx, filter)
+	selected, err := all.QueryClusters(ctx, filter)
 	if err != nil {
 		return nil, err
 	}

@@ -98,7 +98,7 @@ func (s servedFleet) waitForHealth(want string) {
 	s.t.Helper()
 	s.waitForBody("/targets", func(body string) bool { return strings.HasPrefix(body, "[") })
 	s.waitForBody("/clusters", func(body string) bool {
-		var r fleet.Report
+		var r fleet.StatusReport
 		return json.Unmarshal([]byte(body), &r) == nil && healthList(r) == want
 	})
 }
@@ -207,7 +207,7 @@ func TestFleetServe_KeepsPrometheusTargetsOfUnreachableCluster(t *testing.T) {
 	dropConnections(shop.Agent)
 	s.waitForHealth("shop=unknown old=ok")
 
-	var groups []fleet.TargetGroup
+	var groups []fleet.PrometheusTargetGroup
 	if err := json.Unmarshal([]byte(s.wantStatus(http.StatusOK, http.MethodGet, "/targets")), &groups); err != nil {
 		t.Fatal(err)
 	}

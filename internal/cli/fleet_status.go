@@ -34,7 +34,7 @@ every cluster that changes, or with -o json the whole list as one line per round
 			if interval <= 0 {
 				return UsageErrorf("--interval must be positive, such as 2s")
 			}
-			observations, err := all.Survey(ctx, filter)
+			observations, err := all.QueryClusters(ctx, filter)
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ const maxProblemsPerCluster = 3
 
 // printFleetStatus prints the table of clusters and their problems. If maxLines is positive, it omits
 // the lines that do not fit, so that the worst clusters stay on the screen.
-func (e *Env) printFleetStatus(b *strings.Builder, r fleet.Report, maxLines int) {
+func (e *Env) printFleetStatus(b *strings.Builder, r fleet.StatusReport, maxLines int) {
 	var table strings.Builder
 	w := NewTable(&table)
 	fmt.Fprintln(w, "CLUSTER\tHEALTH\tSTATE\tFAILOVER\tPRIMARY\tSITE\tNODES\tLAG\tSERVER\tBATON\tLAST SWITCH")
@@ -133,7 +133,7 @@ func joinShortVersions(versions []string) string {
 }
 
 // formatLastPrimaryChange returns the kind, the start time and the duration of the last failover or switchover.
-func formatLastPrimaryChange(s fleet.Summary) string {
+func formatLastPrimaryChange(s fleet.ClusterSummary) string {
 	last := s.LastSwitch
 	if last == nil {
 		return ""
@@ -143,7 +143,7 @@ func formatLastPrimaryChange(s fleet.Summary) string {
 
 // watchFleet shows the fleet until the user interrupts the command. It keeps running while the fleet
 // file is invalid, but then shows the error instead of the previous list.
-func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, report fleet.Report, interval time.Duration) error {
+func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Filter, report fleet.StatusReport, interval time.Duration) error {
 	var surveyErr, err error
 	shown := map[string]string{}
 	for {
@@ -170,7 +170,7 @@ func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Fil
 			return err
 		}
 		var observations []fleet.Observation
-		if observations, surveyErr = all.Survey(ctx, filter); ctx.Err() != nil {
+		if observations, surveyErr = all.QueryClusters(ctx, filter); ctx.Err() != nil {
 			return nil // an interrupt is the normal way to end a watch
 		}
 		report = fleet.NewReport(observations, filter)
@@ -179,7 +179,7 @@ func (e *Env) watchFleet(ctx context.Context, all *fleet.Fleet, filter fleet.Fil
 
 // describeClusters returns one status line per cluster, keyed by cluster name. The lines omit
 // values that change constantly, such as the replication lag.
-func describeClusters(r fleet.Report, surveyErr error) map[string]string {
+func describeClusters(r fleet.StatusReport, surveyErr error) map[string]string {
 	lines := map[string]string{}
 	if surveyErr != nil {
 		lines["error"] = StripControlChars(surveyErr.Error())

@@ -37,72 +37,72 @@ type AddOptions struct {
 	Timeout     time.Duration
 }
 
-// Added is the result of Add.
-type Added struct {
+// AddResult is the result of Add.
+type AddResult struct {
 	Name   string   `json:"name"`
 	Agents []string `json:"agents"`
 	// Updated is true if the file already had the cluster.
 	Updated bool `json:"updated,omitempty"`
 }
 
-// Add asks one agent for the name and the agents of its cluster, and writes them to the fleet file. It
+// AddCluster asks one agent for the name and the agents of its cluster, and writes them to the fleet file. It
 // updates the entry if the file has the cluster already, and keeps the rest of the file with its comments.
-func Add(ctx context.Context, path string, o AddOptions) (Added, error) {
-	address, err := normalizeAgent(o.Agent)
+func AddCluster(ctx context.Context, path string, o AddOptions) (AddResult, error) {
+	address, err := normalizeAgentAddress(o.Agent)
 	if err != nil {
-		return Added{}, &InputError{err}
+		return AddResult{}, &InputError{err}
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return Added{}, fmt.Errorf("create the directory of the fleet file: %w", err)
+		return AddResult{}, fmt.Errorf("create the directory of the fleet file: %w", err)
 	}
 	unlock, err := lockDirectory(filepath.Dir(path))
 	if err != nil {
-		return Added{}, err
+		return AddResult{}, err
 	}
 	defer unlock()
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Added{}, fmt.Errorf("read the fleet file: %w", err)
+		return AddResult{}, fmt.Errorf("read the fleet file: %w", err)
 	}
 	content = config.DecodeToUTF8(content)
 	file, err := parseFile(path, content)
 	if err != nil {
-		return Added{}, &InputError{err}
+		return AddResult{}, &InputError{err}
 	}
 
 	given := o.Credentials
-	if i := slices.IndexFunc(file.Clusters, func(e Entry) bool { return slices.Contains(e.Agents, address) }); i >= 0 {
+	if i := slices.IndexFunc(file.Clusters, func(e ClusterEntry) bool { return slices.Contains(e.Agents, address) }); i >= 0 {
 		given = given.withDefaults(file.Clusters[i].withDefaults(file.Credentials).forCluster(file.Clusters[i].Name))
 	}
-	c, _ := connect(Entry{Agents: []string{address}, Credentials: given.withDefaults(file.Credentials)}, fileCache{}, o.Timeout, nil)
+	c, _ := connect(ClusterEntry{Agents: []string{address}, Credentials: given.withDefaults(file.Credentials)}, fileCache{}, o.Timeout, nil)
 	defer c.close()
 	if c.err != nil {
-		return Added{}, &InputError{c.err}
+		return AddResult{}, &InputError{c.err}
 	}
 	seen := c.Observe(ctx)
 	if seen.Err != nil {
-		return Added{}, seen.Err
+		return AddResult{}, seen.Err
 	}
-	added := Added{Name: seen.Status.Cluster, Agents: listAgents(address, seen.Status)}
+	added := AddResult{Name: seen.Status.Cluster, Agents: listAgents(address, seen.Status)}
 	if !config.IsValidClusterName(added.Name) {
-		return Added{}, fmt.Errorf("the agent on %s reports %q, which is not a cluster name", address, added.Name)
+		return AddResult{}, fmt.Errorf("the agent on %s reports %q, which is not a cluster name", address, added.Name)
 	}
 
-	index := slices.IndexFunc(file.Clusters, func(e Entry) bool { return e.Name == added.Name })
+	index := slices.IndexFunc(file.Clusters, func(e ClusterEntry) bool { return e.Name == added.Name })
 	labels := map[string]string{}
 	if added.Updated = index >= 0; added.Updated {
 		old := file.Clusters[index]
 		if len(old.Agents) > 0 && !slices.ContainsFunc(old.Agents, func(a string) bool { return slices.Contains(added.Agents, a) }) {
-			return Added{}, fmt.Errorf("add %s: %w, with the agents %s (%s); remove that entry, or use another fleet file",
+			return AddResult{}, fmt.Errorf("add %s: %w, with the agents %s (%s); remove that entry, or use another fleet file",
 				added.Name, ErrNameInUse, strings.Join(old.Agents, ", "), old.place)
 		}
 		maps.Copy(labels, old.Labels)
 	}
 	maps.Copy(labels, o.Labels)
-	entry := Entry{Name: added.Name, Agents: added.Agents, Labels: labels}
+	entry := ClusterEntry{Name: added.Name, Agents: added.Agents, Labels: labels}
 	if !isSocket(address) {
-		if entry.Credentials, err = keepCredentials(path, added.Name, o.Credentials, file.Credentials); err != nil {
-			return Added{}, err
+		if entry.Credentials, err = storeClusterCredentials(path, added.Name, o.Credentials, file.Credentials); err != nil {
+			return AddResult{}, err
 		}
 	}
 	return added, writeEntry(path, content, index, entry)
@@ -135,7 +135,7 @@ func listAgents(contacted string, st api.Status) []string {
 		if address == "" && n.Address != "" && first.Port() != "" {
 			address = first.Scheme + "://" + net.JoinHostPort(n.Address, first.Port())
 		}
-		address, err := normalizeAgent(address)
+		address, err := normalizeAgentAddress(address)
 		if err != nil || isSocket(address) || n.Name == st.Node || slices.Contains(all, address) {
 			continue
 		}
@@ -146,9 +146,9 @@ func listAgents(contacted string, st api.Status) []string {
 	return all
 }
 
-// keepCredentials returns the credentials that a new entry needs in addition to the file's defaults.
+// storeClusterCredentials returns the credentials that a new entry needs in addition to the file's defaults.
 // It copies the CA certificate next to the fleet file. A token stays in its own file.
-func keepCredentials(path, name string, given, defaults Credentials) (kept Credentials, err error) {
+func storeClusterCredentials(path, name string, given, defaults Credentials) (kept Credentials, err error) {
 	isOwn := func(file, defaultFile string) bool {
 		own, _ := filepath.Abs(file)
 		common, _ := filepath.Abs(defaultFile)
@@ -179,7 +179,7 @@ func keepCredentials(path, name string, given, defaults Credentials) (kept Crede
 
 // writeEntry writes the fleet file with the entry e. If index is negative, e is appended. Otherwise
 // the values of e update the existing entry at that index.
-func writeEntry(path string, content []byte, index int, e Entry) error {
+func writeEntry(path string, content []byte, index int, e ClusterEntry) error {
 	var document, entry yaml.Node
 	if err := errors.Join(yaml.Unmarshal(content, &document), entry.Encode(e)); err != nil {
 		return fmt.Errorf("change the fleet file: %w", err)
@@ -191,7 +191,7 @@ func writeEntry(path string, content []byte, index int, e Entry) error {
 			out.Write(append(comments, '\n'))
 		}
 	}
-	clusters := valueOfKey(document.Content[0], "clusters")
+	clusters := findOrAddYAMLKey(document.Content[0], "clusters")
 	if len(clusters.Content) == 0 {
 		clusters.Kind, clusters.Tag, clusters.Value, clusters.Style = yaml.SequenceNode, "", "", 0
 	}
@@ -200,7 +200,7 @@ func writeEntry(path string, content []byte, index int, e Entry) error {
 		clusters.Content = append(clusters.Content, &entry)
 	}
 	for i := 0; index >= 0 && i < len(entry.Content); i += 2 {
-		old, value := valueOfKey(clusters.Content[index], entry.Content[i].Value), entry.Content[i+1]
+		old, value := findOrAddYAMLKey(clusters.Content[index], entry.Content[i].Value), entry.Content[i+1]
 		value.LineComment, value.Anchor = old.LineComment, old.Anchor
 		*old = *value
 	}
@@ -241,8 +241,8 @@ func replaceFile(path string, content []byte) error {
 	})
 }
 
-// valueOfKey returns the value of a key in a YAML mapping. It adds the key if it is missing.
-func valueOfKey(mapping *yaml.Node, key string) *yaml.Node {
+// findOrAddYAMLKey returns the value of a key in a YAML mapping. It adds the key if it is missing.
+func findOrAddYAMLKey(mapping *yaml.Node, key string) *yaml.Node {
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
 			return mapping.Content[i+1]

@@ -58,7 +58,7 @@ func BenchmarkFleetStatus(b *testing.B) {
 
 // runStatus runs `baton fleet status` and returns its report and its peak resident memory in bytes. It
 // reads the peak from /proc, because getrusage would include the memory of this process.
-func runStatus(b *testing.B, binary, file string) (report fleet.Report, peak uint64) {
+func runStatus(b *testing.B, binary, file string) (report fleet.StatusReport, peak uint64) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(b.Context(), binary, "fleet", "status", "--fleet", file, "-o", "json")
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -38,7 +38,7 @@ type Cluster struct {
 
 	err     error // why the cluster cannot be queried, such as an unreadable CA file
 	timeout time.Duration
-	agents  []*agent
+	agents  []*agentConnection
 
 	mu        sync.Mutex
 	preferred int // index of the agent whose answer was used last
@@ -59,15 +59,15 @@ type Observation struct {
 	Conflicts []string
 }
 
-// answer is one agent's response to a status query.
-type answer struct {
+// agentResponse is one agent's response to a status query.
+type agentResponse struct {
 	agent  int
 	status api.Status
 	err    error
 }
 
 // isCurrent reports whether the answer comes from an agent that has contact with the store.
-func (a answer) isCurrent() bool { return a.err == nil && !a.status.Store.Unreachable }
+func (a agentResponse) isCurrent() bool { return a.err == nil && !a.status.Store.Unreachable }
 
 // Observe returns the cluster's current status. It prefers an agent that has contact with its store,
 // and then the highest epoch.
@@ -76,7 +76,7 @@ func (c *Cluster) Observe(ctx context.Context) Observation {
 	if o.Err != nil {
 		return o
 	}
-	best := slices.MaxFunc(c.queryAgents(ctx), func(a, b answer) int {
+	best := slices.MaxFunc(c.queryAgents(ctx), func(a, b agentResponse) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.status.Epoch, b.status.Epoch), cmp.Compare(b.agent, a.agent))
 	})
 	if o.Err = best.err; o.Err != nil {
@@ -91,7 +91,7 @@ func (c *Cluster) Observe(ctx context.Context) Observation {
 
 // rank returns how useful the response is; higher is better. An error that the operator can
 // correct, such as a wrong CA, ranks above the error that a host is down.
-func (a answer) rank() int {
+func (a agentResponse) rank() int {
 	switch {
 	case a.isCurrent():
 		return 3
@@ -105,17 +105,17 @@ func (a answer) rank() int {
 
 // queryAgents asks one agent, and all others if that agent is slow, fails or is cut off from the store.
 // It returns at least one answer.
-func (c *Cluster) queryAgents(ctx context.Context) (answers []answer) {
+func (c *Cluster) queryAgents(ctx context.Context) (answers []agentResponse) {
 	var queries sync.WaitGroup
 	defer queries.Wait()
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 
-	results := make(chan answer, len(c.agents))
+	results := make(chan agentResponse, len(c.agents))
 	ask := func(i int) {
 		queries.Go(func() {
 			status, err := c.queryAgent(ctx, c.agents[i])
-			results <- answer{i, status, err}
+			results <- agentResponse{i, status, err}
 		})
 	}
 	c.mu.Lock()
@@ -145,7 +145,7 @@ func (c *Cluster) queryAgents(ctx context.Context) (answers []answer) {
 }
 
 // queryAgent returns one agent's status, if the agent belongs to this cluster.
-func (c *Cluster) queryAgent(ctx context.Context, a *agent) (api.Status, error) {
+func (c *Cluster) queryAgent(ctx context.Context, a *agentConnection) (api.Status, error) {
 	st, err := a.status(ctx)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -170,8 +170,8 @@ func (c *Cluster) close() {
 	}
 }
 
-// agent is the connection to one agent.
-type agent struct {
+// agentConnection is the connection to one agent.
+type agentConnection struct {
 	address string
 	client  *api.Client
 	// isAnonymous is true if no credentials are sent, because there are none or the connection is
@@ -183,7 +183,7 @@ type agent struct {
 	refusedAt time.Time
 }
 
-func (a *agent) status(ctx context.Context) (api.Status, error) {
+func (a *agentConnection) status(ctx context.Context) (api.Status, error) {
 	if a.isAnonymous {
 		return a.client.PublicStatus(ctx)
 	}

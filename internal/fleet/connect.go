@@ -87,8 +87,8 @@ func (c Credentials) read(files fileCache) (d credentialData, err error) {
 // isSocket reports whether an agent's address is the path of a unix socket.
 func isSocket(address string) bool { return filepath.IsAbs(address) }
 
-// normalizeAgent returns an agent's address as a URL or as the path of a socket. host:port means https.
-func normalizeAgent(address string) (string, error) {
+// normalizeAgentAddress returns an agent's address as a URL or as the path of a socket. host:port means https.
+func normalizeAgentAddress(address string) (string, error) {
 	if isSocket(address) {
 		return address, nil
 	}
@@ -111,7 +111,7 @@ type connectionKey [sha256.Size]byte
 
 // connect returns the cluster of an entry. It reuses a cluster in previous, with its open connections,
 // if neither the entry nor its credentials have changed.
-func connect(e Entry, files fileCache, timeout time.Duration, previous map[connectionKey]*Cluster) (*Cluster, connectionKey) {
+func connect(e ClusterEntry, files fileCache, timeout time.Duration, previous map[connectionKey]*Cluster) (*Cluster, connectionKey) {
 	c := &Cluster{Name: e.Name, Labels: e.Labels, Agents: e.Agents, timeout: timeout, err: e.err}
 	paths := e.forCluster(e.Name)
 	var data credentialData
@@ -130,7 +130,7 @@ func connect(e Entry, files fileCache, timeout time.Duration, previous map[conne
 	return c, key
 }
 
-func newAgents(addresses []string, paths Credentials, d credentialData) (agents []*agent, err error) {
+func newAgents(addresses []string, paths Credentials, d credentialData) (agents []*agentConnection, err error) {
 	var trusted *x509.CertPool
 	if d.ca != "" {
 		if trusted = x509.NewCertPool(); !trusted.AppendCertsFromPEM([]byte(d.ca)) {
@@ -146,7 +146,7 @@ func newAgents(addresses []string, paths Credentials, d credentialData) (agents 
 		certificates = append(certificates, pair)
 	}
 	for _, address := range addresses {
-		a := &agent{address: address}
+		a := &agentConnection{address: address}
 		if isSocket(address) {
 			a.client = api.NewClient(address)
 		} else if a.client, err = api.NewRemoteClient(address, d.token, trusted, certificates...); err != nil {

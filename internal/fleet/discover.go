@@ -31,7 +31,7 @@ type Etcd struct {
 
 // ListSockets returns an entry for every agent socket in a directory. A socket has the name of its
 // cluster.
-func ListSockets(dir string) (entries []Entry, err error) {
+func ListSockets(dir string) (entries []ClusterEntry, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, fmt.Errorf("list the agents' sockets: %w", err)
 	}
@@ -41,7 +41,7 @@ func ListSockets(dir string) (entries []Entry, err error) {
 	}
 	for _, f := range files {
 		if name, ok := strings.CutSuffix(f.Name(), ".sock"); ok && config.IsValidClusterName(name) {
-			entries = append(entries, Entry{Name: name, Agents: []string{filepath.Join(dir, f.Name())}})
+			entries = append(entries, ClusterEntry{Name: name, Agents: []string{filepath.Join(dir, f.Name())}})
 		}
 	}
 	return entries, nil
@@ -49,7 +49,7 @@ func ListSockets(dir string) (entries []Entry, err error) {
 
 // discoverInEtcd returns an entry for every cluster in an external etcd, with the URLs that its agents
 // have published. It only reads.
-func discoverInEtcd(ctx context.Context, e Etcd, timeout time.Duration) (entries []Entry, err error) {
+func discoverInEtcd(ctx context.Context, e Etcd, timeout time.Duration) (entries []ClusterEntry, err error) {
 	backend, err := e.dial()
 	if err != nil {
 		return nil, err
@@ -62,9 +62,9 @@ func discoverInEtcd(ctx context.Context, e Etcd, timeout time.Duration) (entries
 		return nil, fmt.Errorf("etcd at %s: %w", strings.Join(e.Endpoints, ", "), err)
 	}
 	for name, facts := range clusters {
-		entry := Entry{Name: name}
+		entry := ClusterEntry{Name: name}
 		for _, f := range facts {
-			if address, err := normalizeAgent(f.AgentURL); err == nil && !isSocket(address) {
+			if address, err := normalizeAgentAddress(f.AgentURL); err == nil && !isSocket(address) {
 				entry.Agents = append(entry.Agents, address)
 			}
 		}

@@ -20,15 +20,15 @@ import (
 // File is the content of a fleet file. Its credentials are the defaults of all clusters.
 type File struct {
 	Credentials `yaml:",inline"`
-	Etcd        Etcd    `yaml:"etcd"`
-	Clusters    []Entry `yaml:"clusters"`
+	Etcd        Etcd           `yaml:"etcd"`
+	Clusters    []ClusterEntry `yaml:"clusters"`
 	// HTTP and Catalogue apply only to `baton fleet serve`.
-	HTTP      HTTP      `yaml:"http"`
-	Catalogue Catalogue `yaml:"catalogue"`
+	HTTP      HTTPConfig      `yaml:"http"`
+	Catalogue CatalogueConfig `yaml:"catalogue"`
 }
 
-// Entry describes how to reach one cluster.
-type Entry struct {
+// ClusterEntry describes how to reach one cluster.
+type ClusterEntry struct {
 	Name        string   `yaml:"name"`
 	Agents      []string `yaml:"agents,flow,omitempty"`
 	Credentials `yaml:",inline"`
@@ -106,13 +106,13 @@ func parseFile(path string, content []byte) (File, error) {
 }
 
 // normalize converts the agents' addresses to URLs, and returns the problems of the entry.
-func (e *Entry) normalize() (problems []string) {
+func (e *ClusterEntry) normalize() (problems []string) {
 	if !config.IsValidClusterName(e.Name) {
 		problems = append(problems, fmt.Sprintf("%q is not a cluster name; set name to the name that `baton status` shows", e.Name))
 	}
 	for i, address := range e.Agents {
 		var err error
-		if e.Agents[i], err = normalizeAgent(address); err != nil {
+		if e.Agents[i], err = normalizeAgentAddress(address); err != nil {
 			problems = append(problems, err.Error())
 		}
 	}

@@ -22,7 +22,7 @@ const maxConcurrentQueries = 64
 type Sources struct {
 	File string // the fleet file
 	// Local lists the clusters of this host.
-	Local func() ([]Entry, error)
+	Local func() ([]ClusterEntry, error)
 	// EtcdEndpoints replaces the endpoints of the file's external etcd.
 	EtcdEndpoints []string
 	// Credentials are the defaults for values that the fleet file does not set.
@@ -42,7 +42,7 @@ type Fleet struct {
 
 	mu         sync.Mutex
 	clusters   map[connectionKey]*Cluster
-	discovered []Entry // the last list of the clusters in the external etcd
+	discovered []ClusterEntry // the last list of the clusters in the external etcd
 }
 
 // InputError means that the fleet file, the filter or another setting is invalid.
@@ -98,8 +98,8 @@ func (f *Fleet) Clusters(ctx context.Context) ([]*Cluster, error) {
 	return all, nil
 }
 
-// LastListed returns a cluster from the last result of Clusters, without reading the sources.
-func (f *Fleet) LastListed(name string) (*Cluster, error) {
+// CachedCluster returns a cluster from the last result of Clusters, without reading the sources.
+func (f *Fleet) CachedCluster(name string) (*Cluster, error) {
 	if all := f.listed.Load(); all != nil {
 		if i := slices.IndexFunc(*all, func(c *Cluster) bool { return c.Name == name }); i >= 0 {
 			return (*all)[i], nil
@@ -111,14 +111,14 @@ func (f *Fleet) LastListed(name string) (*Cluster, error) {
 // listEntries returns the cluster entries from all sources. An entry in the fleet file overrides a
 // discovered cluster of the same name. If that entry lists no agents, the discovered agents are
 // used.
-func (f *Fleet) listEntries(ctx context.Context) (entries []Entry, err error) {
+func (f *Fleet) listEntries(ctx context.Context) (entries []ClusterEntry, err error) {
 	var file File
 	if f.sources.File != "" {
 		if file, err = LoadFile(f.sources.File); err != nil {
 			return nil, err
 		}
 	}
-	var found []Entry
+	var found []ClusterEntry
 	if f.sources.Local != nil {
 		if found, err = f.sources.Local(); err != nil {
 			return nil, err
@@ -129,14 +129,14 @@ func (f *Fleet) listEntries(ctx context.Context) (entries []Entry, err error) {
 	}
 	if len(file.Etcd.Endpoints) > 0 {
 		if discovered, err := discoverInEtcd(ctx, file.Etcd, f.sources.Timeout); err != nil {
-			entries = append(entries, Entry{Name: EtcdSourceName, err: err})
+			entries = append(entries, ClusterEntry{Name: EtcdSourceName, err: err})
 		} else {
 			f.discovered = discovered
 		}
 		found = append(found, f.discovered...)
 	}
 
-	byName := map[string]Entry{}
+	byName := map[string]ClusterEntry{}
 	for _, e := range slices.Backward(found) { // a local socket is preferred to an address from etcd
 		byName[e.Name] = e
 	}
@@ -160,7 +160,7 @@ func (f *Fleet) listEntries(ctx context.Context) (entries []Entry, err error) {
 
 // markDuplicateNames sets an error on all entries that share a name. Otherwise a command or the
 // exported catalogue could confuse these clusters.
-func markDuplicateNames(entries []Entry) {
+func markDuplicateNames(entries []ClusterEntry) {
 	places := map[string][]string{}
 	for _, e := range entries {
 		places[e.Name] = append(places[e.Name], e.place)
@@ -173,17 +173,17 @@ func markDuplicateNames(entries []Entry) {
 	}
 }
 
-// Survey queries the clusters and returns those that match the filter, sorted by name. A cluster for
+// QueryClusters queries the clusters and returns those that match the filter, sorted by name. A cluster for
 // which the filter cannot be evaluated is included.
-func (f *Fleet) Survey(ctx context.Context, filter Filter) ([]Observation, error) {
+func (f *Fleet) QueryClusters(ctx context.Context, filter Filter) ([]Observation, error) {
 	clusters, err := f.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := filter.CheckNames(clusters); err != nil {
+	if err := filter.CheckClustersExist(clusters); err != nil {
 		return nil, err
 	}
-	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return !filter.matchesCluster(c) })
+	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return !filter.matchesNameAndLabels(c) })
 	all := make([]Observation, len(clusters))
 	var queries errgroup.Group
 	queries.SetLimit(maxConcurrentQueries)
@@ -212,7 +212,7 @@ func markSharedVIPs(all []Observation) {
 	for i, o := range all {
 		for _, vip := range o.vips() {
 			if others := slices.DeleteFunc(slices.Clone(owners[vip]), func(name string) bool { return name == o.Cluster.Name }); len(others) > 0 {
-				all[i].Conflicts = append(all[i].Conflicts, fmt.Sprintf("%s is also a VIP of %s", vip, joinFirst(others)))
+				all[i].Conflicts = append(all[i].Conflicts, fmt.Sprintf("%s is also a VIP of %s", vip, joinFirstFewNames(others)))
 			}
 		}
 	}
@@ -229,8 +229,8 @@ func (o Observation) vips() []string {
 	return slices.Compact(all)
 }
 
-// joinFirst lists the first few names and counts the others.
-func joinFirst(names []string) string {
+// joinFirstFewNames lists the first few names and counts the others.
+func joinFirstFewNames(names []string) string {
 	const shown = 3
 	if len(names) > shown {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)

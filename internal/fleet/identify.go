@@ -13,10 +13,10 @@ import (
 // ErrTokenRefused means that a cluster does not accept a user's token.
 var ErrTokenRefused = errors.New("the token is unknown, revoked or expired")
 
-// Identify asks the cluster's agents which user owns the token with the given secret. It returns
+// IdentifyTokenOwner asks the cluster's agents which user owns the token with the given secret. It returns
 // ErrTokenRefused if an agent rejects the token, and another error if no agent could check the
 // token.
-func (c *Cluster) Identify(ctx context.Context, secret string) (auth.Principal, error) {
+func (c *Cluster) IdentifyTokenOwner(ctx context.Context, secret string) (auth.Principal, error) {
 	err := c.err
 	if err == nil {
 		err = fmt.Errorf("cluster %s has no https address, and a socket does not check tokens", c.Name)

@@ -26,14 +26,14 @@ type Monitor struct {
 	interval time.Duration
 
 	mu      sync.Mutex
-	polls   []*poll // in the order of the clusters
-	listErr error   // why the sources could not be read again
+	polls   []*clusterPollState // in the order of the clusters
+	listErr error               // why the sources could not be read again
 	// wasListed is true once all sources have listed their clusters.
 	wasListed bool
 }
 
-// poll is the state of one cluster's polling. Monitor.mu guards the fields.
-type poll struct {
+// clusterPollState is the state of one cluster's polling. Monitor.mu guards the fields.
+type clusterPollState struct {
 	last Observation
 	// lastKnown is the newest status, also if later queries have failed.
 	lastKnown api.Status
@@ -57,7 +57,7 @@ func NewMonitor(ctx context.Context, f *Fleet, filter Filter, interval time.Dura
 	if err != nil {
 		return nil, err
 	}
-	if err := filter.CheckNames(clusters); err != nil {
+	if err := filter.CheckClustersExist(clusters); err != nil {
 		return nil, err
 	}
 	m := &Monitor{fleet: f, filter: filter, interval: interval}
@@ -103,18 +103,18 @@ func (m *Monitor) Run(ctx context.Context) {
 
 // setClusters replaces the list of clusters, and stops polling those that are no longer listed.
 func (m *Monitor) setClusters(clusters []*Cluster) {
-	previous, lastKnown := map[*Cluster]*poll{}, map[string]api.Status{}
+	previous, lastKnown := map[*Cluster]*clusterPollState{}, map[string]api.Status{}
 	for _, p := range m.polls {
 		previous[p.last.Cluster], lastKnown[p.last.Cluster.Name] = p, p.lastKnown
 	}
 	m.polls = nil
 	for _, c := range clusters {
-		if !m.filter.matchesCluster(c) {
+		if !m.filter.matchesNameAndLabels(c) {
 			continue
 		}
 		p := previous[c]
 		if p == nil {
-			p = &poll{last: Observation{Cluster: c, At: time.Now(), Err: errNotQueried}, lastKnown: lastKnown[c.Name]}
+			p = &clusterPollState{last: Observation{Cluster: c, At: time.Now(), Err: errNotQueried}, lastKnown: lastKnown[c.Name]}
 		}
 		m.polls = append(m.polls, p)
 		delete(previous, c)
@@ -125,7 +125,7 @@ func (m *Monitor) setClusters(clusters []*Cluster) {
 	m.wasListed = m.wasListed || !slices.ContainsFunc(clusters, func(c *Cluster) bool { return c.Name == EtcdSourceName })
 }
 
-func (m *Monitor) pollCluster(ctx context.Context, c *Cluster, p *poll, delay time.Duration) {
+func (m *Monitor) pollCluster(ctx context.Context, c *Cluster, p *clusterPollState, delay time.Duration) {
 	for ; clock.Sleep(ctx, delay); delay = m.interval {
 		o := c.Observe(ctx)
 		if ctx.Err() != nil {
@@ -159,5 +159,5 @@ func (m *Monitor) View(now time.Time) View {
 	return v
 }
 
-// IsPending reports whether a monitor has not finished its first query of the cluster.
-func (o Observation) IsPending() bool { return o.Err == errNotQueried }
+// IsFirstQueryPending reports whether a monitor has not finished its first query of the cluster.
+func (o Observation) IsFirstQueryPending() bool { return o.Err == errNotQueried }

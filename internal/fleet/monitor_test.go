@@ -29,7 +29,7 @@ func TestMonitor_ShowsOldObservationAsUnknown(t *testing.T) {
 	running.Go(func() { m.Run(ctx) })
 
 	endpointtest.WaitUntil(t, "shop is observed while another cluster hangs", func() bool { return m.View(time.Now()).Observations[1].IsCurrent() })
-	if _, isComplete := m.Targets(fleet.Filter{}); isComplete {
+	if _, isComplete := m.PrometheusTargets(fleet.Filter{}); isComplete {
 		t.Error("the targets count as complete before every cluster was queried")
 	}
 	if s := m.View(time.Now().Add(m.MaxAge() + time.Second)).Observations[1].Summary(); s.Health != fleet.HealthUnknown || s.Primary != "" {

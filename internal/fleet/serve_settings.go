@@ -17,17 +17,17 @@ type ServeOptions struct {
 	Fleet     *Fleet
 	Filter    Filter
 	Interval  time.Duration // the time between two queries of a cluster
-	HTTP      HTTP
-	Catalogue Catalogue // If it is zero, no table is written.
+	HTTP      HTTPConfig
+	Catalogue CatalogueConfig // If it is zero, no table is written.
 }
 
-// HTTP configures the listener of `baton fleet serve`. TLS, Proxies and Login have the same meaning
+// HTTPConfig configures the listener of `baton fleet serve`. TLS, Proxies and Login have the same meaning
 // as in an agent's configuration.
-type HTTP struct {
-	Listen  string   `yaml:"listen"`
-	TLS     TLS      `yaml:"tls"`
-	Proxies []string `yaml:"proxies"`
-	Login   Login    `yaml:"login"`
+type HTTPConfig struct {
+	Listen  string          `yaml:"listen"`
+	TLS     TLSConfig       `yaml:"tls"`
+	Proxies []string        `yaml:"proxies"`
+	Login   OIDCLoginConfig `yaml:"login"`
 	// TokenCluster is the cluster whose tokens give access to the page and the API.
 	TokenCluster string `yaml:"token_cluster"`
 	// RequireLogin rejects anonymous users. If it is false, they see the list of clusters, but
@@ -35,15 +35,15 @@ type HTTP struct {
 	RequireLogin bool `yaml:"require_login"`
 }
 
-// TLS has the paths of the listener's certificate and of the CA for client certificates.
-type TLS struct {
+// TLSConfig has the paths of the listener's certificate and of the CA for client certificates.
+type TLSConfig struct {
 	CA   string `yaml:"ca"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
 }
 
-// Login configures an OpenID Connect identity provider.
-type Login struct {
+// OIDCLoginConfig configures an OpenID Connect identity provider.
+type OIDCLoginConfig struct {
 	Issuer     string   `yaml:"issuer"`
 	ClientID   string   `yaml:"client_id"`
 	SecretFile string   `yaml:"secret_file"`
@@ -52,8 +52,8 @@ type Login struct {
 	GroupRoles []string `yaml:"roles"`
 }
 
-// Catalogue names the table that `baton fleet serve` keeps current, and the account for it.
-type Catalogue struct {
+// CatalogueConfig names the table that `baton fleet serve` keeps current, and the account for it.
+type CatalogueConfig struct {
 	// Cluster names the fleet's cluster whose primary stores the table. Alternatively, Address
 	// names the database server, as host:port or as the path of a socket.
 	Cluster      string `yaml:"cluster"`
@@ -71,7 +71,7 @@ var tableNamePattern = regexp.MustCompile(`^([\w$-]{1,64}\.)?[\w$-]{1,64}$`)
 // underscores, dashes and dollar signs.
 func IsTableName(text string) bool { return tableNamePattern.MatchString(text) }
 
-func (h HTTP) problems() (all []string) {
+func (h HTTPConfig) problems() (all []string) {
 	if _, _, err := net.SplitHostPort(h.Listen); h.Listen != "" && err != nil {
 		all = append(all, fmt.Sprintf("http.listen: %q is not an address with a port; use a value such as 10.0.0.5:7479", h.Listen))
 	}
@@ -97,8 +97,8 @@ func (h HTTP) problems() (all []string) {
 	return all
 }
 
-func (c Catalogue) problems() (all []string) {
-	if c == (Catalogue{}) {
+func (c CatalogueConfig) problems() (all []string) {
+	if c == (CatalogueConfig{}) {
 		return nil
 	}
 	if (c.Cluster == "") == (c.Address == "") {

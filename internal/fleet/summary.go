@@ -43,8 +43,8 @@ const (
 	KindService  = "service"
 )
 
-// Summary is the state of one cluster in the fleet's list. Values that are not known are omitted.
-type Summary struct {
+// ClusterSummary is the state of one cluster in the fleet's list. Values that are not known are omitted.
+type ClusterSummary struct {
 	Name   string            `json:"name"`
 	Labels map[string]string `json:"labels,omitempty"`
 	Kind   string            `json:"kind,omitempty"`
@@ -92,10 +92,10 @@ func (p Problem) String() string {
 }
 
 // NeedsAttention reports whether the cluster has a problem or its state is unknown.
-func (s Summary) NeedsAttention() bool { return s.Health != HealthOK }
+func (s ClusterSummary) NeedsAttention() bool { return s.Health != HealthOK }
 
 // LagText returns the highest replication lag as text, or "" if it is unknown.
-func (s Summary) LagText() string {
+func (s ClusterSummary) LagText() string {
 	return api.NodeStatus{Lag: s.Lag, LagAtLeast: s.LagAtLeast}.LagText()
 }
 
@@ -104,8 +104,8 @@ func (s Summary) LagText() string {
 func (o Observation) IsCurrent() bool { return o.Err == nil && !o.Status.Store.Unreachable }
 
 // Summary returns the cluster's row in the fleet's list.
-func (o Observation) Summary() Summary {
-	s := Summary{Name: o.Cluster.Name, Labels: o.Cluster.Labels, Health: HealthOK, State: StateUnknown, URL: o.webURL(),
+func (o Observation) Summary() ClusterSummary {
+	s := ClusterSummary{Name: o.Cluster.Name, Labels: o.Cluster.Labels, Health: HealthOK, State: StateUnknown, URL: o.webURL(),
 		Attention: o.problems(), ObservedAt: o.At.UTC().Truncate(time.Millisecond)}
 	if len(s.Attention) > 0 {
 		s.Health = s.Attention[0].Health
@@ -162,7 +162,7 @@ func (o Observation) webURL() string {
 		}
 	}
 	for _, address := range append(candidates, o.Cluster.Agents...) {
-		if url, err := normalizeAgent(address); err == nil && !isSocket(url) {
+		if url, err := normalizeAgentAddress(address); err == nil && !isSocket(url) {
 			return url + "/"
 		}
 	}
@@ -199,23 +199,23 @@ func (o Observation) problems() (all []Problem) {
 
 var healthBySeverity = map[reasons.Severity]Health{reasons.Critical: HealthCritical, reasons.Warning: HealthWarning}
 
-// Report is the list of the clusters, worst first. It is the JSON output of `baton fleet status`.
-type Report struct {
-	Clusters []Summary `json:"clusters"`
-	Total    int       `json:"total"`
-	OK       int       `json:"ok"`
-	Warning  int       `json:"warning"`
-	Unknown  int       `json:"unknown"`
-	Critical int       `json:"critical"`
+// StatusReport is the list of the clusters, worst first. It is the JSON output of `baton fleet status`.
+type StatusReport struct {
+	Clusters []ClusterSummary `json:"clusters"`
+	Total    int              `json:"total"`
+	OK       int              `json:"ok"`
+	Warning  int              `json:"warning"`
+	Unknown  int              `json:"unknown"`
+	Critical int              `json:"critical"`
 }
 
 // NewReport summarizes the observations that a filter has selected.
-func NewReport(all []Observation, filter Filter) Report {
-	r := Report{Clusters: []Summary{}, Total: len(all)}
+func NewReport(all []Observation, filter Filter) StatusReport {
+	r := StatusReport{Clusters: []ClusterSummary{}, Total: len(all)}
 	counts := map[Health]*int{HealthOK: &r.OK, HealthWarning: &r.Warning, HealthUnknown: &r.Unknown, HealthCritical: &r.Critical}
 	for _, o := range all {
 		s := o.Summary()
-		if o.Err == nil && !filter.CanEvaluate(o) {
+		if o.Err == nil && !filter.CanEvaluateSiteAndHost(o) {
 			s.Attention = append(s.Attention, Problem{Health: HealthWarning,
 				Detail: "it is unknown whether the cluster has a node on " + filter.Host + ": use a token, or upgrade its agents"})
 			s.Health = s.Attention[0].Health
@@ -223,6 +223,8 @@ func NewReport(all []Observation, filter Filter) Report {
 		r.Clusters = append(r.Clusters, s)
 		*counts[s.Health]++
 	}
-	slices.SortStableFunc(r.Clusters, func(a, b Summary) int { return cmp.Or(compareHealth(a.Health, b.Health), cmp.Compare(a.Name, b.Name)) })
+	slices.SortStableFunc(r.Clusters, func(a, b ClusterSummary) int {
+		return cmp.Or(compareHealth(a.Health, b.Health), cmp.Compare(a.Name, b.Name))
+	})
 	return r
 }

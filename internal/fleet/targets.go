@@ -7,25 +7,25 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// TargetGroup is one agent in the format of Prometheus's HTTP service discovery.
-type TargetGroup struct {
+// PrometheusTargetGroup is one agent in the format of Prometheus's HTTP service discovery.
+type PrometheusTargetGroup struct {
 	Targets []string          `json:"targets"`
 	Labels  map[string]string `json:"labels"`
 }
 
-// Targets returns the Prometheus scrape targets: the agents of the clusters that match a filter.
+// PrometheusTargets returns the Prometheus scrape targets: the agents of the clusters that match a filter.
 // The agents of an unreachable cluster stay in the list, because Prometheus cannot alert on a
 // removed target. ok is false while the list may be incomplete.
-func (m *Monitor) Targets(filter Filter) (groups []TargetGroup, ok bool) {
+func (m *Monitor) PrometheusTargets(filter Filter) (groups []PrometheusTargetGroup, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	groups, seen := []TargetGroup{}, map[string]bool{}
+	groups, seen := []PrometheusTargetGroup{}, map[string]bool{}
 	for _, p := range m.polls {
 		known := Observation{Cluster: p.last.Cluster, Status: p.lastKnown}
 		if p.lastKnown.Cluster == "" {
 			known.Err = p.last.Err
 		}
-		if known.IsPending() {
+		if known.IsFirstQueryPending() {
 			return nil, false
 		}
 		if !m.filter.selects(known) || !filter.selects(known) {
@@ -43,11 +43,11 @@ func (m *Monitor) Targets(filter Filter) (groups []TargetGroup, ok bool) {
 // targetsOf returns the Prometheus targets of one cluster: the agents listed in its entry, plus the
 // other agents in its status. If the entry has addresses that the agents do not publish, such as
 // DNS names, only the entry is used. This avoids scraping an agent twice.
-func targetsOf(c *Cluster, st api.Status) (groups []TargetGroup) {
+func targetsOf(c *Cluster, st api.Status) (groups []PrometheusTargetGroup) {
 	nodes := map[string]api.NodeStatus{}
 	var published []string
 	for _, n := range st.Nodes {
-		if address, err := normalizeAgent(n.AgentURL); err == nil && !isSocket(address) {
+		if address, err := normalizeAgentAddress(n.AgentURL); err == nil && !isSocket(address) {
 			nodes[address], published = n, append(published, address)
 		}
 	}
@@ -64,7 +64,7 @@ func targetsOf(c *Cluster, st api.Status) (groups []TargetGroup) {
 		for name, value := range c.Labels {
 			labels["__meta_baton_label_"+name] = value
 		}
-		groups = append(groups, TargetGroup{Targets: []string{at.Host}, Labels: labels})
+		groups = append(groups, PrometheusTargetGroup{Targets: []string{at.Host}, Labels: labels})
 	}
 	return groups
 }

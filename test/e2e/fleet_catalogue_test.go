@@ -82,11 +82,11 @@ func (c fleetConsole) runFleet(ctx context.Context, args ...string) (string, err
 
 // waitUntilListed waits until `baton fleet status` lists only the lab's cluster, steady and with all
 // of its nodes. It returns the cluster's row.
-func (c fleetConsole) waitUntilListed(t *testing.T, primary string, flags ...string) (s fleet.Summary) {
+func (c fleetConsole) waitUntilListed(t *testing.T, primary string, flags ...string) (s fleet.ClusterSummary) {
 	t.Helper()
 	waitForCondition(t, fmt.Sprintf("baton fleet status %v lists the cluster", flags), func(ctx context.Context) error {
 		out, err := c.runFleet(ctx, append([]string{"status", "-o", "json"}, flags...)...)
-		var r fleet.Report
+		var r fleet.StatusReport
 		if json.Unmarshal([]byte(out), &r) != nil || r.Total != 1 {
 			return fmt.Errorf("the output is %s (%v)", out, err)
 		}

@@ -115,7 +115,7 @@ func parseFleetFilter(r *http.Request) (fleet.Filter, error) {
 
 // fleetDocument is the response of GET /v1/clusters.
 type fleetDocument struct {
-	fleet.Report
+	fleet.StatusReport
 	// SourceError is set while the fleet file is invalid. The clusters are then those of its last valid
 	// version.
 	SourceError string `json:"source_error,omitempty"`
@@ -127,7 +127,7 @@ func (s *fleetUI) buildDocument(filter fleet.Filter, role auth.Role) fleetDocume
 	view := s.monitor.View(s.Now())
 	selected := filter.Select(view.Observations)
 	filter.Host = cmp.Or(filter.Host, view.Filter.Host) // The report marks the clusters for which a host cannot be evaluated.
-	d := fleetDocument{Report: fleet.NewReport(selected, filter)}
+	d := fleetDocument{StatusReport: fleet.NewReport(selected, filter)}
 	if view.ListErr != nil {
 		d.SourceError = view.ListErr.Error()
 	}
@@ -152,7 +152,7 @@ func (s *fleetUI) listCatalogue(filter fleet.Filter, _ auth.Role) (any, error) {
 }
 
 func (s *fleetUI) listPrometheusTargets(filter fleet.Filter, _ auth.Role) (any, error) {
-	groups, ok := s.monitor.Targets(filter)
+	groups, ok := s.monitor.PrometheusTargets(filter)
 	if !ok { // Prometheus keeps its current scrape targets if it receives an error.
 		return nil, &api.Error{Status: http.StatusServiceUnavailable, Message: "the list of agents is not complete yet", Hint: "try again in a moment"}
 	}
@@ -200,7 +200,7 @@ func (v fleetView) Worst() string {
 func (v fleetView) Icon() string { return tabIcon(v.Worst()) }
 
 type fleetRow struct {
-	fleet.Summary
+	fleet.ClusterSummary
 	LabelText, ServerText, BatonText string
 	Problems                         []fleetProblem
 }
@@ -220,7 +220,7 @@ func (s *fleetUI) showFleet(w http.ResponseWriter, r *http.Request, v *pageConte
 		At: s.Now().UTC().Format(time.RFC3339), RefreshSeconds: max(1, int(s.monitor.Interval().Seconds()/2))}
 	view.MaxAgeSeconds = max(10, 3*view.RefreshSeconds)
 	for _, c := range view.Clusters {
-		row := fleetRow{Summary: c, ServerText: strings.Join(c.ServerVersions, ", "), BatonText: strings.Join(c.BatonVersions, ", ")}
+		row := fleetRow{ClusterSummary: c, ServerText: strings.Join(c.ServerVersions, ", "), BatonText: strings.Join(c.BatonVersions, ", ")}
 		for _, name := range slices.Sorted(maps.Keys(c.Labels)) {
 			row.LabelText += name + "=" + c.Labels[name] + " "
 		}

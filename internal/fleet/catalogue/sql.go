@@ -36,7 +36,9 @@ func (t Table) CreateStatement() string {
 // Transactions returns the scripts that write the observations, each a complete transaction. The
 // observations must be sorted by name, so that concurrent writers lock the rows in the same order.
 func (t Table) Transactions(all []fleet.Observation) (scripts []string) {
-	all = slices.DeleteFunc(slices.Clone(all), func(o fleet.Observation) bool { return o.Cluster.Name == fleet.EtcdSourceName || o.IsPending() })
+	all = slices.DeleteFunc(slices.Clone(all), func(o fleet.Observation) bool {
+		return o.Cluster.Name == fleet.EtcdSourceName || o.IsFirstQueryPending()
+	})
 	for batch := range slices.Chunk(all, clustersPerTransaction) {
 		var b strings.Builder
 		b.WriteString("START TRANSACTION;\n")

@@ -40,7 +40,7 @@ type Fleet struct {
 type Cluster struct {
 	*Agent
 	// Entry is the cluster's entry in the fleet file. A test may change it before Fleet.WriteFile.
-	Entry fleet.Entry
+	Entry fleet.ClusterEntry
 
 	fleet *Fleet
 	index int
@@ -92,7 +92,7 @@ func (f *Fleet) Add(name string, s api.Snapshot, labels ...string) *Cluster {
 	f.check(err)
 	pair, err := tls.X509KeyPair(issued.Cert, issued.Key)
 	f.check(err)
-	c := &Cluster{fleet: f, index: len(f.Clusters), Entry: fleet.Entry{Name: name},
+	c := &Cluster{fleet: f, index: len(f.Clusters), Entry: fleet.ClusterEntry{Name: name},
 		tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}}
 	c.Entry.CA = f.write(fmt.Sprintf("%s-%d.crt", name, c.index), authority.KeyPair().Cert)
 	c.Entry.Labels, err = fleet.ParseLabels(labels)
@@ -173,7 +173,7 @@ func (a *Agent) Intercept(wrap func(next http.Handler) http.Handler) { a.overrid
 
 // WriteFile writes the fleet file with all clusters and returns its path.
 func (f *Fleet) WriteFile() string {
-	var entries []fleet.Entry
+	var entries []fleet.ClusterEntry
 	for _, c := range f.Clusters {
 		entries = append(entries, c.Entry)
 	}

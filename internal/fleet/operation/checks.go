@@ -182,7 +182,7 @@ func noCandidate(st api.Status, excluded []cluster.NodeName) step {
 // canSelectNodes reports whether the status shows which nodes are in the site or on the host that
 // place names. An agent of an earlier version reports no node addresses.
 func canSelectNodes(st api.Status, place fleet.Filter) bool {
-	return place.CanEvaluate(fleet.Observation{Status: st})
+	return place.CanEvaluateSiteAndHost(fleet.Observation{Status: st})
 }
 
 func agentTooOld(st api.Status) step {

@@ -33,7 +33,7 @@ const (
 // failover of that database. Writes are idempotent, so a write with an unknown outcome can be
 // repeated.
 type catalogueWriter struct {
-	settings fleet.Catalogue
+	settings fleet.CatalogueConfig
 	fleet    *fleet.Fleet
 	monitor  *fleet.Monitor
 	log      *slog.Logger
@@ -96,7 +96,7 @@ func (w *catalogueWriter) serverAddress(ctx context.Context) (network, address s
 	case w.settings.Address != "":
 		return "tcp", w.settings.Address, nil
 	}
-	c, err := w.fleet.LastListed(w.settings.Cluster)
+	c, err := w.fleet.CachedCluster(w.settings.Cluster)
 	if err != nil {
 		return "", "", err
 	}

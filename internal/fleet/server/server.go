@@ -45,7 +45,7 @@ func Run(ctx context.Context, o fleet.ServeOptions, log *slog.Logger) error {
 		return fleet.InputErrorf("http.require_login: no user could log in; set http.token_cluster, http.login or http.tls.ca")
 	}
 	var writer *catalogueWriter
-	if o.Catalogue != (fleet.Catalogue{}) {
+	if o.Catalogue != (fleet.CatalogueConfig{}) {
 		writer = &catalogueWriter{settings: o.Catalogue, fleet: o.Fleet, monitor: monitor, log: log}
 		if _, err := writer.accountConfig(); err != nil {
 			return fleet.InputErrorf("catalogue: %w", err)
@@ -76,18 +76,18 @@ func checkClusterNames(ctx context.Context, o fleet.ServeOptions) error {
 		return err
 	}
 	names := slices.DeleteFunc([]string{o.HTTP.TokenCluster, o.Catalogue.Cluster}, func(name string) bool { return name == "" })
-	return fleet.Filter{Names: names}.CheckNames(clusters)
+	return fleet.Filter{Names: names}.CheckClustersExist(clusters)
 }
 
 func newAuthenticator(o fleet.ServeOptions) *auth.Authenticator {
 	var identify func(context.Context, string) (auth.Principal, error)
 	if name := o.HTTP.TokenCluster; name != "" {
 		identify = func(ctx context.Context, secret string) (auth.Principal, error) {
-			c, err := o.Fleet.LastListed(name)
+			c, err := o.Fleet.CachedCluster(name)
 			if err != nil {
 				return auth.Principal{}, err
 			}
-			return c.Identify(ctx, secret)
+			return c.IdentifyTokenOwner(ctx, secret)
 		}
 	}
 	// The cookie name must differ from the one that a cluster's web UI on the same host uses.
