@@ -40,13 +40,13 @@ The exit code is 4 if the state of a cluster is unknown. The output is complete 
 		}
 		switch t := catalogue.Table(table); {
 		case e.output == "sql" && noCreate:
-			err = e.printText(strings.Join(t.Transactions(observations), ""))
+			err = e.printText(strings.Join(t.UpdateScripts(observations), ""))
 		case e.output == "sql":
-			err = e.printText(t.CreateStatement() + strings.Join(t.Transactions(observations), ""))
+			err = e.printText(t.CreateStatement() + strings.Join(t.UpdateScripts(observations), ""))
 		case e.IsJSONOutput():
-			err = e.PrintJSON(catalogue.Build(observations))
+			err = e.PrintJSON(catalogue.BuildRows(observations))
 		default:
-			err = catalogue.WriteCSV(e.Out, catalogue.Build(observations))
+			err = catalogue.WriteCSV(e.Out, catalogue.BuildRows(observations))
 		}
 		if err != nil {
 			return err

@@ -148,7 +148,7 @@ func (s *fleetUI) listClusters(filter fleet.Filter, role auth.Role) (any, error)
 }
 
 func (s *fleetUI) listCatalogue(filter fleet.Filter, _ auth.Role) (any, error) {
-	return catalogue.Build(filter.Select(s.monitor.View(s.Now()).Observations)), nil
+	return catalogue.BuildRows(filter.Select(s.monitor.View(s.Now()).Observations)), nil
 }
 
 func (s *fleetUI) listPrometheusTargets(filter fleet.Filter, _ auth.Role) (any, error) {

@@ -47,8 +47,8 @@ type Row struct {
 	ObservedAt time.Time         `json:"observed_at"`
 }
 
-// Build returns the rows of all clusters.
-func Build(all []fleet.Observation) []Row {
+// BuildRows returns the rows of all clusters.
+func BuildRows(all []fleet.Observation) []Row {
 	rows := []Row{}
 	for _, o := range all {
 		rows = append(rows, rowsOf(o)...)
@@ -70,7 +70,7 @@ func rowsOf(o fleet.Observation) []Row {
 	if o.IsCurrent() {
 		epoch = new(int64(st.Epoch))
 		for _, item := range api.InventoryFromStatus(st) {
-			rows = append(rows, describeItem(st, item))
+			rows = append(rows, rowForHostOrEndpoint(st, item))
 		}
 	}
 	for i := range rows {
@@ -86,7 +86,7 @@ func milliseconds(m *timeline.Millis) *int64 {
 	return new(m.Duration().Milliseconds())
 }
 
-func describeItem(st api.Status, item api.Item) Row {
+func rowForHostOrEndpoint(st api.Status, item api.Item) Row {
 	row := Row{Item: item, Health: Healthy}
 	name := cluster.NodeName(item.Name)
 	if item.Item == api.ItemEndpoint {

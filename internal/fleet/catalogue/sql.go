@@ -33,9 +33,9 @@ func (t Table) CreateStatement() string {
 	return b.String()
 }
 
-// Transactions returns the scripts that write the observations, each a complete transaction. The
+// UpdateScripts returns the scripts that write the observations, each a complete transaction. The
 // observations must be sorted by name, so that concurrent writers lock the rows in the same order.
-func (t Table) Transactions(all []fleet.Observation) (scripts []string) {
+func (t Table) UpdateScripts(all []fleet.Observation) (scripts []string) {
 	all = slices.DeleteFunc(slices.Clone(all), func(o fleet.Observation) bool {
 		return o.Cluster.Name == fleet.EtcdSourceName || o.IsFirstQueryPending()
 	})
@@ -56,7 +56,7 @@ func (t Table) Transactions(all []fleet.Observation) (scripts []string) {
 // writer would reinsert a node that a newer epoch has removed.
 func (t Table) writeCluster(b *strings.Builder, o fleet.Observation) {
 	rows, table := rowsOf(o), t.quoted()
-	name, observedAt := literal(o.Cluster.Name, nameType), literal(rows[0].ObservedAt, "")
+	name, observedAt := sqlLiteral(o.Cluster.Name, nameType), sqlLiteral(rows[0].ObservedAt, "")
 	fmt.Fprintf(b, "INSERT INTO %s (`cluster`, `item`, `name`, `role`, `health`) VALUES (%s, '%s', %[2]s, '%[4]s', '%[5]s') ON DUPLICATE KEY UPDATE `name` = `name`;\n",
 		table, name, ItemCluster, fleet.StateUnknown, fleet.HealthUnknown)
 	// A time in the future comes from a writer with a wrong clock, and must not block the others.
@@ -78,7 +78,7 @@ func (t Table) writeCluster(b *strings.Builder, o fleet.Observation) {
 	for i, row := range rows {
 		values := make([]string, len(columns))
 		for j, c := range columns {
-			if values[j] = literal(c.value(row), c.sqlType); i == 0 {
+			if values[j] = sqlLiteral(c.value(row), c.sqlType); i == 0 {
 				values[j] += " AS " + names[j]
 			}
 		}
@@ -98,10 +98,10 @@ const (
 	maxTextLength = 16000
 )
 
-// literal returns a value as an SQL literal. Text with special characters is written in
+// sqlLiteral returns a value as an SQL literal. Text with special characters is written in
 // hexadecimal, because the meaning of a backslash depends on sql_mode. Empty text is always written
 // as NULL, to give the same result as the sql_mode EMPTY_STRING_IS_NULL.
-func literal(value any, sqlType string) string {
+func sqlLiteral(value any, sqlType string) string {
 	switch v := value.(type) {
 	case time.Time:
 		return v.UTC().Format("'2006-01-02 15:04:05.000'")

@@ -39,13 +39,13 @@ type catalogueServer struct {
 func (s catalogueServer) export(t *testing.T, prologue string, all ...fleet.Observation) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), s.client, "--no-defaults", "--socket", s.Socket, "--user", "root", "--default-character-set", "latin1")
-	cmd.Stdin = strings.NewReader(prologue + table.CreateStatement() + strings.Join(table.Transactions(all), ""))
+	cmd.Stdin = strings.NewReader(prologue + table.CreateStatement() + strings.Join(table.UpdateScripts(all), ""))
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Fatalf("%s: %v: %s", prologue, err, out)
 	}
 }
 
-func TestSQL_KeepsTableCurrent(t *testing.T) {
+func TestSQLStatements_KeepCatalogueTableUpToDate(t *testing.T) {
 	for name, client := range map[string]string{flavor.MariaDB: "mariadb", flavor.MySQL: "mysql"} {
 		t.Run(name, func(t *testing.T) {
 			s := catalogueServer{Server: dbtest.Start(t, dbtest.Options{Flavor: name})}

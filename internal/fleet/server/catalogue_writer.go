@@ -137,7 +137,7 @@ func (w *catalogueWriter) write(ctx context.Context) error {
 	defer conn.Close()
 
 	table := catalogue.Table(w.settings.Table)
-	for _, script := range table.Transactions(w.monitor.View(time.Now()).Observations) {
+	for _, script := range table.UpdateScripts(w.monitor.View(time.Now()).Observations) {
 		err := execScript(ctx, conn, script)
 		if refused, ok := errors.AsType[*mysql.MySQLError](err); ok && refused.Number == errNoSuchTable {
 			err = execScript(ctx, conn, table.CreateStatement()+script)
