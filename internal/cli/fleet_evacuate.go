@@ -52,7 +52,7 @@ continues. No primary moves.`,
 			if err := o.validateFlags(checkSiteOrHostGiven(filter)...); err != nil {
 				return err
 			}
-			return o.selectAndRun(ctx, all, filter, operation.Return{Place: filter, MaxLag: o.maxLag})
+			return o.selectAndRun(ctx, all, filter, operation.ReturnFromEvacuation{Place: filter, MaxLag: o.maxLag})
 		}),
 	}
 	o.registerRolloutFlags(cmd)

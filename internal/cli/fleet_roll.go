@@ -47,17 +47,17 @@ again for the unfinished node, so it must be safe to repeat.`,
 		if err := o.validateFlags(r.parseAndValidateInto(cmd, &goal)...); err != nil {
 			return err
 		}
-		if goal.Owner, err = operation.CurrentOwner(); err != nil {
+		if goal.Owner, err = operation.CurrentRollProcess(); err != nil {
 			return err
 		}
 		if goal.Command.StateDir, err = userStateDir(); err != nil {
 			return err
 		}
-		goal.HasEnded = func(other operation.Owner) bool {
-			return r.takeOver || goal.Owner.KnowsEnded(other) && !goal.Command.MayBeRunningFor(other)
+		goal.HasEnded = func(other operation.RollProcess) bool {
+			return r.takeOver || goal.Owner.CanConfirmExitOf(other) && !goal.Command.MayBeRunningFor(other)
 		}
-		if !goal.HasCriterion() {
-			o.options.Journal = &operation.Journal{Dir: goal.Command.StateDir, Command: goal.Command.Text, StartOver: r.startOver}
+		if !goal.HasVersionOrRestartTarget() {
+			o.options.Journal = &operation.RollJournal{Dir: goal.Command.StateDir, Command: goal.Command.Text, StartOver: r.startOver}
 		}
 		return o.selectAndRun(ctx, all, filter, goal)
 	})

@@ -14,9 +14,9 @@ import (
 // The check functions in this file do not block. Each returns a wait step and true if its condition
 // is not met yet, and false otherwise.
 
-// awaitStore returns a wait step until the agent can read and change the cluster record in the
+// waitStepUntilStoreUsable returns a wait step until the agent can read and change the cluster record in the
 // store.
-func awaitStore(st api.Status) (step, bool) {
+func waitStepUntilStoreUsable(st api.Status) (step, bool) {
 	switch {
 	case st.Store.Unreachable:
 		return waitStep("the agent of %s cannot reach the store", st.Node), true
@@ -26,10 +26,10 @@ func awaitStore(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// awaitSteady returns a wait step until a primary serves clients and no other operation is in
+// waitStepUntilSteady returns a wait step until a primary serves clients and no other operation is in
 // progress.
-func awaitSteady(st api.Status) (step, bool) {
-	if s, waits := awaitStore(st); waits {
+func waitStepUntilSteady(st api.Status) (step, bool) {
+	if s, waits := waitStepUntilStoreUsable(st); waits {
 		return s, true
 	}
 	if st.Phase != cluster.PhaseSteady {
@@ -47,9 +47,9 @@ func awaitSteady(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// awaitEndpoints returns a wait step until all endpoints point to the expected node. It ignores the
+// waitStepUntilEndpointsUpdated returns a wait step until all endpoints point to the expected node. It ignores the
 // endpoints that are local to the hosts of the ignored nodes.
-func awaitEndpoints(st api.Status, ignored []cluster.NodeName) (step, bool) {
+func waitStepUntilEndpointsUpdated(st api.Status, ignored []cluster.NodeName) (step, bool) {
 	for _, e := range st.Endpoints {
 		if !e.Settled && !e.Unverifiable && e.Wanted != "" && !slices.Contains(ignored, e.On) {
 			return waitStep("endpoint %s", e), true
@@ -58,9 +58,9 @@ func awaitEndpoints(st api.Status, ignored []cluster.NodeName) (step, bool) {
 	return step{}, false
 }
 
-// awaitServer returns a wait step until the node's agent responds and its database server or
+// waitStepUntilServerUp returns a wait step until the node's agent responds and its database server or
 // service is up.
-func awaitServer(st api.Status, n api.NodeStatus) (step, bool) {
+func waitStepUntilServerUp(st api.Status, n api.NodeStatus) (step, bool) {
 	switch {
 	case n.RuntimeRole == api.RoleUnreachable:
 		return waitStep("the agent of %s does not respond", n.Name), true
@@ -73,10 +73,10 @@ func awaitServer(st api.Status, n api.NodeStatus) (step, bool) {
 	return step{}, false
 }
 
-// awaitNode returns a wait step until the node is healthy. A replica must also be replicating, with
+// waitStepUntilNodeHealthy returns a wait step until the node is healthy. A replica must also be replicating, with
 // a lag of at most maxLag plus its configured delay.
-func awaitNode(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, bool) {
-	if s, waits := awaitServer(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
+func waitStepUntilNodeHealthy(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, bool) {
+	if s, waits := waitStepUntilServerUp(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
 		return s, waits
 	}
 	switch {
@@ -98,28 +98,28 @@ func awaitNode(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, boo
 	return step{}, false
 }
 
-// awaitNodes is like awaitNode for all nodes for which matches is true.
-func awaitNodes(st api.Status, maxLag time.Duration, matches func(api.NodeStatus) bool) (step, bool) {
+// waitStepUntilNodesHealthy is like awaitNode for all nodes for which matches is true.
+func waitStepUntilNodesHealthy(st api.Status, maxLag time.Duration, matches func(api.NodeStatus) bool) (step, bool) {
 	for _, n := range st.Nodes {
-		if s, waits := awaitNode(st, n, maxLag); waits && matches(n) {
+		if s, waits := waitStepUntilNodeHealthy(st, n, maxLag); waits && matches(n) {
 			return s, true
 		}
 	}
 	return step{}, false
 }
 
-// awaitAcks returns a wait step until at least one replica acknowledges commits (semi-sync). This
+// waitStepUntilReplicaAcks returns a wait step until at least one replica acknowledges commits (semi-sync). This
 // applies only if the cluster is in lossless mode and has a replica that could acknowledge.
-func awaitAcks(st api.Status) (step, bool) {
+func waitStepUntilReplicaAcks(st api.Status) (step, bool) {
 	if !st.Service && st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) == 0 && switchoverPreview(st).Candidate != "" {
 		return waitStep("no replica acknowledges commits"), true
 	}
 	return step{}, false
 }
 
-// awaitSurvival returns a wait step until the forecast f shows that the cluster would keep serving
+// waitStepUntilLossSurvivable returns a wait step until the forecast f shows that the cluster would keep serving
 // without f.Nodes. If these nodes include the primary, a switchover is assumed to happen first.
-func awaitSurvival(f cluster.LossForecast) (step, bool) {
+func waitStepUntilLossSurvivable(f cluster.LossForecast) (step, bool) {
 	// Consider only the reasons that mean that too few nodes remain. Other reasons, such as a pause
 	// or a site with manual failover, block an automatic failover but not a switchover.
 	missing := slices.DeleteFunc(slices.Clone(f.Reasons), func(r cluster.ReadinessReason) bool {
@@ -134,10 +134,10 @@ func awaitSurvival(f cluster.LossForecast) (step, bool) {
 	return step{}, false
 }
 
-// awaitOtherAckReplica returns a wait step while commits would stall without f.Nodes for one reason
+// waitStepUntilOtherReplicaAcks returns a wait step while commits would stall without f.Nodes for one reason
 // only: another replica has not yet joined the ack set (the replicas whose semi-sync
 // acknowledgements count).
-func awaitOtherAckReplica(f cluster.LossForecast) (step, bool) {
+func waitStepUntilOtherReplicaAcks(f cluster.LossForecast) (step, bool) {
 	if f.Outcome == cluster.LossCommitsStall && hasReason(f, cluster.AckSetLeft) {
 		return waitStep("without %s, %s", api.JoinNames(f.Nodes), describeReasons(f.Reasons)), true
 	}
@@ -163,9 +163,9 @@ func switchoverPreview(st api.Status) api.SwitchPlan {
 	return st.Preview.Switchover
 }
 
-// noCandidate returns the step for a cluster in which no node, except the excluded ones, could take
+// waitStepForMissingCandidate returns the step for a cluster in which no node, except the excluded ones, could take
 // over in a switchover.
-func noCandidate(st api.Status, excluded []cluster.NodeName) step {
+func waitStepForMissingCandidate(st api.Status, excluded []cluster.NodeName) step {
 	preview := switchoverPreview(st)
 	var reasons []string
 	for _, r := range preview.Rejected {
@@ -176,15 +176,15 @@ func noCandidate(st api.Status, excluded []cluster.NodeName) step {
 	if len(reasons) == 0 && preview.Refused != "" {
 		reasons = []string{preview.Refused}
 	}
-	return waitStep("%s", withReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
+	return waitStep("%s", appendReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
 }
 
-// canSelectNodes reports whether the status shows which nodes are in the site or on the host that
+// canMatchNodesToSiteOrHost reports whether the status shows which nodes are in the site or on the host that
 // place names. An agent of an earlier version reports no node addresses.
-func canSelectNodes(st api.Status, place fleet.Filter) bool {
+func canMatchNodesToSiteOrHost(st api.Status, place fleet.Filter) bool {
 	return place.CanEvaluateSiteAndHost(fleet.Observation{Status: st})
 }
 
-func agentTooOld(st api.Status) step {
-	return refusal("the agent of %s is too old for this command (version %s): upgrade Baton in this cluster first", st.Node, st.Build)
+func refuseBecauseAgentTooOld(st api.Status) step {
+	return refusalStep("the agent of %s is too old for this command (version %s): upgrade Baton in this cluster first", st.Node, st.Build)
 }

@@ -15,20 +15,20 @@ import (
 
 // clusterRun plans and executes an operation in one cluster.
 type clusterRun struct {
-	session
+	agentSession
 	run    *Run
 	result Result
 
-	planned        api.Status    // the status on which the plan is based
-	latest         view          // the input of the latest decision
-	epoch          cluster.Epoch // the expected epoch; 0 until the cluster has been seen steady
-	progress       progress
+	planned        api.Status          // the status on which the plan is based
+	latest         statusWithForecasts // the input of the latest decision
+	epoch          cluster.Epoch       // the expected epoch; 0 until the cluster has been seen steady
+	progress       clusterProgress
 	commandEndedAt time.Time
 	host           string // the address of the host that this cluster has reserved
 }
 
-// read returns the cluster's status, and notes its state in the result.
-func (c *clusterRun) read(ctx context.Context) (api.Status, error) {
+// readStatusAndUpdateResult returns the cluster's status, and notes its state in the result.
+func (c *clusterRun) readStatusAndUpdateResult(ctx context.Context) (api.Status, error) {
 	st, err := c.readStatus(ctx)
 	if err == nil {
 		c.result.Primary = st.Primary
@@ -37,55 +37,55 @@ func (c *clusterRun) read(ctx context.Context) (api.Status, error) {
 	return st, err
 }
 
-// decide returns the next step for the cluster's current state.
-func (c *clusterRun) decide(ctx context.Context) (step, error) {
+// decideNextStep returns the next step for the cluster's current state.
+func (c *clusterRun) decideNextStep(ctx context.Context) (step, error) {
 	c.progress.command.sinceEnd = time.Since(c.commandEndedAt)
-	st, err := c.read(ctx)
+	st, err := c.readStatusAndUpdateResult(ctx)
 	if err != nil {
 		return step{}, err
 	}
-	forecasts, err := c.readForecasts(ctx, c.run.goal.forecastsNeeded(st, c.progress))
+	forecasts, err := c.readForecasts(ctx, c.run.goal.nodeSetsToForecast(st, c.progress))
 	if err != nil {
 		return step{}, err
 	}
-	c.latest = view{Status: st, forecasts: forecasts}
-	return c.run.goal.next(c.latest, c.progress), nil
+	c.latest = statusWithForecasts{Status: st, forecasts: forecasts}
+	return c.run.goal.nextStep(c.latest, c.progress), nil
 }
 
 // plan decides whether the cluster needs changes, and whether they can start.
 func (c *clusterRun) plan(ctx context.Context) error {
-	st, err := c.read(ctx)
+	st, err := c.readStatusAndUpdateResult(ctx)
 	if err != nil {
-		return &problem{StateUnreachable, err.Error()}
+		return &errorWithState{StateUnreachable, err.Error()}
 	}
 	if c.progress.completed, err = c.run.Journal.load(st); err != nil {
 		return err
 	}
-	s, err := c.decide(ctx)
+	s, err := c.decideNextStep(ctx)
 	for began := time.Now(); err == nil && s.kind == stepWait && !s.isExpected && time.Since(began) < c.run.planGracePeriod; {
 		clock.Sleep(ctx, c.run.pollInterval)
-		s, err = c.decide(ctx)
+		s, err = c.decideNextStep(ctx)
 	}
 	if err != nil {
-		return &problem{StateUnreachable, err.Error()}
+		return &errorWithState{StateUnreachable, err.Error()}
 	}
-	c.planned, c.result.Plan, c.result.State = c.latest.Status, c.run.goal.describe(c.latest, c.progress), StatePlanned
+	c.planned, c.result.Plan, c.result.State = c.latest.Status, c.run.goal.describeRemainingSteps(c.latest, c.progress), StatePlanned
 	switch {
 	case s.kind == stepDone:
 		c.result.State = StateUnchanged
 	case s.kind == stepRefuse, s.kind == stepWait && !s.isExpected:
-		return &problem{StateRefused, s.text}
+		return &errorWithState{StateRefused, s.text}
 	case s.kind == stepWait:
 		c.result.Plan.Note = strings.TrimPrefix(c.result.Plan.Note+"; waits first, because "+s.text, "; ")
 	}
-	return c.checkEpoch()
+	return c.checkNoUnexpectedEpochChange()
 }
 
-// checkEpoch returns an error if the cluster had a failover or switchover that this run did not
+// checkNoUnexpectedEpochChange returns an error if the cluster had a failover or switchover that this run did not
 // request.
-func (c *clusterRun) checkEpoch() error {
+func (c *clusterRun) checkNoUnexpectedEpochChange() error {
 	st := c.latest.Status
-	if _, isChanging := awaitSteady(st); c.epoch == 0 && !isChanging {
+	if _, isChanging := waitStepUntilSteady(st); c.epoch == 0 && !isChanging {
 		c.epoch = st.Epoch
 	}
 	if c.epoch == 0 || st.Epoch <= c.epoch || c.run.Independent {
@@ -100,10 +100,10 @@ func (c *clusterRun) checkEpoch() error {
 func (c *clusterRun) execute(ctx context.Context) error {
 	mustObserve := false // If true, observe the cluster for Pause before the next node or the end.
 	for {
-		s, err := c.awaitStep(ctx, 0)
+		s, err := c.waitForNextStep(ctx, 0)
 		if err == nil && mustObserve && (s.kind == stepDone || s.node.Name != "") {
 			mustObserve = false
-			s, err = c.awaitStep(ctx, c.run.Pause)
+			s, err = c.waitForNextStep(ctx, c.run.Pause)
 		}
 		if err != nil || s.kind == stepDone {
 			return err
@@ -121,18 +121,18 @@ func (c *clusterRun) execute(ctx context.Context) error {
 	}
 }
 
-// awaitStep polls the cluster until pause has passed and the next step is not a wait step, and
+// waitForNextStep polls the cluster until pause has passed and the next step is not a wait step, and
 // returns that step. The timeout counts only time without progress, so a replica that is catching
 // up may take as long as it needs.
-func (c *clusterRun) awaitStep(ctx context.Context, pause time.Duration) (step, error) {
+func (c *clusterRun) waitForNextStep(ctx context.Context, pause time.Duration) (step, error) {
 	pauseEnd := time.Now().Add(pause)
 	deadline, leastBacklog := pauseEnd.Add(c.run.Timeout), uint64(math.MaxUint64)
 	for ctx.Err() == nil {
-		s, err := c.decide(ctx)
+		s, err := c.decideNextStep(ctx)
 		stateAtDeadline := StateTimedOut
 		if err != nil {
 			s, stateAtDeadline = waitStep("%v", err), StateUnreachable
-		} else if err := c.checkEpoch(); err != nil {
+		} else if err := c.checkNoUnexpectedEpochChange(); err != nil {
 			return s, err
 		} else if c.latest.Epoch < c.epoch {
 			s = waitStep("the agent of %s still reports epoch %d", c.latest.Node, c.latest.Epoch)
@@ -143,13 +143,13 @@ func (c *clusterRun) awaitStep(ctx context.Context, pause time.Duration) (step, 
 		switch {
 		case s.kind == stepRefuse:
 			c.progress.hasConflict = s.isConflict
-			return s, &problem{StateRefused, s.text}
+			return s, &errorWithState{StateRefused, s.text}
 		case s.kind != stepWait && !time.Now().Before(pauseEnd):
 			return s, nil
 		case s.kind != stepWait:
 			c.notify(EventWait, fmt.Sprintf("observing the cluster for %s", pause))
 		case ctx.Err() == nil && time.Now().After(deadline):
-			return s, &problem{stateAtDeadline, fmt.Sprintf("no progress for %s (--timeout): %s", c.run.Timeout, s.text)}
+			return s, &errorWithState{stateAtDeadline, fmt.Sprintf("no progress for %s (--timeout): %s", c.run.Timeout, s.text)}
 		default:
 			c.notify(EventWait, s.text)
 		}
@@ -176,7 +176,7 @@ func (c *clusterRun) perform(ctx context.Context, s step) error {
 	if q.Kind == cluster.RequestMaintenance && q.Expect == cluster.ExpectNoEntry {
 		c.progress.added = append(c.progress.added, q.Node)
 	}
-	state, err := c.session.execute(ctx, q, c.run.Timeout)
+	state, err := c.agentSession.submitAndWait(ctx, q, c.run.Timeout)
 	c.result.Changed = c.result.Changed || state.ID != "" && state.Status != api.Refused
 	if err == nil && q.Kind == cluster.RequestSwitchover {
 		c.epoch = state.Epoch
@@ -205,7 +205,7 @@ func (c *clusterRun) reserveHost(ctx context.Context, address string) error {
 	}
 	c.host = address
 	if c.run.hasStopped() {
-		return &problem{StateStopped, "another cluster had a problem"}
+		return &errorWithState{StateStopped, "another cluster had a problem"}
 	}
 	return nil
 }
@@ -222,12 +222,12 @@ func (c *clusterRun) releaseHost() {
 func (c *clusterRun) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	st, err := c.read(ctx)
+	st, err := c.readStatusAndUpdateResult(ctx)
 	if err != nil {
 		return // the result already names a problem, and a later run continues from any state
 	}
-	for _, q := range c.run.goal.cleanUp(st, c.progress) {
-		if _, err := c.session.execute(ctx, q, callTimeout); err != nil {
+	for _, q := range c.run.goal.cleanupRequests(st, c.progress) {
+		if _, err := c.agentSession.submitAndWait(ctx, q, callTimeout); err != nil {
 			c.result.Problem += "; then " + err.Error()
 		}
 	}
@@ -235,9 +235,9 @@ func (c *clusterRun) cleanUp(ctx context.Context) {
 
 // collectOutages adds the failovers and switchovers since the plan to the result.
 func (c *clusterRun) collectOutages(ctx context.Context) error {
-	st, err := c.read(ctx)
+	st, err := c.readStatusAndUpdateResult(ctx)
 	if err != nil {
-		return &problem{StateUnreachable, "its outages are unknown: " + err.Error()}
+		return &errorWithState{StateUnreachable, "its outages are unknown: " + err.Error()}
 	}
 	first := c.planned.Epoch + 1
 	if c.planned.Phase != cluster.PhaseSteady {
@@ -247,7 +247,7 @@ func (c *clusterRun) collectOutages(ctx context.Context) error {
 		return nil
 	}
 	if c.result.Outages, err = ReadOutages(ctx, c.agent, st, func(s timeline.Switch) bool { return s.Epoch >= first }); err != nil {
-		return &problem{StateUnreachable, "its outages are unknown: " + err.Error()}
+		return &errorWithState{StateUnreachable, "its outages are unknown: " + err.Error()}
 	}
 	return nil
 }

@@ -33,13 +33,13 @@ var (
 	plainWordPattern = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_:.-]*$`)
 )
 
-// commandValues returns the values that a command can use as {name}, and as the environment
+// placeholderValues returns the values that a command can use as {name}, and as the environment
 // variable BATON_NAME.
-func commandValues(clusterName string, n api.NodeStatus) map[string]string {
+func placeholderValues(clusterName string, n api.NodeStatus) map[string]string {
 	return map[string]string{"cluster": clusterName, "node": string(n.Name), "address": n.Address, "site": n.Site}
 }
 
-func variableName(placeholder string) string { return "BATON_" + strings.ToUpper(placeholder) }
+func envVarForPlaceholder(placeholder string) string { return "BATON_" + strings.ToUpper(placeholder) }
 
 // Validate returns an error if the command is empty, has an unknown placeholder or is not valid in
 // the shell.
@@ -59,7 +59,7 @@ func (c Command) Validate(ctx context.Context) error {
 
 // expand replaces the placeholders in the command by the values of a node.
 func (c Command) expand(clusterName string, n api.NodeStatus) (string, error) {
-	values := commandValues(clusterName, n)
+	values := placeholderValues(clusterName, n)
 	var problems []string
 	text := placeholderPattern.ReplaceAllStringFunc(c.Text, func(match string) string {
 		name := strings.Trim(match, "{}")
@@ -71,7 +71,7 @@ func (c Command) expand(clusterName string, n api.NodeStatus) (string, error) {
 			problems = append(problems, fmt.Sprintf("unknown placeholder %s: use {cluster}, {node}, {address} or {site}, or write { %s } if it is none", match, name))
 		case !plainWordPattern.MatchString(value):
 			problems = append(problems, fmt.Sprintf(`%s would be %q for %s, which is not a plain word: use "$%s" in the command instead`,
-				match, value, n.Name, variableName(name)))
+				match, value, n.Name, envVarForPlaceholder(name)))
 		}
 		return value
 	})
@@ -92,12 +92,12 @@ func (c Command) run(ctx context.Context, clusterName string, n api.NodeStatus, 
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout,
-		&problem{StateTimedOut, fmt.Sprintf("it did not finish within %s (--command-timeout) and was terminated", c.Timeout)})
+		&errorWithState{StateTimedOut, fmt.Sprintf("it did not finish within %s (--command-timeout) and was terminated", c.Timeout)})
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", text)
 	cmd.Env = os.Environ()
-	for name, value := range commandValues(clusterName, n) {
-		cmd.Env = append(cmd.Env, variableName(name)+"="+value)
+	for name, value := range placeholderValues(clusterName, n) {
+		cmd.Env = append(cmd.Env, envVarForPlaceholder(name)+"="+value)
 	}
 	output := &lineWriter{print: print}
 	cmd.Stdout, cmd.Stderr = output, output
@@ -105,7 +105,7 @@ func (c Command) run(ctx context.Context, clusterName string, n api.NodeStatus, 
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = commandGracePeriod
-	err = c.runRecorded(cmd)
+	err = c.runWithPIDFile(cmd)
 	output.flush()
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // a process that the command started may keep the output open

@@ -20,15 +20,15 @@ import (
 // PID file identifies its process, so that the next roll on this machine does not start the command
 // again.
 
-func commandRecordPrefix(rollPID int) string { return fmt.Sprintf("command-%d-", rollPID) }
+func pidFilePrefix(rollPID int) string { return fmt.Sprintf("command-%d-", rollPID) }
 
-// runRecorded is like cmd.Run, but keeps a PID file for the process in StateDir while the process
+// runWithPIDFile is like cmd.Run, but keeps a PID file for the process in StateDir while the process
 // runs.
-func (c Command) runRecorded(cmd *exec.Cmd) error {
+func (c Command) runWithPIDFile(cmd *exec.Cmd) error {
 	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
 		return fmt.Errorf("save a record of the running command (XDG_STATE_HOME selects the directory): %w", err)
 	}
-	record, err := os.CreateTemp(c.StateDir, commandRecordPrefix(os.Getpid()))
+	record, err := os.CreateTemp(c.StateDir, pidFilePrefix(os.Getpid()))
 	if err != nil {
 		return fmt.Errorf("save a record of the running command (XDG_STATE_HOME selects the directory): %w", err)
 	}
@@ -49,19 +49,19 @@ func (c Command) runRecorded(cmd *exec.Cmd) error {
 
 // MayBeRunningFor reports whether a shell command that the given roll process started on this
 // machine may still be running. If a PID file cannot be read, its command is assumed to be running.
-func (c Command) MayBeRunningFor(roll Owner) bool {
+func (c Command) MayBeRunningFor(roll RollProcess) bool {
 	entries, err := os.ReadDir(c.StateDir)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist) // no command has run if the directory is missing
 	}
 	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
-		return strings.HasPrefix(entry.Name(), commandRecordPrefix(roll.PID)) && !hasCommandEnded(filepath.Join(c.StateDir, entry.Name()))
+		return strings.HasPrefix(entry.Name(), pidFilePrefix(roll.PID)) && !hasCommandEnded(filepath.Join(c.StateDir, entry.Name()))
 	})
 }
 
-func hasCommandEnded(record string) bool {
+func hasCommandEnded(pidFile string) bool {
 	var recorded proc.ID
-	if err := atomicfile.ReadJSON(record, &recorded); err != nil {
+	if err := atomicfile.ReadJSON(pidFile, &recorded); err != nil {
 		return false
 	}
 	current, err := proc.Identify(recorded.PID)

@@ -27,7 +27,7 @@ func TestCommand_ReplacesPlaceholdersInAnyQuoting(t *testing.T) {
 	}
 }
 
-func TestCommand_KeepsNamesAsText(t *testing.T) {
+func TestCommand_DoesNotInterpretNamesAsShellCode(t *testing.T) {
 	for _, site := range []string{"a; echo more", "$(echo more)", "`echo more`", "a'b", `a"b`, "two words", "*", "-oOption=1", "~", "{node}"} {
 		if lines, err := runInSite(t, "echo {site}", site); err == nil || len(lines) > 0 || !strings.Contains(err.Error(), `use "$BATON_SITE"`) {
 			t.Errorf("placeholder for %q: output %q, error %v", site, lines, err)
@@ -38,7 +38,7 @@ func TestCommand_KeepsNamesAsText(t *testing.T) {
 	}
 }
 
-func TestCommand_FailureHasLastOutputWithoutCredentials(t *testing.T) {
+func TestCommand_ErrorIncludesLastOutputWithoutCredentials(t *testing.T) {
 	_, err := runInSite(t, "echo first; echo cannot log in with password=hunter2; exit 7", "a")
 	if err == nil || !strings.HasPrefix(err.Error(), "exit status 7; last output: cannot log in") || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("error: %v", err)

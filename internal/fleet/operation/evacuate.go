@@ -25,9 +25,9 @@ type Evacuation struct {
 	Why           string
 }
 
-// evacuationMarker returns the prefix of the maintenance reason that an evacuation sets. The prefix
+// evacuationReasonPrefix returns the prefix of the maintenance reason that an evacuation sets. The prefix
 // identifies the nodes that this evacuation has put in maintenance mode.
-func evacuationMarker(place fleet.Filter) string {
+func evacuationReasonPrefix(place fleet.Filter) string {
 	marker := "baton fleet evacuate"
 	if place.Site != "" {
 		marker += fmt.Sprintf(" --site %q", place.Site)
@@ -38,9 +38,11 @@ func evacuationMarker(place fleet.Filter) string {
 	return marker
 }
 
-// hasMarker reports whether reason is the prefix alone, or the prefix followed by the text that
+// hasReasonPrefix reports whether reason is the prefix alone, or the prefix followed by the text that
 // withReason appends.
-func hasMarker(why, marker string) bool { return why == marker || strings.HasPrefix(why, marker+": ") }
+func hasReasonPrefix(reason, prefix string) bool {
+	return reason == prefix || strings.HasPrefix(reason, prefix+": ")
+}
 
 // unavailableNodes returns the nodes that will not be available to the cluster: the nodes in the
 // evacuated site or on the evacuated host, and the nodes that are in maintenance mode.
@@ -48,44 +50,44 @@ func (e Evacuation) unavailableNodes(st api.Status) []cluster.NodeName {
 	return nodesWhere(st, func(n api.NodeStatus) bool { return e.Place.MatchesNode(n) || maintenanceOf(st, n.Name) != nil })
 }
 
-func (e Evacuation) forecastsNeeded(st api.Status, _ progress) [][]cluster.NodeName {
+func (e Evacuation) nodeSetsToForecast(st api.Status, _ clusterProgress) [][]cluster.NodeName {
 	if nodes := e.unavailableNodes(st); len(nodes) > 0 {
 		return [][]cluster.NodeName{nodes}
 	}
 	return nil
 }
 
-func (e Evacuation) next(v view, p progress) step {
-	st, marker := v.Status, evacuationMarker(e.Place)
+func (e Evacuation) nextStep(v statusWithForecasts, p clusterProgress) step {
+	st, marker := v.Status, evacuationReasonPrefix(e.Place)
 	selected := nodesWhere(st, e.Place.MatchesNode)
-	hasBegun := slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return hasMarker(m.Why, marker) })
+	hasBegun := slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return hasReasonPrefix(m.Why, marker) })
 	mustMove := slices.Contains(selected, st.Primary)
 	switch {
-	case !canSelectNodes(st, e.Place):
-		return agentTooOld(st)
+	case !canMatchNodesToSiteOrHost(st, e.Place):
+		return refuseBecauseAgentTooOld(st)
 	case len(selected) == 0:
 		return step{}
 	}
-	if s, waits := awaitSteady(st); waits {
-		return s.expectedIf(hasBegun)
+	if s, waits := waitStepUntilSteady(st); waits {
+		return s.withExpectedWait(hasBegun)
 	}
-	if i := slices.IndexFunc(st.Maintenance, func(m cluster.Maintenance) bool { return isRollEntry(m.Why) }); i >= 0 {
-		return conflict("a roll is in progress: %s", describeMaintenance(st.Maintenance[i]))
+	if i := slices.IndexFunc(st.Maintenance, func(m cluster.Maintenance) bool { return isRollMaintenanceReason(m.Why) }); i >= 0 {
+		return conflictStep("a roll is in progress: %s", describeMaintenance(st.Maintenance[i]))
 	}
 	if s, stops := e.checkSurvival(v); stops {
 		return s
 	}
-	target := e.chooseTarget(v)
+	target := e.chooseNewPrimary(v)
 	if mustMove {
 		if target == "" {
-			return noCandidate(st, selected)
+			return waitStepForMissingCandidate(st, selected)
 		}
-		if s, waits := awaitNode(st, nodeNamed(st, target), e.MaxLag); waits {
+		if s, waits := waitStepUntilNodeHealthy(st, nodeNamed(st, target), e.MaxLag); waits {
 			return s
 		}
 	}
 	// If an endpoint already points to the wrong node, the check after the switchover would fail.
-	if s, waits := awaitEndpoints(st, selected); waits && mustMove {
+	if s, waits := waitStepUntilEndpointsUpdated(st, selected); waits && mustMove {
 		return s
 	}
 
@@ -93,50 +95,50 @@ func (e Evacuation) next(v view, p progress) step {
 	// promote them.
 	for _, n := range selected {
 		if !e.PrimariesOnly && n != st.Primary && maintenanceOf(st, n) == nil {
-			return beginMaintenance(st, n, withReason(marker, e.Why))
+			return beginMaintenanceStep(st, n, appendReason(marker, e.Why))
 		}
 	}
 	if mustMove {
-		return switchOver(st, target, withReason(marker, e.Why))
+		return switchoverStep(st, target, appendReason(marker, e.Why))
 	}
-	return e.checkResult(v, selected)
+	return e.verifyEvacuation(v, selected)
 }
 
 // checkSurvival returns a wait or refusal step, and true, if the cluster would not keep serving
 // without the evacuated site or host.
-func (e Evacuation) checkSurvival(v view) (step, bool) {
+func (e Evacuation) checkSurvival(v statusWithForecasts) (step, bool) {
 	switch {
 	case e.PrimariesOnly:
 		return step{}, false
 	case len(v.forecasts) == 0:
-		return agentTooOld(v.Status), true
+		return refuseBecauseAgentTooOld(v.Status), true
 	}
-	s, waits := awaitSurvival(v.forecasts[0])
+	s, waits := waitStepUntilLossSurvivable(v.forecasts[0])
 	for _, m := range v.Maintenance {
 		if waits && !e.Place.MatchesNode(nodeNamed(v.Status, m.Node)) {
-			return conflict("%s, and %s", describeMaintenance(m), s.text), true
+			return conflictStep("%s, and %s", describeMaintenance(m), s.text), true
 		}
 	}
 	return s, waits
 }
 
-// checkResult returns a wait step until clients reach the primary and commits no longer depend on
+// verifyEvacuation returns a wait step until clients reach the primary and commits no longer depend on
 // the evacuated site or host.
-func (e Evacuation) checkResult(v view, selected []cluster.NodeName) step {
-	s, waits := awaitEndpoints(v.Status, selected)
+func (e Evacuation) verifyEvacuation(v statusWithForecasts, selected []cluster.NodeName) step {
+	s, waits := waitStepUntilEndpointsUpdated(v.Status, selected)
 	if !waits {
-		s, waits = awaitAcks(v.Status)
+		s, waits = waitStepUntilReplicaAcks(v.Status)
 	}
 	if !waits && !e.PrimariesOnly {
-		s, _ = awaitOtherAckReplica(v.forecasts[0])
+		s, _ = waitStepUntilOtherReplicaAcks(v.forecasts[0])
 	}
-	return s.expectedIf(true)
+	return s.withExpectedWait(true)
 }
 
-// chooseTarget returns the node to promote, which is outside the evacuated site or host, or "" if
+// chooseNewPrimary returns the node to promote, which is outside the evacuated site or host, or "" if
 // there is none. It follows the cluster's own ranking of candidates, as far as the status shows
 // that ranking.
-func (e Evacuation) chooseTarget(v view) cluster.NodeName {
+func (e Evacuation) chooseNewPrimary(v statusWithForecasts) cluster.NodeName {
 	preview := switchoverPreview(v.Status)
 	eligible := []cluster.NodeName{preview.Candidate}
 	rejections := map[cluster.NodeName]cluster.Reason{}
@@ -150,7 +152,7 @@ func (e Evacuation) chooseTarget(v view) cluster.NodeName {
 		return ""
 	}
 	rank := func(n cluster.NodeName) int {
-		switch _, isUnfit := awaitNode(v.Status, nodeNamed(v.Status, n), e.MaxLag); {
+		switch _, isUnfit := waitStepUntilNodeHealthy(v.Status, nodeNamed(v.Status, n), e.MaxLag); {
 		case isUnfit:
 			return math.MaxInt
 		case n == preview.Candidate:
@@ -166,11 +168,11 @@ func (e Evacuation) chooseTarget(v view) cluster.NodeName {
 	return slices.MinFunc(eligible, func(a, b cluster.NodeName) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-func (e Evacuation) describe(v view, _ progress) Plan {
+func (e Evacuation) describeRemainingSteps(v statusWithForecasts, _ clusterProgress) Plan {
 	var plan Plan
 	selected := nodesWhere(v.Status, e.Place.MatchesNode)
 	if slices.Contains(selected, v.Primary) {
-		plan.MovesTo = e.chooseTarget(v)
+		plan.MovesTo = e.chooseNewPrimary(v)
 	}
 	if e.PrimariesOnly || len(selected) == 0 {
 		return plan
@@ -180,10 +182,10 @@ func (e Evacuation) describe(v view, _ progress) Plan {
 		return plan
 	}
 	f := v.forecasts[0]
-	_, fails := awaitSurvival(f)
+	_, fails := waitStepUntilLossSurvivable(f)
 	plan.Survives = new(!fails && (plan.MovesTo != "" || !slices.Contains(f.Nodes, v.Primary)))
 	if *plan.Survives {
-		plan.Note = describeRemainder(v.Status, f.Nodes, cmp.Or(plan.MovesTo, v.Primary))
+		plan.Note = describeRemainingRedundancy(v.Status, f.Nodes, cmp.Or(plan.MovesTo, v.Primary))
 		if f.AssumesStoreSurvives {
 			plan.Note += "; the external store is not checked"
 		}
@@ -191,8 +193,8 @@ func (e Evacuation) describe(v view, _ progress) Plan {
 	return plan
 }
 
-// describeRemainder says how much redundancy a cluster has without some nodes.
-func describeRemainder(st api.Status, without []cluster.NodeName, primary cluster.NodeName) string {
+// describeRemainingRedundancy says how much redundancy a cluster has without some nodes.
+func describeRemainingRedundancy(st api.Status, without []cluster.NodeName, primary cluster.NodeName) string {
 	remains := func(n api.NodeStatus) bool {
 		return !slices.Contains(without, n.Name) && n.RuntimeRole != api.RoleUnreachable
 	}
@@ -207,13 +209,13 @@ func describeRemainder(st api.Status, without []cluster.NodeName, primary cluste
 	return fmt.Sprintf("%s, with %s %s", text, role, api.JoinNames(others))
 }
 
-// cleanUp returns the requests that end the maintenance started by this run, if the run stopped
+// cleanupRequests returns the requests that end the maintenance started by this run, if the run stopped
 // because of a conflict with another operator's work. After any other problem the nodes stay in
 // maintenance mode, so that repeating the command continues the evacuation.
-func (e Evacuation) cleanUp(st api.Status, p progress) (requests []api.OperationRequest) {
+func (e Evacuation) cleanupRequests(st api.Status, p clusterProgress) (requests []api.OperationRequest) {
 	for _, m := range st.Maintenance {
-		if p.hasConflict && slices.Contains(p.added, m.Node) && hasMarker(m.Why, evacuationMarker(e.Place)) {
-			requests = append(requests, endMaintenance(m).request)
+		if p.hasConflict && slices.Contains(p.added, m.Node) && hasReasonPrefix(m.Why, evacuationReasonPrefix(e.Place)) {
+			requests = append(requests, endMaintenanceStep(m).request)
 		}
 	}
 	return requests

@@ -40,7 +40,7 @@ func TestEvacuation_StartsWithCanaryAndReportsOutages(t *testing.T) {
 	assertResults(t, f.execute(t, evacuateSite("a"), Options{}), "billing unchanged", "shop unchanged")
 }
 
-func TestEvacuationPlan_NamesEachClusterThatCannotStart(t *testing.T) {
+func TestEvacuationPlan_ReportsEachClusterThatCannotBeEvacuated(t *testing.T) {
 	for name, tt := range map[string]struct {
 		prepare func(*fakeCluster)
 		want    string
@@ -89,7 +89,7 @@ func TestEvacuation_IsNotPreventedByObstaclesToAutomaticFailover(t *testing.T) {
 	}
 }
 
-func TestEvacuation_PrimariesOnlyNeedsNeitherSurvivalNorNewAgents(t *testing.T) {
+func TestEvacuation_PrimariesOnlySkipsSurvivalCheckAndAcceptsOldAgents(t *testing.T) {
 	f := newFakeFleet("shop")
 	f.clusters[0].setNodes("db1@a", "db2@a", "db3@b")
 	f.clusters[0].isOldAgent = true
@@ -99,7 +99,7 @@ func TestEvacuation_PrimariesOnlyNeedsNeitherSurvivalNorNewAgents(t *testing.T) 
 	f.assertChanges(t, "shop switchover db3")
 }
 
-func TestEvacuation_StopsAtFirstSurprise(t *testing.T) {
+func TestEvacuation_StopsAtFirstUnexpectedEvent(t *testing.T) {
 	for name, tt := range map[string]struct {
 		at, want string
 		surprise func(*fakeCluster)
@@ -136,7 +136,7 @@ func TestEvacuation_StopsAtFirstSurprise(t *testing.T) {
 	}
 }
 
-func TestEvacuation_FailoverDuringPauseOfCanaryStopsTheRun(t *testing.T) {
+func TestEvacuation_StopsIfCanaryClusterFailsOverWhileObserved(t *testing.T) {
 	f := newFakeFleet("billing", "shop")
 	results := f.execute(t, evacuateSite("a"), Options{Canary: "shop", Pause: time.Hour, Parallel: 2, Notify: func(e Event) {
 		if strings.HasPrefix(e.Text, "observing") {
@@ -159,11 +159,11 @@ func TestEvacuation_ContinuesAfterKillAtAnyStep(t *testing.T) {
 	}
 }
 
-func TestEvacuation_BacksOffIfAnotherOperatorTakesTheMajority(t *testing.T) {
+func TestEvacuation_BacksOffIfOtherMaintenanceWouldBreakQuorum(t *testing.T) {
 	f := newFakeFleet("shop")
 	f.clusters[0].setNodes("db1@a", "db2@a", "db3@a")
 	f.beforeChange = func(c *fakeCluster, _ string) error {
-		c.putInMaintenance("db3", evacuationMarker(evacuateHostOf("db3").Place))
+		c.putInMaintenance("db3", evacuationReasonPrefix(evacuateHostOf("db3").Place))
 		return nil
 	}
 	results := f.execute(t, evacuateHostOf("db2"), Options{})
@@ -173,7 +173,7 @@ func TestEvacuation_BacksOffIfAnotherOperatorTakesTheMajority(t *testing.T) {
 	}
 }
 
-func TestReturn_EndsOnlyItsOwnMaintenanceAndWaitsForTheNodes(t *testing.T) {
+func TestReturnFromEvacuation_EndsOnlyEvacuationMaintenanceAndWaitsForHealthyNodes(t *testing.T) {
 	f := newFakeFleet("billing", "orders", "shop")
 	f.clusters[0].putInMaintenance("db2", "new disk")
 	goal := evacuateSite("a")
@@ -181,12 +181,12 @@ func TestReturn_EndsOnlyItsOwnMaintenanceAndWaitsForTheNodes(t *testing.T) {
 	assertResults(t, f.execute(t, goal, Options{}), "billing done", "orders done", "shop done")
 
 	f.changes, f.clusters[1].servers["db2"].isHostOff, f.clusters[2].servers["db1"].behind = nil, true, 90
-	results := f.execute(t, Return{Place: goal.Place, MaxLag: time.Second}, Options{Timeout: 10 * time.Millisecond})
+	results := f.execute(t, ReturnFromEvacuation{Place: goal.Place, MaxLag: time.Second}, Options{Timeout: 10 * time.Millisecond})
 	assertResults(t, results, "billing done", "orders refused: start its host first", "shop timed-out: db1 lags by")
 	f.assertChanges(t, "billing maintenance-end db1", "shop maintenance-end db1", "shop maintenance-end db2")
 }
 
-func TestResume_EndsOnlyThePauseWithItsReason(t *testing.T) {
+func TestResume_EndsOnlyPausesWithMatchingReason(t *testing.T) {
 	f := newFakeFleet("down", "manual", "old", "other", "raced", "shop")
 	f.clusters[0].isUnreachable, f.clusters[2].isOldAgent = true, true
 	f.clusters[1].record.Paused = &cluster.Pause{By: "ann", Why: "core switch"}

@@ -18,28 +18,28 @@ import (
 // A Goal defines an operation, such as an evacuation or a pause. It decides the steps that bring a
 // cluster to the desired state.
 type Goal interface {
-	// forecastsNeeded returns sets of nodes. For each set, the caller asks the agent what would
+	// nodeSetsToForecast returns sets of nodes. For each set, the caller asks the agent what would
 	// happen if those nodes were lost, and passes these forecasts to the other methods.
-	forecastsNeeded(st api.Status, p progress) [][]cluster.NodeName
-	// next returns the next step toward the desired state, based on the cluster's current status.
-	next(v view, p progress) step
-	// describe returns what the remaining steps would do.
-	describe(v view, p progress) Plan
-	// cleanUp returns the requests that undo or mark unfinished work in the cluster after a run has
+	nodeSetsToForecast(st api.Status, p clusterProgress) [][]cluster.NodeName
+	// nextStep returns the next step toward the desired state, based on the cluster's current status.
+	nextStep(v statusWithForecasts, p clusterProgress) step
+	// describeRemainingSteps returns what the remaining steps would do.
+	describeRemainingSteps(v statusWithForecasts, p clusterProgress) Plan
+	// cleanupRequests returns the requests that undo or mark unfinished work in the cluster after a run has
 	// stopped early.
-	cleanUp(st api.Status, p progress) []api.OperationRequest
+	cleanupRequests(st api.Status, p clusterProgress) []api.OperationRequest
 }
 
-// view is the input from which a Goal decides the next step: a cluster's status, and the forecasts
+// statusWithForecasts is the input from which a Goal decides the next step: a cluster's status, and the forecasts
 // of node loss that the Goal requested.
-type view struct {
+type statusWithForecasts struct {
 	api.Status
 	// forecasts is empty if the agent is too old to compute them.
 	forecasts []cluster.LossForecast
 }
 
-// progress is what a run knows about a cluster in addition to its status.
-type progress struct {
+// clusterProgress is what a run knows about a cluster in addition to its status.
+type clusterProgress struct {
 	added       []cluster.NodeName // the nodes that this run has put in maintenance
 	completed   []cluster.NodeName // the nodes on which the command of a roll has succeeded
 	command     commandState
@@ -90,24 +90,24 @@ func waitStep(format string, args ...any) step {
 	return step{kind: stepWait, text: fmt.Sprintf(format, args...)}
 }
 
-func refusal(format string, args ...any) step {
+func refusalStep(format string, args ...any) step {
 	return step{kind: stepRefuse, text: fmt.Sprintf(format, args...)}
 }
 
-func conflict(format string, args ...any) step {
-	s := refusal(format, args...)
+func conflictStep(format string, args ...any) step {
+	s := refusalStep(format, args...)
 	s.isConflict = true
 	return s
 }
 
-func (s step) expectedIf(isExpected bool) step {
+func (s step) withExpectedWait(isExpected bool) step {
 	s.isExpected = isExpected
 	return s
 }
 
-// beginMaintenance returns the step that puts a node in maintenance mode. If st shows that the node
+// beginMaintenanceStep returns the step that puts a node in maintenance mode. If st shows that the node
 // is already in maintenance mode, the step replaces the reason text.
-func beginMaintenance(st api.Status, n cluster.NodeName, why string) step {
+func beginMaintenanceStep(st api.Status, n cluster.NodeName, why string) step {
 	expect := cluster.ExpectNoEntry
 	if m := maintenanceOf(st, n); m != nil {
 		expect = m.At
@@ -116,12 +116,12 @@ func beginMaintenance(st api.Status, n cluster.NodeName, why string) step {
 		request: api.OperationRequest{Kind: cluster.RequestMaintenance, Node: n, Why: why, Expect: expect}}
 }
 
-func endMaintenance(m cluster.Maintenance) step {
+func endMaintenanceStep(m cluster.Maintenance) step {
 	return step{kind: stepRequest, text: fmt.Sprintf("ending the maintenance of %s", m.Node),
 		request: api.OperationRequest{Kind: cluster.RequestMaintenanceEnd, Node: m.Node, Why: m.Why, Expect: m.At}}
 }
 
-func switchOver(st api.Status, to cluster.NodeName, why string) step {
+func switchoverStep(st api.Status, to cluster.NodeName, why string) step {
 	return step{kind: stepRequest, text: fmt.Sprintf("switching over from %s to %s", st.Primary, to),
 		request: api.OperationRequest{Kind: cluster.RequestSwitchover, To: to, Why: why, Epoch: st.Epoch}}
 }
@@ -147,15 +147,15 @@ func nodesWhere(st api.Status, matches func(api.NodeStatus) bool) (names []clust
 	return names
 }
 
-// withReason returns "prefix: why", or only prefix if why is empty. An operation uses the prefix to
+// appendReason returns "prefix: why", or only prefix if why is empty. An operation uses the prefix to
 // recognize the maintenance and the pauses that it has set.
-func withReason(marker, why string) string {
+func appendReason(prefix, why string) string {
 	if why == "" {
-		return marker
+		return prefix
 	}
-	return marker + ": " + why
+	return prefix + ": " + why
 }
 
 func describeMaintenance(m cluster.Maintenance) string {
-	return withReason(fmt.Sprintf("%s was put in maintenance by %s", m.Node, m.By), m.Why)
+	return appendReason(fmt.Sprintf("%s was put in maintenance by %s", m.Node, m.By), m.Why)
 }

@@ -32,7 +32,7 @@ func ReadOutages(ctx context.Context, agent Agent, st api.Status, isWanted func(
 	isCurrent := func(s timeline.Switch) bool { return s.Epoch >= st.Epoch }
 	history, err := agent.History(ctx)
 	for err == nil && st.Phase == cluster.PhaseSteady &&
-		!slices.ContainsFunc(history, func(s timeline.Switch) bool { return isCurrent(s) && (isComplete(s) || !isWanted(s)) }) &&
+		!slices.ContainsFunc(history, func(s timeline.Switch) bool { return isCurrent(s) && (hasCompleteHistory(s) || !isWanted(s)) }) &&
 		clock.Sleep(ctx, defaultPollInterval) {
 		if newer, err := agent.History(ctx); err == nil {
 			history = newer
@@ -44,7 +44,7 @@ func ReadOutages(ctx context.Context, agent Agent, st api.Status, isWanted func(
 	var outages []Outage
 	for _, s := range history {
 		if s.Kind != timeline.KindBootstrap && isWanted(s) {
-			outages = append(outages, Outage{SwitchSummary: api.SummarizePrimaryChange(s), DataLoss: s.DataLoss(), Incomplete: !isComplete(s)})
+			outages = append(outages, Outage{SwitchSummary: api.SummarizePrimaryChange(s), DataLoss: s.DataLoss(), Incomplete: !hasCompleteHistory(s)})
 		}
 	}
 	if !slices.ContainsFunc(history, isCurrent) && st.Reason != cluster.Bootstrapped && isWanted(timeline.Switch{Epoch: st.Epoch, At: st.Since, Ended: true}) {
@@ -54,6 +54,6 @@ func ReadOutages(ctx context.Context, agent Agent, st api.Status, isWanted func(
 	return outages, nil
 }
 
-func isComplete(s timeline.Switch) bool {
+func hasCompleteHistory(s timeline.Switch) bool {
 	return s.HasCompleteSummary() || s.Ended && (s.Kind == timeline.KindRolledBack || s.Kind == timeline.KindBootstrap)
 }

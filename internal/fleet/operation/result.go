@@ -55,18 +55,18 @@ type Result struct {
 	Outages []Outage `json:"outages,omitempty"`
 }
 
-// problem is an error that also specifies the State to report for the cluster.
-type problem struct {
+// errorWithState is an error that also specifies the State to report for the cluster.
+type errorWithState struct {
 	state State
 	text  string
 }
 
-func (p *problem) Error() string { return p.text }
+func (p *errorWithState) Error() string { return p.text }
 
 // setProblem records the error with which the work on a cluster ended.
 func (r *Result) setProblem(err error) {
 	r.State, r.Problem = StateFailed, err.Error()
-	if p, isProblem := errors.AsType[*problem](err); isProblem {
+	if p, isProblem := errors.AsType[*errorWithState](err); isProblem {
 		r.State = p.state
 	} else if errors.Is(err, context.Canceled) {
 		r.State, r.Problem = StateStopped, "interrupted"

@@ -18,37 +18,37 @@ const (
 
 var rollOwnerPattern = regexp.MustCompile(`^` + rollMarker + ` \(process (\d+) on (.*?)\)(?:$|: )`)
 
-// Owner identifies the process that runs a roll. The roll's maintenance reasons name this process,
+// RollProcess identifies the process that runs a roll. The roll's maintenance reasons name this process,
 // so that another process can distinguish a running roll from an interrupted one.
-type Owner struct {
+type RollProcess struct {
 	Host string
 	PID  int
 }
 
-// CurrentOwner returns the Owner for this process.
-func CurrentOwner() (Owner, error) {
+// CurrentRollProcess returns the Owner for this process.
+func CurrentRollProcess() (RollProcess, error) {
 	host, err := os.Hostname()
 	if err != nil {
-		return Owner{}, fmt.Errorf("read this host's name: %w", err)
+		return RollProcess{}, fmt.Errorf("read this host's name: %w", err)
 	}
-	return Owner{Host: host, PID: os.Getpid()}, nil
+	return RollProcess{Host: host, PID: os.Getpid()}, nil
 }
 
-func (o Owner) String() string { return fmt.Sprintf("process %d on %s", o.PID, o.Host) }
+func (o RollProcess) String() string { return fmt.Sprintf("process %d on %s", o.PID, o.Host) }
 
-// KnowsEnded reports whether other ran on the same host as o, and its process no longer exists.
-func (o Owner) KnowsEnded(other Owner) bool {
+// CanConfirmExitOf reports whether other ran on the same host as o, and its process no longer exists.
+func (o RollProcess) CanConfirmExitOf(other RollProcess) bool {
 	return other.Host == o.Host && errors.Is(syscall.Kill(other.PID, 0), syscall.ESRCH)
 }
 
-func isRollEntry(why string) bool { return strings.HasPrefix(why, rollMarker+" (") }
+func isRollMaintenanceReason(why string) bool { return strings.HasPrefix(why, rollMarker+" (") }
 
-// parseRollOwner returns the owner that a reason text names, and false if it names none.
-func parseRollOwner(why string) (Owner, bool) {
+// parseRollProcess returns the owner that a reason text names, and false if it names none.
+func parseRollProcess(why string) (RollProcess, bool) {
 	m := rollOwnerPattern.FindStringSubmatch(why)
 	if m == nil {
-		return Owner{}, false
+		return RollProcess{}, false
 	}
 	pid, err := strconv.Atoi(m[1])
-	return Owner{Host: m[2], PID: pid}, err == nil
+	return RollProcess{Host: m[2], PID: pid}, err == nil
 }

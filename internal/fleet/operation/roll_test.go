@@ -19,8 +19,8 @@ import (
 
 // newRoll returns a roll that assumes that all other rolls are running.
 func newRoll(pid int) Roll {
-	return Roll{Command: Command{Text: "upgrade {node}"}, MaxLag: 5 * time.Second, Owner: Owner{Host: "laptop", PID: pid},
-		HasEnded: func(Owner) bool { return false }}
+	return Roll{Command: Command{Text: "upgrade {node}"}, MaxLag: 5 * time.Second, Owner: RollProcess{Host: "laptop", PID: pid},
+		HasEnded: func(RollProcess) bool { return false }}
 }
 
 func newThreeNodeFleet(names ...string) *fakeFleet {
@@ -56,7 +56,7 @@ func TestRoll_ContinuesAfterKillAtAnyStep(t *testing.T) {
 	for name, configure := range map[string]func(*Roll, *Options, string){
 		"by version":    func(r *Roll, _ *Options, _ string) { r.UntilVersion = "11.8" },
 		"by start time": func(r *Roll, _ *Options, _ string) { r.RestartedSince = apitest.WallTime().Add(time.Minute) },
-		"by journal":    func(_ *Roll, o *Options, dir string) { o.Journal = &Journal{Dir: dir} },
+		"by journal":    func(_ *Roll, o *Options, dir string) { o.Journal = &RollJournal{Dir: dir} },
 	} {
 		all := append(rollChanges("billing"), rollChanges("shop")...)
 		for killedAt := range all {
@@ -65,7 +65,7 @@ func TestRoll_ContinuesAfterKillAtAnyStep(t *testing.T) {
 				configure(&goal, &o, dir)
 				f.beforeChange = f.killAfter(killedAt)
 				f.execute(t, goal, o)
-				f.beforeChange, goal.Owner.PID, goal.HasEnded = nil, 2, func(other Owner) bool { return other == Owner{Host: "laptop", PID: 1} }
+				f.beforeChange, goal.Owner.PID, goal.HasEnded = nil, 2, func(other RollProcess) bool { return other == RollProcess{Host: "laptop", PID: 1} }
 				f.execute(t, goal, o)
 
 				// Only the node that was in maintenance is repeated.
@@ -85,24 +85,24 @@ func TestRoll_ContinuesAfterKillAtAnyStep(t *testing.T) {
 func TestRoll_IgnoresJournalThatIsOldOrForAnotherCommand(t *testing.T) {
 	f, dir := newThreeNodeFleet("shop"), t.TempDir()
 	f.beforeChange = f.killAfter(3)
-	f.execute(t, newRoll(1), Options{Journal: &Journal{Dir: dir, Command: "restart"}})
-	assertPending := func(j Journal, want int) {
+	f.execute(t, newRoll(1), Options{Journal: &RollJournal{Dir: dir, Command: "restart"}})
+	assertPending := func(j RollJournal, want int) {
 		t.Helper()
 		if plan := f.newRun(newRoll(2), Options{Journal: &j}).Plan(t.Context()); len(plan[0].Plan.Nodes) != want {
 			t.Errorf("%+v: plan %+v, want %d nodes", j, plan, want)
 		}
 	}
-	assertPending(Journal{Dir: dir, Command: "restart"}, 2)
-	assertPending(Journal{Dir: dir, Command: "upgrade"}, 3)
-	assertPending(Journal{Dir: dir, Command: "restart", StartOver: true}, 3)
+	assertPending(RollJournal{Dir: dir, Command: "restart"}, 2)
+	assertPending(RollJournal{Dir: dir, Command: "upgrade"}, 3)
+	assertPending(RollJournal{Dir: dir, Command: "restart", StartOver: true}, 3)
 	files, _ := filepath.Glob(filepath.Join(dir, "*"))
 	if err := os.Chtimes(files[0], time.Time{}, time.Now().Add(-2*journalLifetime)); err != nil {
 		t.Fatal(err)
 	}
-	assertPending(Journal{Dir: dir, Command: "restart"}, 3)
+	assertPending(RollJournal{Dir: dir, Command: "restart"}, 3)
 }
 
-func TestRoll_FailedCommandLeavesNodeInMaintenanceForAnyMachine(t *testing.T) {
+func TestRoll_FailedCommandKeepsMaintenanceSoAnyMachineCanResume(t *testing.T) {
 	f := newThreeNodeFleet("billing", "shop")
 	f.beforeChange = func(c *fakeCluster, change string) error {
 		if change == "shop command db3" {
@@ -119,12 +119,12 @@ func TestRoll_FailedCommandLeavesNodeInMaintenanceForAnyMachine(t *testing.T) {
 		t.Errorf("in maintenance: %v", results[0].Maintenance)
 	}
 
-	f.changes, f.beforeChange, goal.Owner = nil, nil, Owner{Host: "desktop", PID: 1}
+	f.changes, f.beforeChange, goal.Owner = nil, nil, RollProcess{Host: "desktop", PID: 1}
 	assertResults(t, f.execute(t, goal, Options{}), "shop done", "billing done")
 	f.assertChanges(t, append(rollChanges("shop")[3:], rollChanges("billing")...)...)
 }
 
-func TestRollPlan_NamesEachClusterThatCannotStart(t *testing.T) {
+func TestRollPlan_ReportsEachClusterThatCannotBeRolled(t *testing.T) {
 	for name, tt := range map[string]struct {
 		prepare func(*fakeCluster)
 		want    string
@@ -134,7 +134,7 @@ func TestRollPlan_NamesEachClusterThatCannotStart(t *testing.T) {
 		"a host that is off": {func(c *fakeCluster) { c.servers["db3"].isHostOff = true }, "the agent of db3 does not respond"},
 		"a pause":            {func(c *fakeCluster) { c.record.Paused = &cluster.Pause{By: "ann"} }, "paused by ann"},
 		"maintenance":        {func(c *fakeCluster) { c.putInMaintenance("db3", "new disk") }, "db3 was put in maintenance by ann: new disk"},
-		"a running roll":     {func(c *fakeCluster) { c.putInMaintenance("db3", newRoll(2).reason()) }, "another roll is working on db3 (process 2 on laptop)"},
+		"a running roll":     {func(c *fakeCluster) { c.putInMaintenance("db3", newRoll(2).maintenanceReason()) }, "another roll is working on db3 (process 2 on laptop)"},
 		"an old agent":       {func(c *fakeCluster) { c.isOldAgent = true }, "upgrade Baton"},
 		"no candidate":       {func(c *fakeCluster) { c.settings.Nodes[1].NeverPromote, c.settings.Nodes[2].NeverPromote = true, true }, "no remaining node can take over"},
 		"commits would block": {func(c *fakeCluster) {
@@ -161,7 +161,7 @@ func TestRoll_AcceptsDelayedReplicaAndLimitsNodesToHost(t *testing.T) {
 	f.assertChanges(t, rollChanges("shop")[:3]...)
 }
 
-func TestRoll_RefusesHostIfAgentReportsNoAddresses(t *testing.T) {
+func TestRoll_RefusesHostFilterIfAgentReportsNoAddresses(t *testing.T) {
 	f, goal := newThreeNodeFleet("shop"), newRoll(1)
 	f.clusters[0].isOldAgent = true
 	goal.Place = fleet.Filter{Host: addressOf("db2")}
@@ -190,7 +190,7 @@ func TestRoll_WaitsWhileReplicaCatchesUpAndStopsIfItDoesNot(t *testing.T) {
 	}
 }
 
-func TestRoll_ChecksWhatTheCommandShouldAchieve(t *testing.T) {
+func TestRoll_VerifiesVersionOrRestartAfterCommand(t *testing.T) {
 	f, goal := newThreeNodeFleet("shop"), newRoll(1)
 	goal.UntilVersion = "12.0"
 	assertResults(t, f.execute(t, goal, Options{}), "shop refused: db2 has restarted with version 11.8.3-MariaDB instead of 12.0")
@@ -207,11 +207,11 @@ func TestRoll_BacksOffIfAnotherOperatorStartsAtTheSameTime(t *testing.T) {
 	for other, want := range map[cluster.NodeName]string{"db2": "ann has put db2 in maintenance", "db3": "another roll is working on db3"} {
 		f := newThreeNodeFleet("shop")
 		f.beforeChange = func(c *fakeCluster, _ string) error {
-			c.putInMaintenance(other, newRoll(2).reason())
+			c.putInMaintenance(other, newRoll(2).maintenanceReason())
 			return nil
 		}
 		assertResults(t, f.execute(t, newRoll(1), Options{}), "shop refused: "+want)
-		if m := f.clusters[0].record.Maintenance; len(m) != 1 || m[0].Why != newRoll(2).reason() || slices.Contains(f.changes, "shop command db2") {
+		if m := f.clusters[0].record.Maintenance; len(m) != 1 || m[0].Why != newRoll(2).maintenanceReason() || slices.Contains(f.changes, "shop command db2") {
 			t.Errorf("maintenance %+v after %q", m, f.changes)
 		}
 	}
@@ -265,15 +265,15 @@ func TestRoll_FailedCommandStopsTheOtherRunningClusters(t *testing.T) {
 	}
 }
 
-func TestOwner_IsKnownToHaveEndedOnlyOnItsOwnHost(t *testing.T) {
-	self, err := CurrentOwner()
+func TestRollProcess_ExitCanBeConfirmedOnlyOnSameHost(t *testing.T) {
+	self, err := CurrentRollProcess()
 	if err != nil {
 		t.Fatal(err)
 	}
 	const unusedPID = 1<<22 + 1 // above the kernel's limit
-	for other, want := range map[Owner]bool{self: false, {self.Host, unusedPID}: true, {"another host (x): y", unusedPID}: false} {
-		parsed, _ := parseRollOwner(Roll{Owner: other, Why: "ticket (process 1 on x): 7"}.reason())
-		if self.KnowsEnded(parsed) != want || parsed.PID != other.PID {
+	for other, want := range map[RollProcess]bool{self: false, {self.Host, unusedPID}: true, {"another host (x): y", unusedPID}: false} {
+		parsed, _ := parseRollProcess(Roll{Owner: other, Why: "ticket (process 1 on x): 7"}.maintenanceReason())
+		if self.CanConfirmExitOf(parsed) != want || parsed.PID != other.PID {
 			t.Errorf("%v was parsed as %v; want ended = %t", other, parsed, want)
 		}
 	}

@@ -36,7 +36,7 @@ type Options struct {
 	// If Independent is true, all clusters are changed, even after a problem or a failover in one
 	// of them. No cluster goes first as a canary.
 	Independent bool
-	Journal     *Journal
+	Journal     *RollJournal
 	// Notify receives the progress. Calls do not overlap.
 	Notify func(Event)
 }
@@ -85,14 +85,14 @@ func NewRun(goal Goal, clusters []Cluster, o Options) *Run {
 		r.runCommand = roll.Command.run
 	}
 	for _, c := range clusters {
-		r.clusters = append(r.clusters, &clusterRun{session: session{Cluster: c}, run: r, result: Result{Cluster: c.Name}})
+		r.clusters = append(r.clusters, &clusterRun{agentSession: agentSession{Cluster: c}, run: r, result: Result{Cluster: c.Name}})
 	}
 	return r
 }
 
 // Plan returns what the run would do in each cluster, in the order of execution. It changes nothing.
 func (r *Run) Plan(ctx context.Context) []Result {
-	forEach(r.clusters, MaxConcurrentClusters, func(c *clusterRun) {
+	forEachCluster(r.clusters, MaxConcurrentClusters, func(c *clusterRun) {
 		if err := c.plan(ctx); err != nil {
 			c.result.setProblem(err)
 		}
@@ -131,8 +131,8 @@ func (r *Run) Execute(ctx context.Context) []Result {
 		alone = 0
 	}
 	execute := func(c *clusterRun) { r.executeCluster(ctx, c) }
-	forEach(planned[:alone], 1, execute)
-	forEach(planned[alone:], r.Parallel, execute)
+	forEachCluster(planned[:alone], 1, execute)
+	forEachCluster(planned[alone:], r.Parallel, execute)
 	r.finish(context.WithoutCancel(ctx))
 	return r.results()
 }
@@ -149,7 +149,7 @@ func (r *Run) executeCluster(ctx context.Context, c *clusterRun) {
 		c.result.setProblem(err)
 		c.cleanUp(ctx)
 	}
-	c.notify(EventEnded, withReason(string(c.result.State), c.result.Problem))
+	c.notify(EventEnded, appendReason(string(c.result.State), c.result.Problem))
 }
 
 func (r *Run) hasStopped() bool { return r.stopped.Load() && !r.Independent }
@@ -160,7 +160,7 @@ func (r *Run) finish(ctx context.Context) {
 	isComplete := !slices.ContainsFunc(r.clusters, func(c *clusterRun) bool {
 		return c.result.State != StateDone && c.result.State != StateUnchanged
 	})
-	forEach(r.clusters, MaxConcurrentClusters, func(c *clusterRun) {
+	forEachCluster(r.clusters, MaxConcurrentClusters, func(c *clusterRun) {
 		if !c.planned.HasRecord || r.Independent {
 			return
 		}
@@ -193,8 +193,8 @@ func (r *Run) notify(e Event) {
 	}
 }
 
-// forEach calls do for the clusters in order, with at most limit calls at the same time.
-func forEach(clusters []*clusterRun, limit int, do func(*clusterRun)) {
+// forEachCluster calls do for the clusters in order, with at most limit calls at the same time.
+func forEachCluster(clusters []*clusterRun, limit int, do func(*clusterRun)) {
 	var g errgroup.Group
 	g.SetLimit(cmp.Or(limit, 1))
 	for _, c := range clusters {
@@ -206,18 +206,18 @@ func forEach(clusters []*clusterRun, limit int, do func(*clusterRun)) {
 // hostLocks allows one cluster at a time to work on a host.
 type hostLocks struct{ byAddress sync.Map }
 
-func (h *hostLocks) of(address string) chan struct{} {
+func (h *hostLocks) lockFor(address string) chan struct{} {
 	lock, _ := h.byAddress.LoadOrStore(address, make(chan struct{}, 1))
 	return lock.(chan struct{})
 }
 
 func (h *hostLocks) acquire(ctx context.Context, address string) error {
 	select {
-	case h.of(address) <- struct{}{}:
+	case h.lockFor(address) <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (h *hostLocks) release(address string) { <-h.of(address) }
+func (h *hostLocks) release(address string) { <-h.lockFor(address) }

@@ -33,15 +33,15 @@ type Cluster struct {
 // callTimeout is the timeout for API calls that return without waiting for a change in the cluster.
 const callTimeout = 10 * time.Second
 
-// session keeps using the same agent of a cluster until that agent fails. This ensures that each
+// agentSession keeps using the same agent of a cluster until that agent fails. This ensures that each
 // status includes the effect of the earlier requests.
-type session struct {
+type agentSession struct {
 	Cluster
 	agent Agent
 }
 
 // readStatus returns the cluster's status. If the agent fails, it tries another one.
-func (s *session) readStatus(ctx context.Context) (api.Status, error) {
+func (s *agentSession) readStatus(ctx context.Context) (api.Status, error) {
 	read := func() (api.Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
@@ -62,7 +62,7 @@ func (s *session) readStatus(ctx context.Context) (api.Status, error) {
 
 // readForecasts returns the forecast for the loss of each set of nodes, or none if the agent is too
 // old to compute them.
-func (s *session) readForecasts(ctx context.Context, sets [][]cluster.NodeName) (forecasts []cluster.LossForecast, err error) {
+func (s *agentSession) readForecasts(ctx context.Context, sets [][]cluster.NodeName) (forecasts []cluster.LossForecast, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, nodes := range sets {
@@ -75,12 +75,12 @@ func (s *session) readForecasts(ctx context.Context, sets [][]cluster.NodeName) 
 	return forecasts, nil
 }
 
-// execute submits a request and waits until it is done. If the timeout expires or ctx ends, it
+// submitAndWait submits a request and waits until it is done. If the timeout expires or ctx ends, it
 // cancels a switchover that has not begun yet, so that the primary does not move later.
-func (s *session) execute(ctx context.Context, q api.OperationRequest, timeout time.Duration) (api.RequestState, error) {
+func (s *agentSession) submitAndWait(ctx context.Context, q api.OperationRequest, timeout time.Duration) (api.RequestState, error) {
 	state, err := s.submit(ctx, q)
 	if e, isAPIError := errors.AsType[*api.Error](err); isAPIError && e.Status == http.StatusConflict {
-		return state, &problem{StateRefused, fmt.Sprintf("the cluster refused the %s request: %v", q.Kind, e)}
+		return state, &errorWithState{StateRefused, fmt.Sprintf("the cluster refused the %s request: %v", q.Kind, e)}
 	}
 	if err != nil {
 		return state, fmt.Errorf("submit the %s request: %w", q.Kind, err)
@@ -91,25 +91,25 @@ func (s *session) execute(ctx context.Context, q api.OperationRequest, timeout t
 	state, err = s.agent.WaitForRequest(waiting, id)
 	switch {
 	case err == nil && state.Status == api.Refused:
-		return state, &problem{StateRefused, fmt.Sprintf("the cluster refused the %s request: %s", q.Kind, state.Detail)}
+		return state, &errorWithState{StateRefused, fmt.Sprintf("the cluster refused the %s request: %s", q.Kind, state.Detail)}
 	case err == nil && state.Status == api.Failed:
 		return state, fmt.Errorf("the %s request failed: %s", q.Kind, timeline.FormatReason(state.Reason, state.Detail))
 	case err == nil:
 		return state, nil
 	}
 	outcome := "may continue"
-	if q.Kind == cluster.RequestSwitchover && s.withdraw(ctx, id) {
+	if q.Kind == cluster.RequestSwitchover && s.cancelRequest(ctx, id) {
 		outcome = "was withdrawn"
 	}
 	if ctx.Err() == nil && waiting.Err() != nil {
-		return state, &problem{StateTimedOut, fmt.Sprintf("request %s did not finish within %s (--timeout) and %s", id, timeout, outcome)}
+		return state, &errorWithState{StateTimedOut, fmt.Sprintf("request %s did not finish within %s (--timeout) and %s", id, timeout, outcome)}
 	}
 	return state, fmt.Errorf("request %s %s: %w", id, outcome, err)
 }
 
 // submit submits a request. Canceling ctx does not abort the call: the agent might store the
 // request anyway, and the caller would not know its ID.
-func (s *session) submit(ctx context.Context, q api.OperationRequest) (api.RequestState, error) {
+func (s *agentSession) submit(ctx context.Context, q api.OperationRequest) (api.RequestState, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	state, err := s.agent.SubmitRequest(ctx, q)
@@ -120,7 +120,7 @@ func (s *session) submit(ctx context.Context, q api.OperationRequest) (api.Reque
 	return state, err
 }
 
-func (s *session) withdraw(ctx context.Context, id string) bool {
+func (s *agentSession) cancelRequest(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	state, err := s.agent.CancelRequest(ctx, id)
