@@ -65,9 +65,9 @@ func (w *catalogueWriter) run(ctx context.Context) {
 	}
 }
 
-// accountConfig returns the driver's configuration without the address. It reads the files each time,
+// driverConfig returns the driver's configuration without the address. It reads the files each time,
 // so that the operator can replace the password.
-func (w *catalogueWriter) accountConfig() (*mysql.Config, error) {
+func (w *catalogueWriter) driverConfig() (*mysql.Config, error) {
 	c := mysql.NewConfig()
 	c.User, c.MultiStatements, c.Logger, c.TLSConfig = w.settings.User, true, &mysql.NopLogger{}, "preferred"
 	// With these timeouts, the server ends the transaction of a disconnected writer and releases
@@ -117,7 +117,7 @@ func (w *catalogueWriter) serverAddress(ctx context.Context) (network, address s
 }
 
 func (w *catalogueWriter) write(ctx context.Context) error {
-	c, err := w.accountConfig()
+	c, err := w.driverConfig()
 	if err != nil {
 		return err
 	}

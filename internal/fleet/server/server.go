@@ -47,7 +47,7 @@ func Run(ctx context.Context, o fleet.ServeOptions, log *slog.Logger) error {
 	var writer *catalogueWriter
 	if o.Catalogue != (fleet.CatalogueConfig{}) {
 		writer = &catalogueWriter{settings: o.Catalogue, fleet: o.Fleet, monitor: monitor, log: log}
-		if _, err := writer.accountConfig(); err != nil {
+		if _, err := writer.driverConfig(); err != nil {
 			return fleet.InputErrorf("catalogue: %w", err)
 		}
 		options.CatalogueError = writer.lastError
@@ -91,6 +91,6 @@ func newAuthenticator(o fleet.ServeOptions) *auth.Authenticator {
 		}
 	}
 	// The cookie name must differ from the one that a cluster's web UI on the same host uses.
-	return &auth.Authenticator{Tokens: newClusterTokens(identify, time.Now), Now: time.Now, CookieName: "baton.fleet",
+	return &auth.Authenticator{Tokens: newClusterTokenService(identify, time.Now), Now: time.Now, CookieName: "baton.fleet",
 		TrustedProxies: config.HTTP{Proxies: o.HTTP.Proxies}.TrustedProxies()}
 }

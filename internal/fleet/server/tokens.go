@@ -30,10 +30,10 @@ const (
 
 var errNoTokenCluster = errors.New("this server accepts no tokens: start it with --token-cluster NAME")
 
-// clusterTokens authenticates users with the API tokens of one cluster of the fleet, by asking that
+// clusterTokenService authenticates users with the API tokens of one cluster of the fleet, by asking that
 // cluster to verify each token. It keeps the browser sessions in memory. It implements
 // auth.TokenService.
-type clusterTokens struct {
+type clusterTokenService struct {
 	// identify asks the cluster who owns a token. It is nil if no cluster is configured for tokens.
 	identify func(ctx context.Context, secret string) (auth.Principal, error)
 	now      func() time.Time
@@ -46,8 +46,8 @@ type clusterTokens struct {
 	// in refusals.
 	checkMu  sync.Mutex
 	mu       sync.Mutex
-	tokens   map[string]checkedToken // keyed by the token's secret
-	sessions map[string]session      // keyed by the session's secret
+	tokens   map[string]checkedToken   // keyed by the token's secret
+	sessions map[string]browserSession // keyed by the session's secret
 }
 
 // checkedToken is the cluster's last answer about a token.
@@ -57,49 +57,49 @@ type checkedToken struct {
 	recheckAt time.Time
 }
 
-type session struct {
+type browserSession struct {
 	user    string
 	role    auth.Role
 	token   string // the secret that the user logged in with; empty after single sign-on
 	expires time.Time
 }
 
-func newClusterTokens(identify func(context.Context, string) (auth.Principal, error), now func() time.Time) *clusterTokens {
-	return &clusterTokens{identify: identify, now: now, refusals: rate.NewLimiter(rate.Every(20*time.Second), 3),
-		tokens: map[string]checkedToken{}, sessions: map[string]session{}}
+func newClusterTokenService(identify func(context.Context, string) (auth.Principal, error), now func() time.Time) *clusterTokenService {
+	return &clusterTokenService{identify: identify, now: now, refusals: rate.NewLimiter(rate.Every(20*time.Second), 3),
+		tokens: map[string]checkedToken{}, sessions: map[string]browserSession{}}
 }
 
 // Lookup returns the valid token or session that matches secret.
-func (t *clusterTokens) Lookup(ctx context.Context, secret string) (auth.Token, error) {
+func (t *clusterTokenService) Lookup(ctx context.Context, secret string) (auth.Token, error) {
 	t.mu.Lock()
 	s, isSession := t.sessions[secret]
 	t.mu.Unlock()
 	switch {
 	case !isSession:
-		who, err := t.check(ctx, secret)
+		who, err := t.authenticateToken(ctx, secret)
 		return auth.Token{Name: who.Name, Role: who.Role}, err
 	case t.now().After(s.expires):
 		return auth.Token{}, auth.ErrTokenExpired
 	case s.token != "":
-		if _, err := t.check(ctx, s.token); err != nil {
+		if _, err := t.authenticateToken(ctx, s.token); err != nil {
 			return auth.Token{}, err
 		}
 	}
 	return auth.Token{Session: s.user, Role: s.role}, nil
 }
 
-// check returns the owner of a token.
-func (t *clusterTokens) check(ctx context.Context, secret string) (auth.Principal, error) {
+// authenticateToken returns the owner of a token.
+func (t *clusterTokenService) authenticateToken(ctx context.Context, secret string) (auth.Principal, error) {
 	if t.identify == nil {
 		return auth.Principal{}, errNoTokenCluster
 	}
 	if !auth.IsGeneratedSecret(secret) {
 		return auth.Principal{}, auth.ErrUnknownToken
 	}
-	known, isDue := t.lastAnswer(secret)
+	known, isDue := t.cachedCheckResult(secret)
 	var err error
 	if isDue {
-		known, err = t.askCluster(ctx, secret)
+		known, err = t.verifyWithCluster(ctx, secret)
 	}
 	switch {
 	case known.who.Role != auth.Anonymous && t.now().Sub(known.answerAt) < sessionLifetime:
@@ -110,20 +110,20 @@ func (t *clusterTokens) check(ctx context.Context, secret string) (auth.Principa
 	return auth.Principal{}, auth.ErrUnknownToken
 }
 
-// lastAnswer returns the last answer about a token, and whether the cluster must be asked again.
-func (t *clusterTokens) lastAnswer(secret string) (known checkedToken, isDue bool) {
+// cachedCheckResult returns the last answer about a token, and whether the cluster must be asked again.
+func (t *clusterTokenService) cachedCheckResult(secret string) (known checkedToken, needsRecheck bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known = t.tokens[secret]
 	return known, !t.now().Before(known.recheckAt)
 }
 
-// askCluster asks the cluster to verify a token, and caches the result. If the cluster does not
+// verifyWithCluster asks the cluster to verify a token, and caches the result. If the cluster does not
 // respond, it returns the previously cached result.
-func (t *clusterTokens) askCluster(ctx context.Context, secret string) (checkedToken, error) {
+func (t *clusterTokenService) verifyWithCluster(ctx context.Context, secret string) (checkedToken, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()
-	known, isDue := t.lastAnswer(secret)
+	known, isDue := t.cachedCheckResult(secret)
 	if !isDue {
 		return known, nil
 	}
@@ -151,15 +151,15 @@ func (t *clusterTokens) askCluster(ctx context.Context, secret string) (checkedT
 
 // CreateSession starts a browser session. who.Token is the name of the token that Lookup has just accepted,
 // or empty after single sign-on.
-func (t *clusterTokens) CreateSession(_ context.Context, who auth.Principal) (string, error) {
+func (t *clusterTokenService) CreateSession(_ context.Context, who auth.Principal) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	maps.DeleteFunc(t.sessions, func(_ string, s session) bool { return now.After(s.expires) })
+	maps.DeleteFunc(t.sessions, func(_ string, s browserSession) bool { return now.After(s.expires) })
 	if len(t.sessions) >= maxSessions {
 		return "", fmt.Errorf("the limit of %d sessions is reached", maxSessions)
 	}
-	s := session{user: who.Name, role: who.Role, expires: now.Add(sessionLifetime)}
+	s := browserSession{user: who.Name, role: who.Role, expires: now.Add(sessionLifetime)}
 	for secret, known := range t.tokens { // Use the newest match: a revoked token may have had the same name.
 		if who.Token != "" && known.who.Name == who.Token && known.answerAt.After(t.tokens[s.token].answerAt) {
 			s.token = secret
@@ -174,7 +174,7 @@ func (t *clusterTokens) CreateSession(_ context.Context, who auth.Principal) (st
 }
 
 // EndSession ends a browser session.
-func (t *clusterTokens) EndSession(_ context.Context, secret string) error {
+func (t *clusterTokenService) EndSession(_ context.Context, secret string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.sessions, secret)

@@ -19,8 +19,8 @@ type fakeIssuer struct {
 	refusals int
 }
 
-func (i *fakeIssuer) tokens() *clusterTokens {
-	return newClusterTokens(func(_ context.Context, secret string) (auth.Principal, error) {
+func (i *fakeIssuer) tokens() *clusterTokenService {
+	return newClusterTokenService(func(_ context.Context, secret string) (auth.Principal, error) {
 		switch {
 		case i.isDown:
 			return auth.Principal{}, errors.New("no agent responds")
@@ -34,7 +34,7 @@ func (i *fakeIssuer) tokens() *clusterTokens {
 
 func secretOf(letter rune) string { return "baton_" + strings.Repeat(string(letter), 26) }
 
-func TestClusterTokens_SessionSurvivesOutageButNotRevocation(t *testing.T) {
+func TestClusterTokenService_SessionSurvivesOutageButNotRevocation(t *testing.T) {
 	issuer := &fakeIssuer{now: time.Now(), valid: secretOf('a')}
 	tokens := issuer.tokens()
 	token, err := tokens.Lookup(t.Context(), issuer.valid)
@@ -62,7 +62,7 @@ func TestClusterTokens_SessionSurvivesOutageButNotRevocation(t *testing.T) {
 	}
 }
 
-func TestClusterTokens_InvalidTokensStayBelowAgentsLimit(t *testing.T) {
+func TestClusterTokenService_SendsFewerInvalidTokensThanAgentsAllow(t *testing.T) {
 	issuer := &fakeIssuer{now: time.Now(), valid: secretOf('a')}
 	tokens := issuer.tokens()
 	for letter := 'a'; letter <= 'z'; letter++ { // one minute
