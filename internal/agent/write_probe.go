@@ -138,7 +138,7 @@ func (h *databaseHost) watchCPUStarvation(ctx context.Context, probeTimeout time
 // hangTimeout returns how long the server may be unresponsive before it counts as hung. The timeout
 // is longer if the server may only be waiting for a CPU.
 func (h *databaseHost) hangTimeout(s cluster.Settings) time.Duration {
-	if h.cpuQueue.IsLong() {
+	if h.cpuQueue.IsPersistentlyLong() {
 		return max(s.HangTimeout, 2*s.GracePeriod())
 	}
 	return s.HangTimeout

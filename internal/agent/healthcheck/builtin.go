@@ -67,7 +67,7 @@ func (r measurementRound) cpuPercent() (float64, error) {
 	return percent, nil
 }
 
-func (measurementRound) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
+func (measurementRound) memoryPercent() (float64, error) { return hoststat.MemoryUsagePercent() }
 
 func (r measurementRound) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
 

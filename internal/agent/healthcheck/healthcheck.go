@@ -136,7 +136,7 @@ func (c *checker) describeUnmeasuredChecks() string {
 
 // queryPrometheus runs one Prometheus query and returns its worst value.
 func (c *checker) queryPrometheus(ctx context.Context, q config.PrometheusQuery) (float64, error) {
-	value, err := hoststat.QueryWorstValue(ctx, q.URLWithLogin(c.passwords[q.Name]), q.Query, string(c.self), q.Threshold().IsLowerBound)
+	value, err := hoststat.QueryWorstPrometheusValue(ctx, q.URLWithLogin(c.passwords[q.Name]), q.Query, string(c.self), q.Threshold().IsLowerBound)
 	if err != nil && !errors.Is(err, hoststat.ErrNoData) {
 		return 0, fmt.Errorf("the query failed: %w", err)
 	}

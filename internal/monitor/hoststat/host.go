@@ -34,9 +34,9 @@ func (c CPUTimes) UsagePercent(before CPUTimes) (percent float64, ok bool) {
 	return (c.Busy - before.Busy) * 100 / (c.Total - before.Total), true
 }
 
-// MemoryPercent returns the percentage of the host's memory that is in use and cannot be reclaimed
+// MemoryUsagePercent returns the percentage of the host's memory that is in use and cannot be reclaimed
 // (proc_meminfo(5)).
-func MemoryPercent() (float64, error) {
+func MemoryUsagePercent() (float64, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0, fmt.Errorf("read the memory usage: %w", err)

@@ -18,8 +18,8 @@ func TestCPUTimes_ComputesUsagePercent(t *testing.T) {
 	}
 }
 
-func TestMemoryPercent_ReturnsValidPercentage(t *testing.T) {
-	if got, err := MemoryPercent(); err != nil || got <= 0 || got > 100 {
+func TestMemoryUsagePercent_ReturnsValidPercentage(t *testing.T) {
+	if got, err := MemoryUsagePercent(); err != nil || got <= 0 || got > 100 {
 		t.Errorf("MemoryPercent() = %g, %v", got, err)
 	}
 }

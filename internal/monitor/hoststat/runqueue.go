@@ -23,9 +23,9 @@ type RunQueue struct {
 // long.
 const maxRunnablePerCPU = 3
 
-// IsLong takes a new sample and reports whether the run queue was long in at least half of the
+// IsPersistentlyLong takes a new sample and reports whether the run queue was long in at least half of the
 // recent samples. A single spike does not count.
-func (q *RunQueue) IsLong() bool {
+func (q *RunQueue) IsPersistentlyLong() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.samples[q.nextSampleIndex] = q.isCPUOverloaded()

@@ -12,14 +12,14 @@ func TestRunQueue_IsLongOnlyUnderSustainedLoad(t *testing.T) {
 		running int
 		long    bool
 	}{{2, false}, {17, false}, {2, false}, {17, true}, {18, true}, {3, true}, {4, true}, {2, false}, {6, false}} {
-		if running = tt.running; q.IsLong() != tt.long {
+		if running = tt.running; q.IsPersistentlyLong() != tt.long {
 			t.Errorf("sample %d with %d runnable threads: want %t", i, running, tt.long)
 		}
 	}
 
 	unreadable := RunQueue{readLoadAvg: func() ([]byte, error) { return nil, fmt.Errorf("no /proc") }}
 	for range 4 {
-		if unreadable.IsLong() {
+		if unreadable.IsPersistentlyLong() {
 			t.Error("an unreadable load average is reported as a long queue")
 		}
 	}

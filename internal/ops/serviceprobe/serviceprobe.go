@@ -99,7 +99,7 @@ func probeCommand(ctx context.Context, check config.ServiceCheck) error {
 // if the query failed.
 func probePrometheus(ctx context.Context, q config.PrometheusQuery, node cluster.NodeName, password config.Secret) (cluster.CheckState, error) {
 	t := q.Threshold()
-	value, err := hoststat.QueryWorstValue(ctx, q.URLWithLogin(password), q.Query, string(node), t.IsLowerBound)
+	value, err := hoststat.QueryWorstPrometheusValue(ctx, q.URLWithLogin(password), q.Query, string(node), t.IsLowerBound)
 	if request := (*url.Error)(nil); errors.As(err, &request) {
 		return Unknown, fmt.Errorf("query Prometheus: %w", request.Err) // omit the long URL, which would hide the cause in the status output
 	} else if err != nil {
