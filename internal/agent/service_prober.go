@@ -50,7 +50,7 @@ func (p *serviceProber) Probe(ctx context.Context, layer detect.ProbeKind) probe
 		return p.Prober.Probe(ctx, layer)
 	}
 	if epoch := p.activeEpoch(); epoch != 0 {
-		r := probe.ConnectTo(ctx, p.clientTarget)
+		r := probe.ProbePortOnce(ctx, p.clientTarget)
 		if r.Responded() {
 			p.answeredEpoch = epoch
 		}

@@ -38,7 +38,7 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 			t := server
 			t.Address = ip
 			if t.TCPOnly {
-				r := probe.ConnectTo(ctx, t)
+				r := probe.ProbePortOnce(ctx, t)
 				all[i] = LoginResult{IP: ip, Port: t.Port, After: r.Latency, Failure: r.Detail}
 				return
 			}

@@ -177,8 +177,8 @@ func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
 // Rare aborts, such as from a delayed port probe, would otherwise add up to max_connect_errors.
 func (p *Prober) ResetConnectErrors(ctx context.Context) { ReadServerID(ctx, p.target) }
 
-// ConnectTo probes the port of a target once.
-func ConnectTo(ctx context.Context, t Target) Result {
+// ProbePortOnce probes the port of a target once.
+func ProbePortOnce(ctx context.Context, t Target) Result {
 	t.PortTimeout = cmp.Or(t.PortTimeout, time.Second)
 	return (&Prober{target: t}).Probe(ctx, detect.PortProbe)
 }

@@ -101,7 +101,7 @@ func TestProbe_HealthyServerPassesAllProbeKinds(t *testing.T) {
 	}
 }
 
-func TestProbe_FrozenServerTimesOutWithOpenPort(t *testing.T) {
+func TestProbe_TimesOutOnFrozenServerWhosePortIsOpen(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
 	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), ServerTimeout: 20 * time.Millisecond})
