@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func candidateReasons() []Entry {
+func candidateSelectionReasons() []Entry {
 	return []Entry{
 		{cluster.RejectedNeverPromote, Normal, "The node is configured never to be promoted.",
 			"The configuration has never: true for this node.",

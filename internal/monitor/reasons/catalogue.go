@@ -47,11 +47,11 @@ func Categories() []Category {
 	return []Category{
 		{"Why a primary was replaced", "These are the reasons for a new epoch, shown in the history and in `baton status`.", failoverReasons()},
 		{"Failover and switchover steps, and other changes of the record", "Each of these reasons appears as one line in `baton history EPOCH --verbose`.", clusterRecordChangeReasons()},
-		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitReasons()},
-		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateReasons()},
-		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillReasons()},
-		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessReasons()},
-		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", conditionReasons()},
+		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", noActionReasons()},
+		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateSelectionReasons()},
+		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", binlogRecoveryReasons()},
+		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", failoverReadinessReasons()},
+		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", nodeProblemReasons()},
 		{"Health checks of a service", "Only a service cluster reports these reasons.", serviceReasons()},
 	}
 }

@@ -57,7 +57,7 @@ func declaredReasons(t *testing.T) map[cluster.Reason][]string {
 	return found
 }
 
-func TestCatalogue_HasOneEntryPerReason(t *testing.T) {
+func TestCatalogue_HasOneEntryPerReasonCode(t *testing.T) {
 	want := declaredReasons(t)
 	if len(want) < 70 {
 		t.Fatalf("only %d reasons were found in the source", len(want))

@@ -161,7 +161,7 @@ func clusterRecordChangeReasons() []Entry {
 	}
 }
 
-func backFillReasons() []Entry {
+func binlogRecoveryReasons() []Entry {
 	return []Entry{
 		{cluster.BackFilled, Normal, "The new primary has all transactions from the failed primary's binary log.",
 			"The old server was dead but its agent responded. Before it started to serve, the new primary replicated the end of the old binary log, up to the last complete transaction.",

@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func conditionReasons() []Entry {
+func nodeProblemReasons() []Entry {
 	return []Entry{
 		{cluster.PrimaryDown, Critical, "The primary does not serve clients.",
 			"Its agent does not respond, its lease has expired, or its server has failed; the message says which case applies.",

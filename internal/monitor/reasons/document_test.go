@@ -93,7 +93,7 @@ func markCode(text string) string {
 // writeIndex lists the warnings and critical reasons by symptom, most severe first. It omits the
 // reasons for rejecting a candidate, which are not separate problems.
 func (p docPage) writeIndex(b *strings.Builder) {
-	all := slices.Concat(failoverReasons(), clusterRecordChangeReasons(), waitReasons(), backFillReasons(), conditionReasons(), serviceReasons())
+	all := slices.Concat(failoverReasons(), clusterRecordChangeReasons(), noActionReasons(), binlogRecoveryReasons(), nodeProblemReasons(), serviceReasons())
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
 	for _, r := range p.describe(all) {
 		if r.Severity == Critical || r.Severity == Warning {

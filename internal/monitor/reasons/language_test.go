@@ -46,7 +46,7 @@ func TestChineseTranslation_CoversEveryCatalogueEntry(t *testing.T) {
 	}
 }
 
-func TestChinese_TranslatesEachReasonOnce(t *testing.T) {
+func TestChineseTranslation_HasNoDuplicateReasons(t *testing.T) {
 	known := declaredReasons(t)
 	seen := map[cluster.Reason]bool{}
 	for _, rows := range chineseEntries {

@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func readinessReasons() []Entry {
+func failoverReadinessReasons() []Entry {
 	return []Entry{
 		{cluster.NoStoreQuorum, Critical, "The store would lose its quorum with the primary's host.",
 			"Without the primary's host, no remaining node would reach a majority of the store's voting members.",

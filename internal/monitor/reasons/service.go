@@ -8,9 +8,9 @@ import (
 
 // Describe returns the documentation of a reason code in the given language (see Entry.Localize).
 // If service is true, it uses the wording for a service cluster instead of a database cluster.
-func Describe(r cluster.Reason, service bool, language string) Entry {
+func Describe(r cluster.Reason, isService bool, language string) Entry {
 	entry, _ := Explain(r)
-	if entry = entry.Localize(language); !service {
+	if entry = entry.Localize(language); !isService {
 		return entry
 	}
 	own, reword := serviceTexts[r], cluster.TerminologyFor(true).Reword

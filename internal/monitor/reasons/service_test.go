@@ -48,7 +48,7 @@ func TestDescribe_ServiceTextsUseNoDatabaseTerminology(t *testing.T) {
 	}
 }
 
-func TestServiceTexts_AreTranslatedFieldByField(t *testing.T) {
+func TestServiceClusterTexts_HaveChineseTranslationForEachField(t *testing.T) {
 	for r := range declaredReasons(t) {
 		isSet := func(t translation) [4]bool {
 			return [4]bool{t.summary != "", t.evidence != "", t.batonAction != "", t.remedy != ""}

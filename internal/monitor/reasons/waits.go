@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func waitReasons() []Entry {
+func noActionReasons() []Entry {
 	return []Entry{
 		{cluster.NoReason, Normal, "The cluster is healthy.",
 			"A primary is serving, and no observer reports a problem.",
