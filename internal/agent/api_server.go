@@ -133,7 +133,7 @@ func (a *Agent) joinedStore() (*storeClient, error) {
 
 // NodeTimelines reads the timeline events that all nodes have saved in the store. It implements
 // server.Agent.
-func (a *Agent) NodeTimelines(ctx context.Context) ([]timeline.NodePart, error) {
+func (a *Agent) NodeTimelines(ctx context.Context) ([]timeline.NodeTimeline, error) {
 	s, err := a.joinedStore()
 	if err != nil {
 		return nil, err

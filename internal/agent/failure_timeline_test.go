@@ -63,7 +63,7 @@ func TestFailoverTimeline_StartsWhenServiceStopsListening(t *testing.T) {
 	l.onListeningPortsChange(ports, ports, 0)
 	l.onListeningPortsChange(ports, []uint16{80}, missed)
 	p, _ := l.timeline.EpochTimeline(5)
-	i := slices.IndexFunc(p.Events, func(e timeline.Event) bool { return e.Step == timeline.StepDetectFailure })
+	i := slices.IndexFunc(p.Events, func(e timeline.StepEvent) bool { return e.Step == timeline.StepDetectFailure })
 	if i < 0 || p.Events[i].At != missed || p.Events[i].Detail != "nothing listens on port 443" {
 		t.Errorf("got the events %+v, want a failure at %v", p.Events, missed)
 	}

@@ -16,8 +16,8 @@ const historySaveInterval = 500 * time.Millisecond
 // historyWriter saves this node's timeline events in the store.
 type historyWriter struct {
 	recorder *timeline.Recorder
-	read     func(context.Context) ([]timeline.NodePart, error)
-	write    func(context.Context, timeline.NodePart) error
+	read     func(context.Context) ([]timeline.NodeTimeline, error)
+	write    func(context.Context, timeline.NodeTimeline) error
 	log      *slog.Logger
 
 	mu                sync.Mutex

@@ -27,11 +27,11 @@ func TestHistoryWriter_LoadsSavedTimelineBeforeWriting(t *testing.T) {
 		t.Fatalf("an earlier run has %d parts to write", len(earlier))
 	}
 
-	var written []timeline.NodePart
+	var written []timeline.NodeTimeline
 	fails := errors.New("no majority")
 	h := &historyWriter{recorder: recorder(), log: slog.New(slog.DiscardHandler),
-		read: func(context.Context) ([]timeline.NodePart, error) { return earlier, fails },
-		write: func(_ context.Context, p timeline.NodePart) error {
+		read: func(context.Context) ([]timeline.NodeTimeline, error) { return earlier, fails },
+		write: func(_ context.Context, p timeline.NodeTimeline) error {
 			written = append(written, p)
 			return nil
 		}}

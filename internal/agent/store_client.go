@@ -202,8 +202,8 @@ func (s *storeClient) saveRefusedRequest(ctx context.Context, q cluster.Request)
 	return err
 }
 
-func (s *storeClient) saveTimeline(ctx context.Context, p timeline.NodePart) error {
-	b, err := timeline.Encode(p)
+func (s *storeClient) saveTimeline(ctx context.Context, p timeline.NodeTimeline) error {
+	b, err := timeline.EncodeNodeTimeline(p)
 	if err != nil {
 		return err
 	}
@@ -211,14 +211,14 @@ func (s *storeClient) saveTimeline(ctx context.Context, p timeline.NodePart) err
 }
 
 // ReadTimelines reads the timeline events that all nodes have saved for all retained epochs.
-func (s *storeClient) ReadTimelines(ctx context.Context) ([]timeline.NodePart, error) {
+func (s *storeClient) ReadTimelines(ctx context.Context) ([]timeline.NodeTimeline, error) {
 	stored, err := s.History(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var parts []timeline.NodePart
+	var parts []timeline.NodeTimeline
 	for _, h := range stored {
-		p, err := timeline.Decode(h.Value)
+		p, err := timeline.DecodeNodeTimeline(h.Value)
 		if err != nil {
 			s.log.Warn("failed to decode a node's timeline in the history", "epoch", h.Epoch, "of", h.Node, "err", err)
 			continue

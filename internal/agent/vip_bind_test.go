@@ -178,7 +178,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				t.Errorf("the log does not contain %q:\n%s", tt.wantText, got)
 			}
 			part, _ := h.timeline.EpochTimeline(5)
-			if !slices.ContainsFunc(part.Events, func(e timeline.Event) bool {
+			if !slices.ContainsFunc(part.Events, func(e timeline.StepEvent) bool {
 				return e.Step == timeline.StepBindVIPs && e.Outcome == timeline.OutcomeFailed && strings.Contains(e.Detail, tt.wantText)
 			}) {
 				t.Errorf("the timeline is %+v, want it to contain %q", part.Events, tt.wantText)

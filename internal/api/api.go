@@ -158,13 +158,13 @@ func isPromotableOnRequest(why cluster.Reason) bool {
 
 // SwitchSummary is a one-line summary of a failover or switchover.
 type SwitchSummary struct {
-	Epoch  cluster.Epoch    `json:"epoch"`
-	Kind   timeline.Kind    `json:"kind"`
-	From   cluster.NodeName `json:"from,omitempty"`
-	To     cluster.NodeName `json:"to,omitempty"`
-	Reason cluster.Reason   `json:"reason"`
-	At     string           `json:"at,omitempty"` // The start time, in RFC 3339 format.
-	Took   timeline.Millis  `json:"took_ms"`
+	Epoch  cluster.Epoch              `json:"epoch"`
+	Kind   timeline.PrimaryChangeKind `json:"kind"`
+	From   cluster.NodeName           `json:"from,omitempty"`
+	To     cluster.NodeName           `json:"to,omitempty"`
+	Reason cluster.Reason             `json:"reason"`
+	At     string                     `json:"at,omitempty"` // The start time, in RFC 3339 format.
+	Took   timeline.Millis            `json:"took_ms"`
 	// Ongoing is true until a new primary accepts writes. While Ongoing is true, WritesStoppedAt is
 	// set (RFC 3339), and the status reports the duration of the outage so far in Took.
 	Ongoing         bool   `json:"ongoing,omitempty"`
@@ -241,12 +241,12 @@ type Event struct {
 	Kind EventKind `json:"kind"`
 	At   string    `json:"at"` // The event time on this node's wall clock, in RFC 3339 format.
 
-	Record    *timeline.RecordSummary `json:"record,omitempty"`
-	Paused    bool                    `json:"paused,omitempty"`
-	Node      cluster.NodeName        `json:"node,omitempty"`
-	Condition *cluster.Condition      `json:"condition,omitempty"`
-	Verdict   *Verdict                `json:"verdict,omitempty"`
-	Request   *RequestState           `json:"request,omitempty"`
+	Record    *timeline.ClusterRecordSummary `json:"record,omitempty"`
+	Paused    bool                           `json:"paused,omitempty"`
+	Node      cluster.NodeName               `json:"node,omitempty"`
+	Condition *cluster.Condition             `json:"condition,omitempty"`
+	Verdict   *Verdict                       `json:"verdict,omitempty"`
+	Request   *RequestState                  `json:"request,omitempty"`
 }
 
 // EventKind is the type of an event.

@@ -167,7 +167,7 @@ func TestEstimateOutage_SortsAdviceByTimeSaved(t *testing.T) {
 
 func TestOutage_IncludesWaitForFirstCommit(t *testing.T) {
 	crash := timeline.Switch{Kind: timeline.KindFailover, Reason: cluster.PrimaryResigned, Ended: true, Took: millis(762),
-		Changes: []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}}}, Serving: new(millis(293)), Writing: new(millis(762))}
+		Changes: []timeline.Change{{ClusterRecordSummary: timeline.ClusterRecordSummary{Phase: cluster.PhaseElecting}}}, Serving: new(millis(293)), Writing: new(millis(762))}
 	b := api.EstimateOutage(apitest.HealthyCluster(), []timeline.Switch{crash}, api.ClientPath{})
 	w := findScenario(t, b, api.ScenarioServerCrash)
 	if wait := w.Last.PhaseByName("first commit").Took; w.Measured.Median != crash.Took || wait == nil || *wait != millis(469) {

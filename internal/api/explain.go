@@ -121,7 +121,7 @@ func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 		e.Switchover = new(plan)
 		if plan.Refused == "" && plan.Candidate != "" {
 			lag := s.lagOf(plan.Candidate)
-			took := estimateDuration(0, timeline.ComputeStats(past, timeline.SwitchoverDuration), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
+			took := estimateDuration(0, timeline.ComputeDurationStats(past, timeline.SwitchoverDuration), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
 			if !lag.Known && !st.Service {
 				took.Apply, took.Total = nil, nil
 			}
@@ -221,7 +221,7 @@ func newFailoverForecast(s Snapshot, forecast decide.FailoverForecast, past []ti
 	lease := s.World.Lease
 	lease.SeenAt, lease.StoreRecoveredAt = s.WorldAt, 0
 	g.Took = estimateDuration(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
-		timeline.ComputeStats(past, timeline.ElectionDuration), forecast.ToApply, s.Facts[forecast.Choice.Winner].Value.Server, forecast.Choice.Required)
+		timeline.ComputeDurationStats(past, timeline.ElectionDuration), forecast.ToApply, s.Facts[forecast.Choice.Winner].Value.Server, forecast.Choice.Required)
 	if g.Blocked != nil || g.Held != nil {
 		g.Took.Total = nil // The outage lasts until the operator acts or failover is unblocked.
 	}

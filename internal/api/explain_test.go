@@ -104,7 +104,7 @@ func TestExplain_EstimatesFailoverDuration(t *testing.T) {
 	at := timeline.Millis(60 * time.Millisecond)
 	past := []timeline.Switch{
 		{Kind: timeline.KindFailover, Ended: true, Serving: &at, Took: timeline.Millis(time.Second), Changes: []timeline.Change{
-			{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}, At: timeline.Millis(20 * time.Millisecond)}}},
+			{ClusterRecordSummary: timeline.ClusterRecordSummary{Phase: cluster.PhaseElecting}, At: timeline.Millis(20 * time.Millisecond)}}},
 		{Kind: timeline.KindSwitchover, Ended: true, Serving: &at, Took: timeline.Millis(20 * time.Millisecond)},
 	}
 

@@ -156,8 +156,8 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	}
 	primary, _ := s.Settings.Node(b.Primary)
 	for _, r := range s.Endpoints {
-		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeStats(past,
-			timeline.StepDuration(timeline.Step("endpoint "+r.Name)))}
+		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeDurationStats(past,
+			timeline.StepDurationFunc(timeline.Step("endpoint "+r.Name)))}
 		delay.Site, delay.AcrossSitesOnly = r.Site, r.IsName && len(s.Addresses.vipsInSite(s.Addresses.Writers, primary.Site)) > 0
 		if r.CacheTTL > 0 {
 			delay.CacheTTL = new(timeline.Millis(r.CacheTTL))
@@ -206,22 +206,22 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 
 	lease := OutagePhase{Name: "wait for the lease to expire", Duration: &t.Lease,
 		Source:          fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
-		measureDuration: timeline.FencingDuration(gone...)}
+		measureDuration: timeline.FencingDurationFunc(gone...)}
 	noticed := estimatePhaseFromHistory("detect the crash and block clients",
-		timeline.FencingDuration(died...), past, "such failures")
+		timeline.FencingDurationFunc(died...), past, "such failures")
 	hangTimeout := timeline.Millis(set.HangTimeout)
 	hangs := OutagePhase{Name: "detect the hang", Duration: &hangTimeout, Source: "timing.hang",
-		measureDuration: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
-	fenced := estimatePhaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
+		measureDuration: capDuration(hangTimeout, timeline.FencingDurationFunc(hung...))}
+	fenced := estimatePhaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDurationFunc(hung...)), past, "such failures")
 
 	rest := phasesAfterFencing(set, t, past)
 	scenarios := []OutageScenario{
-		newScenario(ScenarioHostLost, timeline.FailoverDuration(gone...), past, append([]OutagePhase{lease}, rest...)),
-		newScenario(ScenarioServerCrash, timeline.FailoverDuration(died...), past, append([]OutagePhase{noticed}, rest...)),
+		newScenario(ScenarioHostLost, timeline.FailoverDurationFunc(gone...), past, append([]OutagePhase{lease}, rest...)),
+		newScenario(ScenarioServerCrash, timeline.FailoverDurationFunc(died...), past, append([]OutagePhase{noticed}, rest...)),
 	}
 	switch {
 	case !set.Service:
-		scenarios = append(scenarios, newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)))
+		scenarios = append(scenarios, newScenario(ScenarioServerHang, timeline.FailoverDurationFunc(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)))
 	case clientPath.SlowestCheck.Name != "":
 		scenarios = append(scenarios, failedHealthCheckScenario(clientPath.SlowestCheck, past, rest))
 	}
@@ -231,9 +231,9 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	unreachable := []cluster.Reason{cluster.PrimaryUnreachable}
 	probed := probeDetectionPhase(set, clientPath)
 	gateClosed := estimatePhaseFromHistory("block clients",
-		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
-	probed.measureDuration = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
-	return append(scenarios, newScenario(scenarioServerUnreachable, timeline.FailoverDuration(unreachable...), past,
+		subtractDuration(*probed.Duration, timeline.FencingDurationFunc(unreachable...)), past, "such failures")
+	probed.measureDuration = capDuration(*probed.Duration, timeline.FencingDurationFunc(unreachable...))
+	return append(scenarios, newScenario(scenarioServerUnreachable, timeline.FailoverDurationFunc(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
 
@@ -243,8 +243,8 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 func failedHealthCheckScenario(check HealthCheckTiming, past []timeline.Switch, afterFencing []OutagePhase) OutageScenario {
 	detected := OutagePhase{Name: "detect the failure", Duration: new(timeline.Millis(check.DetectionTime())),
 		Source: fmt.Sprintf("at most: check %s, fall %d, every %s, timeout %s", check.Name, check.Fall, check.Every, check.Timeout)}
-	fenced := estimatePhaseFromHistory("block clients", timeline.FencingDuration(cluster.CheckFailed), past, "such failures")
-	return newScenario(ScenarioCheckFails, timeline.FailoverDuration(cluster.CheckFailed), past, append([]OutagePhase{detected, fenced}, afterFencing...))
+	fenced := estimatePhaseFromHistory("block clients", timeline.FencingDurationFunc(cluster.CheckFailed), past, "such failures")
+	return newScenario(ScenarioCheckFails, timeline.FailoverDurationFunc(cluster.CheckFailed), past, append([]OutagePhase{detected, fenced}, afterFencing...))
 }
 
 // probeDetectionPhase returns the maximum time that the other nodes need to confirm that a server
@@ -283,7 +283,7 @@ func capDuration(most timeline.Millis, took durationFunc) durationFunc {
 // stopped.
 func phasesAfterFencing(set cluster.Settings, t DurationEstimate, past []timeline.Switch) []OutagePhase {
 	return applicableOutagePhases(set, []OutagePhase{
-		estimatePhaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
+		estimatePhaseFromHistory("election", timeline.MilestoneDurationFunc(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
 		relayLogApplyPhase(t, timeline.KindFailover),
 		commonOutagePhase(promotionPhaseName, past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		commonOutagePhase("open the gate and bind the VIPs", past, timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
@@ -301,11 +301,11 @@ func applicableOutagePhases(set cluster.Settings, phases []OutagePhase) []Outage
 // commonOutagePhase returns a phase that failovers and switchovers have in common. If the history
 // has no failover with this phase, the estimate comes from switchovers.
 func commonOutagePhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
-	failed := timeline.MilestoneDuration(timeline.KindFailover, milestones...)
+	failed := timeline.MilestoneDurationFunc(timeline.KindFailover, milestones...)
 	if p := estimatePhaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
 		return p
 	}
-	p := estimatePhaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switches")
+	p := estimatePhaseFromHistory(name, timeline.MilestoneDurationFunc(timeline.KindSwitchover, milestones...), past, "switches")
 	p.measureDuration = failed
 	return p
 }
@@ -314,7 +314,7 @@ func commonOutagePhase(name string, past []timeline.Switch, milestones ...string
 // drained.
 func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timeline.Switch) OutageScenario {
 	reaching := func(name string, milestones ...string) OutagePhase {
-		return estimatePhaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
+		return estimatePhaseFromHistory(name, timeline.MilestoneDurationFunc(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
 	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicableOutagePhases(set, []OutagePhase{
 		reaching(set.Terminology().SelectMessage("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
@@ -332,11 +332,11 @@ const firstCommitPhaseName = "first commit"
 // firstCommitPhase estimates how long clients wait for their first commit on the new primary. It
 // uses past primary changes of the given kind (failover or switchover). If the history has none, it
 // uses the kind in other.
-func firstCommitPhase(past []timeline.Switch, kind, other timeline.Kind) OutagePhase {
-	p := estimatePhaseFromHistory(firstCommitPhaseName, timeline.FirstCommitDuration(kind), past, "switches")
+func firstCommitPhase(past []timeline.Switch, kind, other timeline.PrimaryChangeKind) OutagePhase {
+	p := estimatePhaseFromHistory(firstCommitPhaseName, timeline.FirstCommitWaitFunc(kind), past, "switches")
 	if p.Duration == nil {
-		p = estimatePhaseFromHistory(firstCommitPhaseName, timeline.FirstCommitDuration(other), past, "switches")
-		p.measureDuration = timeline.FirstCommitDuration(kind)
+		p = estimatePhaseFromHistory(firstCommitPhaseName, timeline.FirstCommitWaitFunc(other), past, "switches")
+		p.measureDuration = timeline.FirstCommitWaitFunc(kind)
 	}
 	return p
 }
@@ -350,10 +350,10 @@ const backlogPhaseName = "apply the relay log"
 // relayLogApplyPhase returns the outage phase in which the candidate applies its relay log. kind selects
 // whether the phase is measured in failovers or in switchovers; if kind is empty, it is not
 // measured.
-func relayLogApplyPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
+func relayLogApplyPhase(t DurationEstimate, kind timeline.PrimaryChangeKind) OutagePhase {
 	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
 	if kind != "" {
-		p.measureDuration = timeline.MilestoneDuration(kind, timeline.MilestoneRelayLogApplied)
+		p.measureDuration = timeline.MilestoneDurationFunc(kind, timeline.MilestoneRelayLogApplied)
 	}
 	switch {
 	case t.Backlog == 0:
@@ -368,7 +368,7 @@ func relayLogApplyPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 
 // estimatePhaseFromHistory returns a phase whose duration is estimated from the history.
 func estimatePhaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
-	t := timeline.ComputeStats(past, took)
+	t := timeline.ComputeDurationStats(past, took)
 	if t.Runs == 0 {
 		return OutagePhase{Name: name, Source: "the history has no " + of, measureDuration: took, fromHistory: true}
 	}
@@ -377,7 +377,7 @@ func estimatePhaseFromHistory(name string, took durationFunc, past []timeline.Sw
 }
 
 func newScenario(name string, whole durationFunc, past []timeline.Switch, parts []OutagePhase) OutageScenario {
-	w := OutageScenario{Name: name, Phases: parts, Measured: timeline.ComputeStats(past, whole), Last: findLastOutage(whole, past, parts)}
+	w := OutageScenario{Name: name, Phases: parts, Measured: timeline.ComputeDurationStats(past, whole), Last: findLastOutage(whole, past, parts)}
 	var total timeline.Millis
 	for _, p := range w.Phases {
 		if p.Duration == nil {

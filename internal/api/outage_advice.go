@@ -118,7 +118,7 @@ func (a *outageAdvisor) adviseOnReplication(settings cluster.Settings, estimate 
 	if settings.Durability != cluster.Lossless {
 		return
 	}
-	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAckThreshold {
+	if t := timeline.ComputeDurationStats(past, firstAckDelay); t.Median.Duration() > slowAckThreshold {
 		a.addAdvice(t.Median.Duration(), appliesToFirstCommits, "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
 	if h, ok := clientPath.hostInspectionResult(estimate.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {

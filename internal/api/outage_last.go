@@ -75,7 +75,7 @@ func (p OutagePhase) compareWithEstimate(s timeline.Switch, earlier []timeline.S
 	}
 	switch {
 	case p.fromHistory:
-		if typical := timeline.ComputeStats(earlier, p.measureDuration); typical.Runs > 0 {
+		if typical := timeline.ComputeDurationStats(earlier, p.measureDuration); typical.Runs > 0 {
 			t.Estimated = &typical.Median
 		}
 	case p.Name != backlogPhaseName:

@@ -30,7 +30,7 @@ func recordedFailover(why cluster.Reason, names ...any) timeline.Switch {
 		Milestones: ms, Serving: &at, Took: at}
 	for _, m := range ms {
 		if m.Name == timeline.MilestoneFenced {
-			s.Changes = []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}, At: m.At}}
+			s.Changes = []timeline.Change{{ClusterRecordSummary: timeline.ClusterRecordSummary{Phase: cluster.PhaseElecting}, At: m.At}}
 		}
 	}
 	return s

@@ -47,7 +47,7 @@ node was not promoted, and how the cluster record changed.`,
 				if err != nil {
 					return err
 				}
-				return e.printResult(all, func(b *strings.Builder) { _ = e.timelineRenderer().List(b, all) }) // writing to a strings.Builder cannot fail
+				return e.printResult(all, func(b *strings.Builder) { _ = e.timelineRenderer().WriteHistoryTable(b, all) }) // writing to a strings.Builder cannot fail
 			}
 			s, err := fetchHistoryEntry(ctx, c, args[0])
 			if err != nil {

@@ -83,7 +83,7 @@ func (e *Env) colorize(color, text string) string {
 
 // StripControlChars removes terminal control characters from s. This is needed because much of
 // Baton's output contains error messages from database servers.
-func StripControlChars(s string) string { return timeline.Sanitize(s) }
+func StripControlChars(s string) string { return timeline.ReplaceControlChars(s) }
 
 // DashIfEmpty returns s without control characters, or "-" if the result is empty.
 func DashIfEmpty(s string) string { return cmp.Or(StripControlChars(s), "-") }

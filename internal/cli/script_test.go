@@ -198,7 +198,7 @@ func expectOneScreen(ts *testscript.TestScript, _ bool, _ []string) {
 }
 
 // failoverHistory returns the timeline of a failover in an epoch, as recorded by two nodes.
-func failoverHistory(epoch cluster.Epoch) []timeline.NodePart {
+func failoverHistory(epoch cluster.Epoch) []timeline.NodeTimeline {
 	clocks := map[cluster.NodeName]cluster.Instant{"db1": 5_000_000_000, "db2": 77_000_000_000}
 	var now cluster.Instant // simulated time in milliseconds
 	nodes := map[cluster.NodeName]*timeline.Recorder{}

@@ -24,10 +24,10 @@ const historyTimeout = 2 * time.Second
 // is set, all its steps.
 func (e *Env) printPrimaryChangeReport(b *strings.Builder, s timeline.Switch, verbose bool) {
 	if verbose {
-		_ = e.timelineRenderer().WriteWaterfallReport(b, s) // writing to a strings.Builder cannot fail
+		_ = e.timelineRenderer().WriteFullReport(b, s) // writing to a strings.Builder cannot fail
 		return
 	}
-	_ = e.timelineRenderer().Summary(b, s)
+	_ = e.timelineRenderer().WriteShortReport(b, s)
 	fmt.Fprintf(b, "`baton history %d --verbose` shows the steps of every node\n", s.Epoch)
 }
 

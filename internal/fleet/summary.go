@@ -88,7 +88,7 @@ func (p Problem) String() string {
 	if p.Node != "" {
 		text = string(p.Node) + ": " + text
 	}
-	return timeline.Sanitize(text)
+	return timeline.ReplaceControlChars(text)
 }
 
 // NeedsAttention reports whether the cluster has a problem or its state is unknown.

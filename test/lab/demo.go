@@ -99,9 +99,9 @@ func (l *Lab) lastSwitch(ctx context.Context, socket string) (s timeline.Switch,
 // printDemoResult prints Baton's report of a switch, followed by what the clients observed.
 func printDemoResult(out io.Writer, s timeline.Switch, v Verdict, verbose bool) error {
 	text := timeline.TextRenderer{Width: demoWidth}
-	report := text.Summary
+	report := text.WriteShortReport
 	if verbose {
-		report = text.WriteWaterfallReport
+		report = text.WriteFullReport
 	}
 	if err := report(out, s); err != nil {
 		return err

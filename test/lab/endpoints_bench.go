@@ -149,7 +149,7 @@ func (l *Lab) addRun(ctx context.Context, r *EndpointsResult, seen []cluster.Ins
 		return err
 	}
 	var gate cluster.Instant
-	var ended map[timeline.Step]timeline.Event
+	var ended map[timeline.Step]timeline.StepEvent
 	short, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
 	if err := WaitUntil(short, "the history includes every endpoint", func(ctx context.Context) error {
@@ -194,7 +194,7 @@ func endpointStep(endpoint string) timeline.Step { return timeline.Step("endpoin
 // completed steps of that epoch. It returns an error until the step of every configured endpoint
 // has completed.
 func (l *Lab) readEndpointHistory(ctx context.Context, primary string) (gate cluster.Instant,
-	ended map[timeline.Step]timeline.Event, err error) {
+	ended map[timeline.Step]timeline.StepEvent, err error) {
 	st, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		return 0, nil, err
@@ -207,12 +207,12 @@ func (l *Lab) readEndpointHistory(ctx context.Context, primary string) (gate clu
 		return 0, nil, err
 	}
 
-	ended = map[timeline.Step]timeline.Event{}
+	ended = map[timeline.Step]timeline.StepEvent{}
 	for _, p := range parts {
 		if p.Epoch != st.Epoch {
 			continue
 		}
-		part, err := timeline.Decode(p.Value)
+		part, err := timeline.DecodeNodeTimeline(p.Value)
 		if err != nil {
 			return 0, nil, err
 		}

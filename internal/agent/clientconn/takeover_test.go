@@ -200,7 +200,7 @@ func TestStaleConnResetter_SkipsReconnectedClients(t *testing.T) {
 		t.Errorf("got %q without owning the VIPs, want an error", summary)
 	}
 	part, _ := recorder.EpochTimeline(6)
-	if !slices.ContainsFunc(part.Events, func(e timeline.Event) bool {
+	if !slices.ContainsFunc(part.Events, func(e timeline.StepEvent) bool {
 		return e.Step == timeline.StepResetClientConnections && e.Outcome == timeline.OutcomeOK &&
 			strings.HasPrefix(e.Detail, "2 connections that db1 had ") &&
 			strings.HasSuffix(e.Detail, " ago: 1 notified, 1 already reconnected")

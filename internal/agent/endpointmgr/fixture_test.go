@@ -187,7 +187,7 @@ func (r *fixture) condition() string {
 
 // endpointEvents returns the timeline events for pointing an endpoint to this node.
 func (r *fixture) endpointEvents(name string) string {
-	return r.stepEvents(timeline.EndpointStep(name))
+	return r.stepEvents(timeline.EndpointUpdateStep(name))
 }
 
 // stepEvents returns the timeline events of a step.

@@ -48,7 +48,7 @@ func (h *endpointTimeline) recordTargetChange(t *timeline.Recorder, before, now 
 
 	*h = endpointTimeline{problems: map[timeline.Step][]string{}}
 	if now.Want.Node != "" {
-		h.updateEvent = t.BeginStep(timeline.EndpointStep(now.Name), string(now.Kind))
+		h.updateEvent = t.BeginStep(timeline.EndpointUpdateStep(now.Name), string(now.Kind))
 	}
 }
 
@@ -78,7 +78,7 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 		return
 	}
 
-	step := timeline.EndpointStep(now.Name)
+	step := timeline.EndpointUpdateStep(now.Name)
 	if now.Converged {
 		step = timeline.EndpointStatusStep(now.Name)
 	}

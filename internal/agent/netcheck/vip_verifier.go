@@ -198,7 +198,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 		all.Go(func() {
 			var span *timeline.RunningStep
 			if onTimeline(n) {
-				span = o.Timeline.BeginStep(timeline.RouteCheckStep(n), "")
+				span = o.Timeline.BeginStep(timeline.ClientRouteCheckStep(n), "")
 			}
 			call, cancel := context.WithTimeout(ctx, RequestTimeout)
 			defer cancel()

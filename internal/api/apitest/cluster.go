@@ -50,7 +50,7 @@ type Cluster struct {
 	mu                sync.Mutex
 	observation       *public.HostObservation
 	snapshot          api.Snapshot
-	timelineParts     []timeline.NodePart
+	timelineParts     []timeline.NodeTimeline
 	behaviour         RequestBehaviour
 	deletedRequestIDs []string
 	submittedRequests []cluster.Request
@@ -141,7 +141,7 @@ func (w publicSource) LastObservation() *public.HostObservation {
 }
 
 // SetHistory sets the per-node timelines that form the fake cluster's failover history.
-func (c *Cluster) SetHistory(parts []timeline.NodePart) {
+func (c *Cluster) SetHistory(parts []timeline.NodeTimeline) {
 	c.withLock(func() {
 		c.timelineParts = parts
 		if c.snapshot.Node != "" {
@@ -165,7 +165,7 @@ func (c *Cluster) DeletedRequests() []string {
 }
 
 // NodeTimelines returns the per-node timelines that were passed to SetHistory.
-func (c *Cluster) NodeTimelines(context.Context) ([]timeline.NodePart, error) {
+func (c *Cluster) NodeTimelines(context.Context) ([]timeline.NodeTimeline, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.timelineParts, nil

@@ -25,7 +25,7 @@ type Agent interface {
 
 	// NodeTimelines returns each node's timelines of failovers and switchovers from the store, in
 	// any order.
-	NodeTimelines(ctx context.Context) ([]timeline.NodePart, error)
+	NodeTimelines(ctx context.Context) ([]timeline.NodeTimeline, error)
 
 	// StoreMembers lists the members of the store, by node.
 	StoreMembers(ctx context.Context) ([]api.StoreMember, error)

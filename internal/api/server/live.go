@@ -113,7 +113,7 @@ func (l *LiveState) EventsSince(after uint64) ([]api.Event, <-chan struct{}) {
 func eventsBetweenSnapshots(a, b api.Snapshot) []api.Event {
 	var events []api.Event
 	if b.Rev != a.Rev {
-		events = append(events, api.Event{Kind: api.RecordChanged, Record: new(timeline.SummarizeRecord(b.Record)), Paused: b.Record.Paused != nil})
+		events = append(events, api.Event{Kind: api.RecordChanged, Record: new(timeline.SummarizeClusterRecord(b.Record)), Paused: b.Record.Paused != nil})
 	}
 	if b.Verdict.Reason != a.Verdict.Reason {
 		events = append(events, api.Event{Kind: api.VerdictChanged, Verdict: new(b.Verdict)})

@@ -45,7 +45,7 @@ type chartLine struct {
 
 // chartMark is a failover or switchover on the time axis.
 type chartMark struct {
-	Kind     timeline.Kind
+	Kind     timeline.PrimaryChangeKind
 	Epoch    cluster.Epoch
 	From, To cluster.NodeName
 	At, X    string

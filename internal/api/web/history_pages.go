@@ -48,7 +48,7 @@ func (s *webUI) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *page
 		}
 	}
 	var b bytes.Buffer
-	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).WriteWaterfallReport(&b, one); err != nil {
+	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).WriteFullReport(&b, one); err != nil {
 		return fmt.Errorf("render the failover or switchover report as text: %w", err)
 	}
 	view.Text, v.View = b.String(), view

@@ -53,7 +53,7 @@ func templateFuncs(w pageLocale, addCluster func(string) string) template.FuncMa
 		"tone":            colorClassOf,
 		"toneIcon":        colorClassIcon,
 		"names":           api.JoinNames,
-		"waterfall":       timeline.NewWaterfall,
+		"waterfall":       timeline.NewChartLayout,
 		"percent":         func(fraction float64) string { return formatRounded(100*fraction, 2) + "%" },
 		"localTime":       func(at string) template.HTML { return timeElement(at, "full", dateTimeLayout) },
 		"ago":             func(at string) template.HTML { return timeElement(at, "ago", dateTimeLayout) },
@@ -70,7 +70,7 @@ func cleanFreeText(text string) string {
 	if text == api.Withheld {
 		return ""
 	}
-	return timeline.Sanitize(text)
+	return timeline.ReplaceControlChars(text)
 }
 
 // markUpCode escapes a text, and shows its parts between backticks as code.

@@ -219,7 +219,7 @@ func csvField(value any) string {
 			return fmt.Sprint(*v)
 		}
 	case string:
-		if v = strings.TrimSpace(timeline.Sanitize(v)); strings.IndexAny(v, "=+-@") == 0 {
+		if v = strings.TrimSpace(timeline.ReplaceControlChars(v)); strings.IndexAny(v, "=+-@") == 0 {
 			return "'" + v
 		}
 		return v

@@ -103,17 +103,17 @@ func TestEvacuation_StopsAtFirstUnexpectedEvent(t *testing.T) {
 	for name, tt := range map[string]struct {
 		at, want string
 		surprise func(*fakeCluster)
-		outages  []timeline.Kind
+		outages  []timeline.PrimaryChangeKind
 	}{
-		"rollback": {"switchover db3", "failed: handoff-timed-out", func(c *fakeCluster) { c.rollsBack = true }, []timeline.Kind{timeline.KindRolledBack}},
+		"rollback": {"switchover db3", "failed: handoff-timed-out", func(c *fakeCluster) { c.rollsBack = true }, []timeline.PrimaryChangeKind{timeline.KindRolledBack}},
 		"refusal":  {"switchover db3", "refused: db3 cannot take over", func(c *fakeCluster) { c.servers["db3"].isStopped = true }, nil},
 		"failover after the switchover": {"maintenance db1", "failed: unexpected failover", func(c *fakeCluster) { c.changePrimary(timeline.KindFailover, "db4") },
-			[]timeline.Kind{timeline.KindSwitchover, timeline.KindFailover}},
+			[]timeline.PrimaryChangeKind{timeline.KindSwitchover, timeline.KindFailover}},
 		"endpoint does not follow": {"switchover db3", "timed-out: endpoint proxy points to db1, wanted db3", func(c *fakeCluster) {
 			c.editStatus = func(st *api.Status) {
 				st.Endpoints = []cluster.EndpointStatus{{Endpoint: "proxy", Wanted: "db3", To: "db1"}}
 			}
-		}, []timeline.Kind{timeline.KindSwitchover}},
+		}, []timeline.PrimaryChangeKind{timeline.KindSwitchover}},
 		"agents stop responding": {"maintenance db1", "unreachable: does not respond", func(c *fakeCluster) { c.isUnreachable = true }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestEvacuation_StopsAtFirstUnexpectedEvent(t *testing.T) {
 			}
 			results := f.execute(t, evacuateSite("a"), Options{Timeout: 10 * time.Millisecond})
 			assertResults(t, results, "billing done", "orders "+tt.want, "shop stopped: not started")
-			if !slices.EqualFunc(results[1].Outages, tt.outages, func(o Outage, kind timeline.Kind) bool { return o.Kind == kind }) {
+			if !slices.EqualFunc(results[1].Outages, tt.outages, func(o Outage, kind timeline.PrimaryChangeKind) bool { return o.Kind == kind }) {
 				t.Errorf("outages: %+v", results[1].Outages)
 			}
 			if slices.ContainsFunc(f.changes, func(change string) bool { return strings.HasPrefix(change, "shop") }) {

@@ -184,7 +184,7 @@ func (c *fakeCluster) SubmitRequest(_ context.Context, op api.OperationRequest) 
 	return state, nil
 }
 
-func (c *fakeCluster) changePrimary(kind timeline.Kind, to cluster.NodeName) {
+func (c *fakeCluster) changePrimary(kind timeline.PrimaryChangeKind, to cluster.NodeName) {
 	from := c.record.Primary
 	c.record.Epoch, c.record.Primary = c.record.Epoch+2, to
 	// The summary of a service needs the fewest steps to be complete.

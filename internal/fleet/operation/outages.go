@@ -44,7 +44,7 @@ func ReadOutages(ctx context.Context, agent Agent, st api.Status, isWanted func(
 	var outages []Outage
 	for _, s := range history {
 		if s.Kind != timeline.KindBootstrap && isWanted(s) {
-			outages = append(outages, Outage{SwitchSummary: api.SummarizePrimaryChange(s), DataLoss: s.DataLoss(), Incomplete: !hasCompleteHistory(s)})
+			outages = append(outages, Outage{SwitchSummary: api.SummarizePrimaryChange(s), DataLoss: s.DescribeDataLoss(), Incomplete: !hasCompleteHistory(s)})
 		}
 	}
 	if !slices.ContainsFunc(history, isCurrent) && st.Reason != cluster.Bootstrapped && isWanted(timeline.Switch{Epoch: st.Epoch, At: st.Since, Ended: true}) {

@@ -22,14 +22,14 @@ const unknownOffsetBound = time.Duration(math.MaxInt64)
 // node A, this gives an upper bound on how far B's clock is ahead of A's. A write of B that A
 // observes gives a lower bound. The distance between the two bounds determines the accuracy of the
 // alignment.
-func alignClocks(sources []*nodeBootTimeline, changes []Change) {
+func alignClocks(sources []*singleBootTimeline, changes []Change) {
 	first := changes[0].Rev
-	ref := referenceClockSource(sources, first)
+	ref := chooseReferenceTimeline(sources, first)
 	for _, src := range sources {
 		if src == ref {
 			continue
 		}
-		off, within, ok := clockOffset(sources, ref, src)
+		off, within, ok := estimateClockOffset(sources, ref, src)
 		src.timeZero, src.alignment.Accuracy, src.alignment.Unaligned = cluster.Instant(off), toMillis(within), !ok
 	}
 
@@ -56,7 +56,7 @@ func alignClocks(sources []*nodeBootTimeline, changes []Change) {
 }
 
 // clusterRecordChangeTime returns the time of a cluster record change on the reference clock.
-func clusterRecordChangeTime(sources []*nodeBootTimeline, rev cluster.Revision) (at cluster.Instant, seen bool) {
+func clusterRecordChangeTime(sources []*singleBootTimeline, rev cluster.Revision) (at cluster.Instant, seen bool) {
 	for _, src := range sources {
 		m, ok := src.observations[rev]
 		if !ok || src.alignment.Unaligned {
@@ -72,7 +72,7 @@ func clusterRecordChangeTime(sources []*nodeBootTimeline, rev cluster.Revision) 
 	return at, seen
 }
 
-func firstEventTime(sources []*nodeBootTimeline) cluster.Instant {
+func firstEventTime(sources []*singleBootTimeline) cluster.Instant {
 	var at cluster.Instant
 	seen := false
 	for _, src := range sources {
@@ -85,10 +85,10 @@ func firstEventTime(sources []*nodeBootTimeline) cluster.Instant {
 	return at
 }
 
-// referenceClockSource chooses the node timeline to whose clock all others are aligned. It prefers
+// chooseReferenceTimeline chooses the node timeline to whose clock all others are aligned. It prefers
 // the node that made the first cluster record change, and otherwise the node that made the most
 // store changes. sources is sorted, so every node makes the same choice in a tie.
-func referenceClockSource(sources []*nodeBootTimeline, first cluster.Revision) *nodeBootTimeline {
+func chooseReferenceTimeline(sources []*singleBootTimeline, first cluster.Revision) *singleBootTimeline {
 	best, most := sources[0], -1
 	for _, src := range sources {
 		made := 0
@@ -108,14 +108,14 @@ func referenceClockSource(sources []*nodeBootTimeline, first cluster.Revision) *
 	return best
 }
 
-// clockOffset estimates how far the clock of src is ahead of the clock of ref, and returns the
+// estimateClockOffset estimates how far the clock of src is ahead of the clock of ref, and returns the
 // accuracy of the estimate. ok is false if no estimate is possible.
-func clockOffset(sources []*nodeBootTimeline, ref, src *nodeBootTimeline) (off, within time.Duration, ok bool) {
-	atMost, least := minClockOffsetUpperBound(sources, ref, src), minClockOffsetUpperBound(sources, src, ref)
+func estimateClockOffset(sources []*singleBootTimeline, ref, src *singleBootTimeline) (offset, accuracy time.Duration, ok bool) {
+	atMost, least := tightestClockOffsetBound(sources, ref, src), tightestClockOffsetBound(sources, src, ref)
 	switch {
 	case atMost == unknownOffsetBound && least == unknownOffsetBound:
-		off, ok = estimateMedianClockOffset(ref, src)
-		return off, 0, ok
+		offset, ok = estimateMedianClockOffset(ref, src)
+		return offset, 0, ok
 	case least == unknownOffsetBound:
 		return atMost, 0, true
 	case atMost == unknownOffsetBound:
@@ -133,9 +133,9 @@ func clockOffset(sources []*nodeBootTimeline, ref, src *nodeBootTimeline) (off, 
 	return atLeast + width/2, (width / 2).Abs(), true
 }
 
-// minClockOffsetUpperBound returns the tightest upper bound on how far b's clock is ahead of a's, either
+// tightestClockOffsetBound returns the tightest upper bound on how far b's clock is ahead of a's, either
 // directly or through one other node.
-func minClockOffsetUpperBound(sources []*nodeBootTimeline, a, b *nodeBootTimeline) time.Duration {
+func tightestClockOffsetBound(sources []*singleBootTimeline, a, b *singleBootTimeline) time.Duration {
 	best := directClockOffsetUpperBound(a, b)
 	for _, via := range sources {
 		if via == a || via == b {
@@ -150,7 +150,7 @@ func minClockOffsetUpperBound(sources []*nodeBootTimeline, a, b *nodeBootTimelin
 
 // directClockOffsetUpperBound returns an upper bound on how far b's clock is ahead of a's. It relies on the
 // fact that b cannot observe a write before a has made it.
-func directClockOffsetUpperBound(a, b *nodeBootTimeline) time.Duration {
+func directClockOffsetUpperBound(a, b *singleBootTimeline) time.Duration {
 	best := unknownOffsetBound
 	for rev, wrote := range a.observations {
 		if saw, ok := b.observations[rev]; ok && wrote.isWriter {
@@ -163,7 +163,7 @@ func directClockOffsetUpperBound(a, b *nodeBootTimeline) time.Duration {
 // estimateMedianClockOffset estimates the clock offset by assuming that two nodes observed the same
 // store changes simultaneously. It is the fallback if the timelines of all nodes that wrote these
 // changes are missing.
-func estimateMedianClockOffset(a, b *nodeBootTimeline) (time.Duration, bool) {
+func estimateMedianClockOffset(a, b *singleBootTimeline) (time.Duration, bool) {
 	var diffs []time.Duration
 	for rev, m := range a.observations {
 		if o, ok := b.observations[rev]; ok {

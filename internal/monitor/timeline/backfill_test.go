@@ -40,19 +40,19 @@ func TestBackFill_ResultAppearsInMergedFailoverTimeline(t *testing.T) {
 		Reason: cluster.PrimaryResigned}, 13)
 
 	part, _ := r.EpochTimeline(6)
-	stored, err := Encode(part)
+	stored, err := EncodeNodeTimeline(part)
 	if err == nil {
-		part, err = Decode(stored)
+		part, err = DecodeNodeTimeline(stored)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, ok := Merge([]NodePart{part})
+	s, ok := MergeNodeTimelines([]NodeTimeline{part})
 	if !ok || s.BackFill == nil || s.BackFill.Recovered != 2 {
 		t.Fatalf("%+v", s)
 	}
 	var text strings.Builder
-	if err := (TextRenderer{Width: 200}).WriteWaterfallReport(&text, s); err != nil ||
+	if err := (TextRenderer{Width: 200}).WriteFullReport(&text, s); err != nil ||
 		!strings.Contains(text.String(), "data loss  2 transactions recovered from the binary log of db1: 0-1-7..8; no transaction in the binary log of db1 was lost") {
 		t.Errorf("%s%v", &text, err)
 	}

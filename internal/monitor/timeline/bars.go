@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// waterfallRow is one line of a waterfall chart, in text or SVG. It shows either a step of a node
+// chartRow is one line of a waterfall chart, in text or SVG. It shows either a step of a node
 // or a cluster record change.
-type waterfallRow struct {
+type chartRow struct {
 	change *Change
 	span   *Span
 	start  Millis // start time of the row, relative to Switch.Began
@@ -26,22 +26,22 @@ type timeScale struct {
 	length Millis // time covered by the chart, from Switch.Began; never zero
 }
 
-// waterfallRows returns the rows of the waterfall chart of a failover or switchover, in
+// buildChartRows returns the rows of the waterfall chart of a failover or switchover, in
 // chronological order. A cluster record change comes before the steps that start at the same time.
-func waterfallRows(s Switch) ([]waterfallRow, timeScale) {
-	var rs []waterfallRow
+func buildChartRows(s Switch) ([]chartRow, timeScale) {
+	var rs []chartRow
 	for i := range s.Changes {
 		at := s.Changes[i].At - s.Began
-		rs = append(rs, waterfallRow{change: &s.Changes[i], start: at, end: at})
+		rs = append(rs, chartRow{change: &s.Changes[i], start: at, end: at})
 	}
 	for i := range s.Spans {
 		// Omit the steps that ended before the failover or switchover began, because they are
 		// unrelated. Keep hook steps, because the failover or switchover waited for them.
 		if sp := &s.Spans[i]; (sp.End() >= s.Began || sp.Step.isHook()) && !s.isTransientFailure(*sp) {
-			rs = append(rs, waterfallRow{span: sp, start: sp.Start - s.Began, end: sp.End() - s.Began})
+			rs = append(rs, chartRow{span: sp, start: sp.Start - s.Began, end: sp.End() - s.Began})
 		}
 	}
-	slices.SortStableFunc(rs, func(a, b waterfallRow) int { return cmp.Compare(a.start, b.start) })
+	slices.SortStableFunc(rs, func(a, b chartRow) int { return cmp.Compare(a.start, b.start) })
 	return rs, chooseTimeScale(s, rs)
 }
 
@@ -58,8 +58,8 @@ func (s Switch) isTransientFailure(failed Span) bool {
 // chooseTimeScale returns the time range of the chart, which covers all steps until the cluster is
 // back in the steady phase. Much later steps, such as a replica that reconnects a minute later, are
 // cut off. Otherwise the other bars would become too short to read.
-func chooseTimeScale(s Switch, rs []waterfallRow) timeScale {
-	core := s.totalDuration()
+func chooseTimeScale(s Switch, rs []chartRow) timeScale {
+	core := s.durationUntilServing()
 	for _, c := range s.Changes {
 		if c.Phase == cluster.PhaseSteady {
 			core = max(core, c.At-s.Began)
@@ -109,8 +109,8 @@ func tickLabel(at Millis) string {
 	}
 }
 
-func (t TextRenderer) writeWaterfallBars(b *strings.Builder, s Switch) {
-	rs, sc := waterfallRows(s)
+func (t TextRenderer) writeStepChart(b *strings.Builder, s Switch) {
+	rs, sc := buildChartRows(s)
 	nodeW, stepW := 4, 6
 	for _, r := range rs {
 		if r.span != nil {
@@ -130,15 +130,15 @@ func (t TextRenderer) writeWaterfallBars(b *strings.Builder, s Switch) {
 	fmt.Fprintln(b, strings.TrimRight(fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, "NODE", stepW, "STEP", "AT",
 		"TOOK", t.formatAxis(sc, barW)), " "))
 	for _, r := range rs {
-		fmt.Fprintln(b, strings.TrimRight(t.formatRow(s, r, sc, nodeW, stepW, barW, detailW), " "))
+		fmt.Fprintln(b, strings.TrimRight(t.formatChartRow(s, r, sc, nodeW, stepW, barW, detailW), " "))
 	}
 }
 
-func (t TextRenderer) formatRow(s Switch, r waterfallRow, sc timeScale, nodeW, stepW, barW, detailW int) string {
+func (t TextRenderer) formatChartRow(s Switch, r chartRow, sc timeScale, nodeWidth, stepWidth, barWidth, detailWidth int) string {
 	if c := r.change; c != nil {
 		head := fmt.Sprintf("%s e%d", c.Phase, c.Epoch)
-		return t.colorize(ansiDim, fmt.Sprintf("  %-*s %9s %9s %s", nodeW+stepW+1, truncateText(head, nodeW+stepW+1),
-			FormatDuration(r.start.Duration()), "", t.formatRecordChangeSymbol(r, sc, barW)))
+		return t.colorize(ansiDim, fmt.Sprintf("  %-*s %9s %9s %s", nodeWidth+stepWidth+1, truncateText(head, nodeWidth+stepWidth+1),
+			FormatDuration(r.start.Duration()), "", t.formatRecordChangeSymbol(r, sc, barWidth)))
 	}
 
 	sp := r.span
@@ -150,17 +150,17 @@ func (t TextRenderer) formatRow(s Switch, r waterfallRow, sc timeScale, nodeW, s
 		took += "!"
 	}
 
-	line := fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, truncateText(Sanitize(string(sp.Node)), nodeW), stepW,
-		truncateText(Sanitize(string(sp.Step)), stepW),
-		FormatDuration(r.start.Duration()), took, t.formatBar(r, sc, barW))
-	detail := Sanitize(sp.Detail)
+	line := fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeWidth, truncateText(ReplaceControlChars(string(sp.Node)), nodeWidth), stepWidth,
+		truncateText(ReplaceControlChars(string(sp.Step)), stepWidth),
+		FormatDuration(r.start.Duration()), took, t.formatBar(r, sc, barWidth))
+	detail := ReplaceControlChars(sp.Detail)
 	switch {
 	case detail == "" && sp.Outcome != OutcomeFailed:
-	case detailW > 0 && sp.Outcome != OutcomeFailed:
-		line += "  " + truncateText(detail, detailW-2)
+	case detailWidth > 0 && sp.Outcome != OutcomeFailed:
+		line += "  " + truncateText(detail, detailWidth-2)
 	case sp.Outcome == OutcomeFailed:
 		line = t.colorize(ansiRed, strings.TrimRight(line, " ")) + "\n" + strings.Repeat(" ",
-			nodeW+3) + t.colorize(ansiRed, truncateText("failed: "+cmp.Or(detail, "-"), t.width()-nodeW-3))
+			nodeWidth+3) + t.colorize(ansiRed, truncateText("failed: "+cmp.Or(detail, "-"), t.width()-nodeWidth-3))
 	}
 	return line
 }
@@ -186,7 +186,7 @@ func (sc timeScale) columnOf(at Millis, width int) int {
 
 // formatBar draws the duration of a step as a bar of at least one character, with an arrow if the
 // bar runs off the chart.
-func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string {
+func (t TextRenderer) formatBar(r chartRow, sc timeScale, width int) string {
 	full, point, off := "#", "|", ">"
 	if t.Unicode {
 		full, point, off = "█", "▏", "▸"
@@ -199,7 +199,7 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 	if r.span.Outcome == OutcomeUnfinished || r.end > sc.length {
 		return indent + strings.Repeat(full, width-1-from) + off
 	}
-	begin, end := sc.fractionalColumn(r.start, width), sc.fractionalColumn(r.end, width)
+	begin, end := sc.positionInEighths(r.start, width), sc.positionInEighths(r.end, width)
 	whole, rest := end/8-from, end%8
 	if end-begin < 8 {
 		whole, rest = 0, end-begin // use one character, even if the short bar crosses a column boundary
@@ -213,12 +213,12 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 	return indent + strings.Repeat(full, whole) + string([]rune("▏▎▍▌▋▊▉")[rest-1])
 }
 
-// fractionalColumn returns the position of a time on the scale, in eighths of a character.
-func (sc timeScale) fractionalColumn(at Millis, width int) int {
+// positionInEighths returns the position of a time on the scale, in eighths of a character.
+func (sc timeScale) positionInEighths(at Millis, width int) int {
 	return int(int64(max(at, 0)) * int64(width) * 8 / int64(sc.length))
 }
 
-func (t TextRenderer) formatRecordChangeSymbol(r waterfallRow, sc timeScale, width int) string {
+func (t TextRenderer) formatRecordChangeSymbol(r chartRow, sc timeScale, width int) string {
 	dot, mark, off := "-", "*", ">"
 	if t.Unicode {
 		dot, mark, off = "┄", "◆", "▸"

@@ -53,8 +53,8 @@ func (w *fakeCluster) recordStep(n cluster.NodeName, step Step, from, to float64
 	s.End(outcome, detail)
 }
 
-func (w *fakeCluster) parts() []NodePart {
-	var parts []NodePart
+func (w *fakeCluster) parts() []NodeTimeline {
+	var parts []NodeTimeline
 	for _, r := range w.nodes {
 		parts = append(parts, r.UnsavedTimelines()...)
 	}

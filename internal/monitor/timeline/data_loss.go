@@ -19,10 +19,10 @@ func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 	}
 }
 
-// DataLoss describes whether the failover or switchover lost acknowledged writes. It reports "none"
+// DescribeDataLoss describes whether the failover or switchover lost acknowledged writes. It reports "none"
 // only if the recorded history proves that, and returns "" for a service and for the first epoch
 // of a cluster.
-func (s Switch) DataLoss() string {
+func (s Switch) DescribeDataLoss() string {
 	risks, allChecked := s.dataLossRisks()
 	switch {
 	case s.Kind == KindBootstrap, s.Service:
@@ -33,9 +33,9 @@ func (s Switch) DataLoss() string {
 		// reported.
 		risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.Asynchronous)) })
 		if len(risks) > 0 {
-			return "possible: " + strings.Join(risks, "; ") + "; " + Sanitize(s.BackFill.String())
+			return "possible: " + strings.Join(risks, "; ") + "; " + ReplaceControlChars(s.BackFill.String())
 		}
-		return Sanitize(s.BackFill.String())
+		return ReplaceControlChars(s.BackFill.String())
 	case len(risks) > 0:
 		return "possible: " + strings.Join(risks, "; ")
 	case !s.Ended:
@@ -64,7 +64,7 @@ func (s Switch) dataLossRisks() (risks []string, allChecked bool) {
 			continue
 		}
 		checked[sp.Epoch] = true
-		if risk := Sanitize(sp.Detail); sp.Outcome != OutcomeFalseAlarm && !slices.Contains(risks, risk) {
+		if risk := ReplaceControlChars(sp.Detail); sp.Outcome != OutcomeFalseAlarm && !slices.Contains(risks, risk) {
 			risks = append(risks, risk)
 		}
 	}

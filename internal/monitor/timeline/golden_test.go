@@ -33,7 +33,7 @@ func compareGolden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func TestWaterfall_MatchesGolden(t *testing.T) {
+func TestFullReport_MatchesGoldenFile(t *testing.T) {
 	switches := map[string]Switch{
 		"crash":     mustMerge(t, crashScenario(skewedClocks()).parts()),
 		"partition": mustMerge(t, partitionScenario(skewedClocks()).parts()),
@@ -46,7 +46,7 @@ func TestWaterfall_MatchesGolden(t *testing.T) {
 		} {
 			t.Run(name+" "+variant, func(t *testing.T) {
 				var b bytes.Buffer
-				if err := text.WriteWaterfallReport(&b, s); err != nil {
+				if err := text.WriteFullReport(&b, s); err != nil {
 					t.Fatal(err)
 				}
 				compareGolden(t, name+"."+variant+".txt", b.Bytes())
@@ -55,10 +55,10 @@ func TestWaterfall_MatchesGolden(t *testing.T) {
 	}
 }
 
-func TestWaterfall_PlainIsASCIIAndFitsWidth(t *testing.T) {
+func TestFullReport_PlainStyleIsASCIIAndFitsWidth(t *testing.T) {
 	for _, width := range []int{0, 60, 80, 132, 200} {
 		var b bytes.Buffer
-		if err := (TextRenderer{Width: width}).WriteWaterfallReport(&b, mustMerge(t, crashScenario(skewedClocks()).parts())); err != nil {
+		if err := (TextRenderer{Width: width}).WriteFullReport(&b, mustMerge(t, crashScenario(skewedClocks()).parts())); err != nil {
 			t.Fatal(err)
 		}
 		limit := width
@@ -79,15 +79,15 @@ func TestWaterfall_PlainIsASCIIAndFitsWidth(t *testing.T) {
 	}
 }
 
-func TestWaterfall_ShowsClientRouting(t *testing.T) {
+func TestFullReport_ShowsClientRouting(t *testing.T) {
 	w := crashScenario(skewedClocks())
-	w.recordStep("db2", RouteCheckStep("db3"), 200, 203, OutcomeOK,
+	w.recordStep("db2", ClientRouteCheckStep("db3"), 200, 203, OutcomeOK,
 		"10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10 answers with 02:00:0a:4d:00:0c, 0.3 ms")
-	w.recordStep("db2", RouteCheckStep("w1"), 210, 220, OutcomeFailed, "nobody answers for 10.77.0.10\x1b")
-	w.recordStep("db2", EndpointStep("app"), 220, 240, OutcomeOK, "")
-	w.recordStep("db2", EndpointStep("proxy"), 230, 250, OutcomeOK, "2 attempts, it finds db2 UP")
+	w.recordStep("db2", ClientRouteCheckStep("w1"), 210, 220, OutcomeFailed, "nobody answers for 10.77.0.10\x1b")
+	w.recordStep("db2", EndpointUpdateStep("app"), 220, 240, OutcomeOK, "")
+	w.recordStep("db2", EndpointUpdateStep("proxy"), 230, 250, OutcomeOK, "2 attempts, it finds db2 UP")
 	var b bytes.Buffer
-	if err := (TextRenderer{}).WriteWaterfallReport(&b, mustMerge(t, w.parts())); err != nil {
+	if err := (TextRenderer{}).WriteFullReport(&b, mustMerge(t, w.parts())); err != nil {
 		t.Fatal(err)
 	}
 	want := "\nclient routing\n  seen-from db3: 10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10\n                 answers with 02:00:0a:4d:00:0c, 0.3 ms\n  seen-from w1: failed: nobody answers for 10.77.0.10\n  endpoint proxy: 2 attempts, it finds db2 UP\n\n"
@@ -97,7 +97,7 @@ func TestWaterfall_ShowsClientRouting(t *testing.T) {
 	}
 }
 
-func TestWaterfall_HidesTransientFailure(t *testing.T) {
+func TestFullReport_HidesStepFailureThatRetryFixed(t *testing.T) {
 	for name, tt := range map[string]struct {
 		took, again float64
 		shown       bool
@@ -106,7 +106,7 @@ func TestWaterfall_HidesTransientFailure(t *testing.T) {
 		w.recordStep("db1", StepApplyRelayLog, 3000, 3000+tt.took, OutcomeFailed, "the session is broken")
 		w.recordStep("db1", StepApplyRelayLog, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OutcomeOK, "")
 		var b bytes.Buffer
-		if err := (TextRenderer{}).WriteWaterfallReport(&b, mustMerge(t, w.parts())); err != nil {
+		if err := (TextRenderer{}).WriteFullReport(&b, mustMerge(t, w.parts())); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Contains(b.String(), "the session is broken") != tt.shown {
@@ -115,10 +115,10 @@ func TestWaterfall_HidesTransientFailure(t *testing.T) {
 	}
 }
 
-func TestList_MatchesGolden(t *testing.T) {
+func TestHistoryTable_MatchesGoldenFile(t *testing.T) {
 	parts := append(crashScenario(skewedClocks()).parts(), partitionScenario(skewedClocks()).parts()...)
 	var b bytes.Buffer
-	if err := (TextRenderer{}).List(&b, GroupByPrimaryChange(parts)); err != nil {
+	if err := (TextRenderer{}).WriteHistoryTable(&b, GroupByPrimaryChange(parts)); err != nil {
 		t.Fatal(err)
 	}
 	compareGolden(t, "list.txt", b.Bytes())

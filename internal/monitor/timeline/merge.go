@@ -8,14 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// nodeBootTimeline holds everything that one node recorded about a failover or switchover with one
+// singleBootTimeline holds everything that one node recorded about a failover or switchover with one
 // monotonic clock, that is, during one boot of its host.
-type nodeBootTimeline struct {
+type singleBootTimeline struct {
 	node               cluster.NodeName
 	bootID             string
-	recordObservations map[cluster.Revision]RecordObservation
+	recordObservations map[cluster.Revision]ClusterRecordObservation
 	observations       map[cluster.Revision]storeObservation
-	events             []epochEvent
+	events             []eventWithEpoch
 	timeZero           cluster.Instant // this clock's value at the first cluster record change
 	alignment          ClockAlignment
 }
@@ -27,31 +27,31 @@ type storeObservation struct {
 	isWriter bool // This node wrote the change, so no other node saw it earlier.
 }
 
-type epochEvent struct {
-	Event
+type eventWithEpoch struct {
+	StepEvent
 	epoch cluster.Epoch
 }
 
-// Merge combines the per-node timelines of one failover or switchover into a single timeline. The
+// MergeNodeTimelines combines the per-node timelines of one failover or switchover into a single timeline. The
 // result depends neither on their order nor on the offsets between the nodes' clocks. It returns
 // false if none of them contains a cluster record change.
-func Merge(parts []NodePart) (Switch, bool) {
-	for _, p := range parts {
-		parts = append(parts[:len(parts):len(parts)], p.EarlierBoots...)
+func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
+	for _, p := range timelines {
+		timelines = append(timelines[:len(timelines):len(timelines)], p.EarlierBoots...)
 	}
-	sources := groupByNodeAndClock(parts)
+	sources := groupByNodeAndClock(timelines)
 	changes := orderedRecordChanges(sources)
 	if len(changes) == 0 {
 		return Switch{}, false
 	}
-	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(parts),
-		Service: slices.ContainsFunc(parts, func(p NodePart) bool { return p.Service })}
+	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(timelines),
+		Service: slices.ContainsFunc(timelines, func(p NodeTimeline) bool { return p.Service })}
 	alignClocks(sources, changes)
 	assignRecordChangeTimes(sources, changes)
 	for _, src := range sources {
 		src.measureWatchDelay(changes)
 		s.Nodes = append(s.Nodes, src.alignment)
-		s.Spans = append(s.Spans, src.alignedSteps()...)
+		s.Spans = append(s.Spans, src.stepsOnCommonClock()...)
 	}
 
 	if s.Service { // a service has no data, so hide the election's data loss check
@@ -69,14 +69,14 @@ func Merge(parts []NodePart) (Switch, bool) {
 
 // groupByNodeAndClock groups the per-node timelines by node and clock. If a timeline exists in two
 // versions, it uses the newer one.
-func groupByNodeAndClock(parts []NodePart) []*nodeBootTimeline {
+func groupByNodeAndClock(parts []NodeTimeline) []*singleBootTimeline {
 	type key struct {
 		node  cluster.NodeName
 		epoch cluster.Epoch
 		clock string
 	}
 
-	newest := map[key]NodePart{}
+	newest := map[key]NodeTimeline{}
 	for _, p := range parts {
 		k := key{p.Node, p.Epoch, p.Clock}
 		if old, ok := newest[k]; !ok || p.Seq > old.Seq {
@@ -84,26 +84,26 @@ func groupByNodeAndClock(parts []NodePart) []*nodeBootTimeline {
 		}
 	}
 
-	var sources []*nodeBootTimeline
+	var sources []*singleBootTimeline
 	for k, p := range newest {
-		i := slices.IndexFunc(sources, func(s *nodeBootTimeline) bool { return s.node == k.node && s.bootID == k.clock })
+		i := slices.IndexFunc(sources, func(s *singleBootTimeline) bool { return s.node == k.node && s.bootID == k.clock })
 		if i < 0 {
 			i = len(sources)
-			sources = append(sources, &nodeBootTimeline{
-				node: k.node, bootID: k.clock, recordObservations: map[cluster.Revision]RecordObservation{}, observations: map[cluster.Revision]storeObservation{},
+			sources = append(sources, &singleBootTimeline{
+				node: k.node, bootID: k.clock, recordObservations: map[cluster.Revision]ClusterRecordObservation{}, observations: map[cluster.Revision]storeObservation{},
 				alignment: ClockAlignment{Node: k.node},
 			})
 		}
 		sources[i].addNodeTimeline(p)
 	}
 
-	slices.SortFunc(sources, func(a, b *nodeBootTimeline) int {
+	slices.SortFunc(sources, func(a, b *singleBootTimeline) int {
 		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.bootID, b.bootID))
 	})
 	return sources
 }
 
-func (s *nodeBootTimeline) addNodeTimeline(p NodePart) {
+func (s *singleBootTimeline) addNodeTimeline(p NodeTimeline) {
 	for _, b := range p.Beacons {
 		s.observations[b.Rev] = storeObservation{b.At, b.WrittenHere}
 	}
@@ -114,14 +114,14 @@ func (s *nodeBootTimeline) addNodeTimeline(p NodePart) {
 		}
 	}
 	for _, e := range p.Events {
-		s.events = append(s.events, epochEvent{e, p.Epoch})
+		s.events = append(s.events, eventWithEpoch{e, p.Epoch})
 	}
 }
 
 // orderedRecordChanges returns the cluster record changes that any node observed, in revision
 // order.
-func orderedRecordChanges(sources []*nodeBootTimeline) []Change {
-	known := map[cluster.Revision]RecordObservation{}
+func orderedRecordChanges(sources []*singleBootTimeline) []Change {
+	known := map[cluster.Revision]ClusterRecordObservation{}
 	for _, src := range sources {
 		for rev, sight := range src.recordObservations {
 			if old, ok := known[rev]; !ok || sight.WrittenHere && !old.WrittenHere {
@@ -131,7 +131,7 @@ func orderedRecordChanges(sources []*nodeBootTimeline) []Change {
 	}
 	var changes []Change
 	for rev, sight := range known {
-		changes = append(changes, Change{Rev: rev, RecordSummary: sight.Record, Why: sight.Why, Evidence: sight.Detail})
+		changes = append(changes, Change{Rev: rev, ClusterRecordSummary: sight.Record, Why: sight.Why, Evidence: sight.Detail})
 	}
 	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Rev, b.Rev) })
 	return changes
@@ -139,7 +139,7 @@ func orderedRecordChanges(sources []*nodeBootTimeline) []Change {
 
 // assignRecordChangeTimes sets the time of each cluster record change. It uses the time from the node
 // that made the change, or else the earliest observation.
-func assignRecordChangeTimes(sources []*nodeBootTimeline, changes []Change) {
+func assignRecordChangeTimes(sources []*singleBootTimeline, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
 		at, seen, own := Millis(0), false, false
@@ -160,7 +160,7 @@ func assignRecordChangeTimes(sources []*nodeBootTimeline, changes []Change) {
 }
 
 // measureWatchDelay computes how late the cluster record changes reached this node.
-func (s *nodeBootTimeline) measureWatchDelay(changes []Change) {
+func (s *singleBootTimeline) measureWatchDelay(changes []Change) {
 	var late []Millis
 	for _, c := range changes {
 		if m, ok := s.observations[c.Rev]; ok && !m.isWriter && !c.TimeUnknown {
@@ -177,7 +177,7 @@ func (s *nodeBootTimeline) measureWatchDelay(changes []Change) {
 	}
 }
 
-func (s *nodeBootTimeline) alignedSteps() []Span {
+func (s *singleBootTimeline) stepsOnCommonClock() []Span {
 	if s.alignment.Unaligned {
 		return nil
 	}
@@ -202,8 +202,8 @@ func compareStepSpans(a, b Span) int {
 
 // lastCandidateChoice returns the candidate choice of the last election. Ties between equal epochs
 // are broken by node name, so the result does not depend on the order of the per-node timelines.
-func lastCandidateChoice(parts []NodePart) *Choice {
-	var last NodePart
+func lastCandidateChoice(parts []NodeTimeline) *Choice {
+	var last NodeTimeline
 	for _, p := range parts {
 		if p.Choice == nil {
 			continue

@@ -13,16 +13,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func mustMerge(t testing.TB, parts []NodePart) Switch {
+func mustMerge(t testing.TB, parts []NodeTimeline) Switch {
 	t.Helper()
-	s, ok := Merge(parts)
+	s, ok := MergeNodeTimelines(parts)
 	if !ok {
 		t.Fatal("Merge found no record change")
 	}
 	return s
 }
 
-func TestMerge_BuildsTimelineOfFailoverAfterCrash(t *testing.T) {
+func TestMergeNodeTimelines_BuildsTimelineOfFailoverAfterCrash(t *testing.T) {
 	s := mustMerge(t, crashScenario(skewedClocks()).parts())
 	if s.Kind != KindFailover || s.From != "db1" || s.To != "db2" || !s.Ended || s.Epoch != 7 || s.First != 7 {
 		t.Errorf("got %s (%s), from %s to %s", s.Title(), s.Kind, s.From, s.To)
@@ -50,7 +50,7 @@ func TestMerge_BuildsTimelineOfFailoverAfterCrash(t *testing.T) {
 
 // A VIP that is removed externally and bound again in the new epoch must not change the times of
 // the switch.
-func TestMerge_IgnoresStepRepeatedLater(t *testing.T) {
+func TestMergeNodeTimelines_IgnoresStepRepeatedLater(t *testing.T) {
 	w := crashScenario(skewedClocks())
 	w.recordStep("db2", StepBindVIPs, 31_000, 31_010, OutcomeOK, "")
 	s := mustMerge(t, w.parts())
@@ -65,7 +65,7 @@ func TestMerge_IgnoresStepRepeatedLater(t *testing.T) {
 }
 
 // The first election is not a failover, because there was no primary before it.
-func TestMerge_FirstElectionIsBootstrap(t *testing.T) {
+func TestMergeNodeTimelines_FirstElectionIsBootstrap(t *testing.T) {
 	w := newFakeCluster(skewedClocks())
 	first := func(phase cluster.Phase, primary cluster.NodeName) cluster.Record {
 		return newRecord(1, phase, func(r *cluster.Record) {
@@ -104,7 +104,7 @@ func TestGroupByPrimaryChange_IgnoresOrderOfNodeTimelines(t *testing.T) {
 	})
 }
 
-func TestMerge_IgnoresClockOffsets(t *testing.T) {
+func TestMergeNodeTimelines_IgnoresClockOffsets(t *testing.T) {
 	want := mustMerge(t, crashScenario(skewedClocks()).parts())
 	rapid.Check(t, func(t *rapid.T) {
 		skew := rapid.Int64Range(int64(-1000*time.Hour), int64(1000*time.Hour))
@@ -112,7 +112,7 @@ func TestMerge_IgnoresClockOffsets(t *testing.T) {
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
 			clocks[n] = time.Duration(skew.Draw(t, string(n)))
 		}
-		got, ok := Merge(crashScenario(clocks).parts())
+		got, ok := MergeNodeTimelines(crashScenario(clocks).parts())
 		if !ok {
 			t.Fatal("Merge found no record change")
 		}
@@ -124,14 +124,14 @@ func TestMerge_IgnoresClockOffsets(t *testing.T) {
 
 // If one node's part is missing, the spans of the other nodes may shift only by the time that a
 // record change takes to reach them.
-func TestMerge_MissingNodeTimelineDoesNotShiftStepTimes(t *testing.T) {
+func TestMergeNodeTimelines_MissingNodeTimelineDoesNotShiftStepTimes(t *testing.T) {
 	parts := crashScenario(skewedClocks()).parts()
 	whole := mustMerge(t, parts)
 	const watch = Millis(10 * time.Millisecond) // twice the slowest watch latency in the scenario
 	rapid.Check(t, func(t *rapid.T) {
 		gone := rapid.SampledFrom([]cluster.NodeName{"db1", "db2", "db3"}).Draw(t, "gone")
-		rest := slices.DeleteFunc(slices.Clone(parts), func(p NodePart) bool { return p.Node == gone })
-		got, ok := Merge(rest)
+		rest := slices.DeleteFunc(slices.Clone(parts), func(p NodeTimeline) bool { return p.Node == gone })
+		got, ok := MergeNodeTimelines(rest)
 		if !ok {
 			t.Fatal("Merge found no record change")
 		}
@@ -156,7 +156,7 @@ func TestMerge_MissingNodeTimelineDoesNotShiftStepTimes(t *testing.T) {
 
 // For any watch latencies, the error of each span's start time must be bounded by the watch
 // latency.
-func TestMerge_StepTimeErrorIsBoundedByWatchLatency(t *testing.T) {
+func TestMergeNodeTimelines_StepTimeErrorIsBoundedByWatchLatency(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		late := func(label string) float64 { return rapid.Float64Range(0, 20).Draw(t, label) }
 		w := newFakeCluster(map[cluster.NodeName]time.Duration{"a": time.Hour, "b": -7 * time.Hour, "c": 0})
@@ -179,7 +179,7 @@ func TestMerge_StepTimeErrorIsBoundedByWatchLatency(t *testing.T) {
 			}
 		}
 
-		s, _ := Merge(w.parts())
+		s, _ := MergeNodeTimelines(w.parts())
 		for _, sp := range s.Spans {
 			truth := Millis(40*time.Millisecond) + Millis(
 				slices.Index(phases, cluster.Phase(sp.Step)))*Millis(100*time.Millisecond)
@@ -237,7 +237,7 @@ func partitionScenario(clocks map[cluster.NodeName]time.Duration) *fakeCluster {
 	return w
 }
 
-func TestMerge_AlignsClockOfPartitionedNodeByEarlierStoreChanges(t *testing.T) {
+func TestMergeNodeTimelines_AlignsClockOfPartitionedNodeByEarlierStoreChanges(t *testing.T) {
 	s := mustMerge(t, partitionScenario(skewedClocks()).parts())
 	var db1 ClockAlignment
 	for _, n := range s.Nodes {
@@ -288,7 +288,7 @@ func TestGroupByPrimaryChange_SwitchoverCoversTwoEpochs(t *testing.T) {
 	}
 	type summary struct {
 		First, Epoch cluster.Epoch
-		Kind         Kind
+		Kind         PrimaryChangeKind
 		From, To     cluster.NodeName
 		Reason       cluster.Reason
 	}
@@ -324,14 +324,14 @@ func TestMergedTimeline_SurvivesJSONRoundTrip(t *testing.T) {
 	}
 }
 
-func TestMerge_RejectsTimelinesWithoutClusterRecordChange(t *testing.T) {
-	if s, ok := Merge(nil); ok {
+func TestMergeNodeTimelines_RejectsTimelinesWithoutClusterRecordChange(t *testing.T) {
+	if s, ok := MergeNodeTimelines(nil); ok {
 		t.Errorf("Merge(nil) returned %v", s)
 	}
-	if s, ok := Merge([]NodePart{{Schema: 1, Node: "a", Epoch: 3}}); ok {
+	if s, ok := MergeNodeTimelines([]NodeTimeline{{Schema: 1, Node: "a", Epoch: 3}}); ok {
 		t.Errorf("a part without record changes produced %v", s)
 	}
-	if got := GroupByPrimaryChange([]NodePart{{Schema: 1, Node: "a", Epoch: 3}}); len(got) != 0 {
+	if got := GroupByPrimaryChange([]NodeTimeline{{Schema: 1, Node: "a", Epoch: 3}}); len(got) != 0 {
 		t.Errorf("a part without record changes produced %v", got)
 	}
 }
@@ -340,7 +340,7 @@ func TestMerge_RejectsTimelinesWithoutClusterRecordChange(t *testing.T) {
 // or skipped, and never causes a panic.
 func FuzzStoredTimelines_NeverCausePanic(f *testing.F) {
 	for _, p := range crashScenario(skewedClocks()).parts() {
-		b, err := Encode(p)
+		b, err := EncodeNodeTimeline(p)
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -348,15 +348,15 @@ func FuzzStoredTimelines_NeverCausePanic(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, b []byte, seed int64) {
-		p, err := Decode(b)
+		p, err := DecodeNodeTimeline(b)
 		if err != nil {
 			return
 		}
 		q := p
 		q.Node, q.Epoch = "other", p.Epoch+cluster.Epoch(rand.New(rand.NewSource(seed)).Intn(3))
-		for _, s := range GroupByPrimaryChange([]NodePart{p, q}) {
+		for _, s := range GroupByPrimaryChange([]NodeTimeline{p, q}) {
 			var sink countingWriter
-			if err := (TextRenderer{Unicode: true}).WriteWaterfallReport(&sink, s); err != nil {
+			if err := (TextRenderer{Unicode: true}).WriteFullReport(&sink, s); err != nil {
 				t.Fatal(err)
 			}
 			if err := WriteSVG(&sink, s); err != nil {
@@ -372,20 +372,22 @@ func (d *countingWriter) Write(b []byte) (int, error) { d.n += len(b); return le
 
 // The node that made the first change has not saved its part yet, and the others only read the
 // record at startup. Their clocks have run for hours, which must not count as part of the switch.
-func TestMerge_DoesNotCountHostUptimeAsFailoverTime(t *testing.T) {
+func TestMergeNodeTimelines_DoesNotCountHostUptimeAsFailoverTime(t *testing.T) {
 	const up = cluster.Instant(8 * time.Hour)
 	ms := func(n int) cluster.Instant { return up.Add(time.Duration(n) * time.Millisecond) }
-	record := func(p cluster.Phase) RecordSummary { return RecordSummary{Epoch: 1, Phase: p, Primary: "db1"} }
-	found := RecordObservation{Rev: 10, At: ms(0), InitialRead: true, Record: record(cluster.PhasePromoting)}
-	for name, part := range map[string]NodePart{
-		"the next change was observed": {Observations: []RecordObservation{found, {Rev: 20, At: ms(70), Record: record(cluster.PhaseSteady)}},
-			Events: []Event{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
-		"only one step was recorded": {Observations: []RecordObservation{found},
-			Events: []Event{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
+	record := func(p cluster.Phase) ClusterRecordSummary {
+		return ClusterRecordSummary{Epoch: 1, Phase: p, Primary: "db1"}
+	}
+	found := ClusterRecordObservation{Rev: 10, At: ms(0), InitialRead: true, Record: record(cluster.PhasePromoting)}
+	for name, part := range map[string]NodeTimeline{
+		"the next change was observed": {Observations: []ClusterRecordObservation{found, {Rev: 20, At: ms(70), Record: record(cluster.PhaseSteady)}},
+			Events: []StepEvent{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
+		"only one step was recorded": {Observations: []ClusterRecordObservation{found},
+			Events: []StepEvent{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			part.Node, part.Epoch, part.Clock = "db2", 1, "boot"
-			s, ok := Merge([]NodePart{part})
+			s, ok := MergeNodeTimelines([]NodeTimeline{part})
 			if !ok || len(s.Spans) != 1 {
 				t.Fatalf("%t, %+v", ok, s)
 			}

@@ -58,10 +58,10 @@ func extractMilestones(s Switch) []Milestone {
 		// Prefer the time at which the old primary detected its own failure. Use another node's
 		// detection only if the old primary recorded none, or if it was replaced for being
 		// unreachable.
-		sp, ok := firstCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepDetectFailure && s.stepStopsWrites(sp) })
-		if !ok || isUnreachableReason(s.Reason) {
+		sp, ok := firstCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == StepDetectFailure && s.isStepStoppingWrites(sp) })
+		if !ok || isPrimaryUnreachableReason(s.Reason) {
 			sp, ok = firstCompletedStep(s.Spans, func(sp Span) bool {
-				return sp.Step == StepDetectFailure && (s.stepStopsWrites(sp) || s.stepShowsPrimaryUnreachable(sp))
+				return sp.Step == StepDetectFailure && (s.isStepStoppingWrites(sp) || s.stepShowsPrimaryUnreachable(sp))
 			})
 		}
 		span(MilestoneFailureDetected, sp, ok)

@@ -67,14 +67,14 @@ func (s Switch) lastWriteTime() (at Millis, known bool) {
 	for _, sp := range s.Spans {
 		switch {
 		case sp.Start > over:
-		case s.stepStopsWrites(sp):
+		case s.isStepStoppingWrites(sp):
 			own = append(own, sp.Start)
 		case s.stepShowsPrimaryUnreachable(sp):
 			others = append(others, sp.Start)
 		}
 	}
 
-	if len(others) > 0 && (len(own) == 0 || isUnreachableReason(s.Reason)) {
+	if len(others) > 0 && (len(own) == 0 || isPrimaryUnreachableReason(s.Reason)) {
 		// The node that lost contact first may itself have been partitioned, so use the latest
 		// contact that any node had.
 		own = append(own, slices.Max(others))
@@ -96,15 +96,15 @@ func (s Switch) fencedTime() Millis {
 	return Millis(maxDuration)
 }
 
-// stepStopsWrites reports whether the step shows that the old primary stopped accepting writes when
+// isStepStoppingWrites reports whether the step shows that the old primary stopped accepting writes when
 // the step started.
-func (s Switch) stepStopsWrites(sp Span) bool {
+func (s Switch) isStepStoppingWrites(sp Span) bool {
 	if sp.Node != s.From || sp.Outcome == OutcomeFalseAlarm {
 		return false
 	}
 	switch sp.Step {
 	case StepSuspendClients, StepSetReadOnly: // These are switchover steps. Stopping the writes may take several attempts.
-		return sp.Outcome == OutcomeOK && sp.Phase == cluster.PhaseHandoff && !s.isInAbortedAttempt(sp)
+		return sp.Outcome == OutcomeOK && sp.Phase == cluster.PhaseHandoff && !s.isInAbortedWriteStop(sp)
 	case StepWriteStall:
 		return sp.Outcome != OutcomeOK // a write stall that ended does not count, because writes resumed
 	case StepDrain: // In a service cluster, this step already blocks the clients.
@@ -115,9 +115,9 @@ func (s Switch) stepStopsWrites(sp Span) bool {
 	return isFenceStep(sp.Step)
 }
 
-// isInAbortedAttempt reports whether a step belongs to an aborted attempt to stop the writes, after
+// isInAbortedWriteStop reports whether a step belongs to an aborted attempt to stop the writes, after
 // which clients could write again.
-func (s Switch) isInAbortedAttempt(sp Span) bool {
+func (s Switch) isInAbortedWriteStop(sp Span) bool {
 	return slices.ContainsFunc(s.Spans, func(hold Span) bool {
 		return hold.Step == StepSuspendClients && hold.Node == sp.Node && hold.Outcome == OutcomeFailed &&
 			hold.Start <= sp.Start && sp.Start < hold.End()
@@ -131,10 +131,10 @@ func (s Switch) stepShowsPrimaryUnreachable(sp Span) bool {
 	return sp.Node != s.From && sp.Step == StepDetectFailure && sp.Outcome != OutcomeFalseAlarm && sp.Took > 0
 }
 
-// isUnreachableReason reports whether why means that the primary was replaced because other nodes
+// isPrimaryUnreachableReason reports whether why means that the primary was replaced because other nodes
 // could not reach it. In that case, clients may have lost contact too, even if the primary still
 // accepted writes.
-func isUnreachableReason(why cluster.Reason) bool {
+func isPrimaryUnreachableReason(why cluster.Reason) bool {
 	return why == cluster.LeaseExpired || why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 }
 
@@ -180,7 +180,7 @@ func (s Switch) DescribeOutage() string {
 	for _, again := range s.Stalls {
 		text += fmt.Sprintf(", and a stall of %s that started %s later", FormatDuration(again.Took.Duration()), FormatDuration((again.At - *s.Writing).Duration()))
 		if again.Detail != "" {
-			text += " (" + Sanitize(again.Detail) + ")"
+			text += " (" + ReplaceControlChars(again.Detail) + ")"
 		}
 	}
 

@@ -91,7 +91,7 @@ func TestOutage_LastsFromLastWriteToFirstWrite(t *testing.T) {
 			}
 			for _, width := range []int{60, 200} {
 				var b strings.Builder
-				if err := (TextRenderer{Width: width}).WriteWaterfallReport(&b, s); err != nil || strings.Contains(b.String(), "follow ") {
+				if err := (TextRenderer{Width: width}).WriteFullReport(&b, s); err != nil || strings.Contains(b.String(), "follow ") {
 					t.Errorf("%v; a step that ended before the switch must not be shown:\n%s", err, b.String())
 				}
 			}

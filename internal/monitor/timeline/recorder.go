@@ -46,12 +46,12 @@ type Recorder struct {
 	steadyAt             cluster.Instant
 	steadyAtStartup      bool             // the cluster was already in the steady phase when this agent started
 	unassignedEvents     []*recordedEvent // recent events that may belong to the next failover or switchover
-	clockSyncPoints      []Beacon
-	earlierBoots         map[cluster.Epoch][]NodePart // timelines stored before the last reboot
+	clockSyncPoints      []ClockSyncPoint
+	earlierBoots         map[cluster.Epoch][]NodeTimeline // timelines stored before the last reboot
 }
 
 type epochTimeline struct {
-	NodePart
+	NodeTimeline
 	events   []*recordedEvent
 	savedSeq uint64
 }
@@ -59,7 +59,7 @@ type epochTimeline struct {
 // recordedEvent is an Event with its recording state. The timeline that contains the event and the
 // RunningStep that ends the event point to the same recordedEvent.
 type recordedEvent struct {
-	Event
+	StepEvent
 	ended bool
 	owner *epochTimeline // nil while the event is in Recorder.unassignedEvents
 }
@@ -70,16 +70,16 @@ func NewRecorder(o Options) *Recorder { return &Recorder{Options: o} }
 // ObserveClusterRecord records that the store watch delivered the cluster record rec. The first one
 // after the agent starts counts as an initial read, not as an observed change.
 func (r *Recorder) ObserveClusterRecord(rec cluster.Record, rev cluster.Revision) {
-	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec)})
+	r.addObservation(ClusterRecordObservation{Rev: rev, Record: SummarizeClusterRecord(rec)})
 }
 
 // RecordClusterRecordWrite records that this node's compare-and-swap wrote the cluster record rec,
 // and the reason.
 func (r *Recorder) RecordClusterRecordWrite(rec cluster.Record, rev cluster.Revision, why cluster.Reason, detail string) {
-	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec), WrittenHere: true, Why: why, Detail: detail})
+	r.addObservation(ClusterRecordObservation{Rev: rev, Record: SummarizeClusterRecord(rec), WrittenHere: true, Why: why, Detail: detail})
 }
 
-func (r *Recorder) addObservation(s RecordObservation) {
+func (r *Recorder) addObservation(s ClusterRecordObservation) {
 	s.At = r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +109,7 @@ func (r *Recorder) addObservation(s RecordObservation) {
 	}
 
 	p := r.findOrCreateTimeline(s.Record.Epoch)
-	if len(p.Observations) < maxObservationsPerEpoch && !slices.ContainsFunc(p.Observations, func(o RecordObservation) bool { return o.Rev == s.Rev }) {
+	if len(p.Observations) < maxObservationsPerEpoch && !slices.ContainsFunc(p.Observations, func(o ClusterRecordObservation) bool { return o.Rev == s.Rev }) {
 		p.Observations = append(p.Observations, s)
 		p.Seq++
 	}
@@ -121,7 +121,7 @@ func (r *Recorder) addObservation(s RecordObservation) {
 	}
 }
 
-func (r *Recorder) attachRecordChangeReason(s RecordObservation) {
+func (r *Recorder) attachRecordChangeReason(s ClusterRecordObservation) {
 	p := r.findTimeline(s.Record.Epoch)
 	if p == nil || !s.WrittenHere {
 		return
@@ -177,17 +177,17 @@ func (r *Recorder) takeOngoingWriteStalls() (stalls []*recordedEvent) {
 //
 // Call it when the store watch delivers a change. Also call it, with isOwnWrite set, when the store
 // confirms this node's own write. The earlier of the two times is kept.
-func (r *Recorder) RecordClockSyncPoint(rev cluster.Revision, mine bool) {
+func (r *Recorder) RecordClockSyncPoint(rev cluster.Revision, isOwnWrite bool) {
 	at := r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i, known := slices.BinarySearchFunc(r.clockSyncPoints, rev,
-		func(b Beacon, rev cluster.Revision) int { return cmp.Compare(b.Rev, rev) })
+		func(b ClockSyncPoint, rev cluster.Revision) int { return cmp.Compare(b.Rev, rev) })
 	if known {
-		r.clockSyncPoints[i].WrittenHere = r.clockSyncPoints[i].WrittenHere || mine
+		r.clockSyncPoints[i].WrittenHere = r.clockSyncPoints[i].WrittenHere || isOwnWrite
 		return
 	}
-	r.clockSyncPoints = slices.Insert(r.clockSyncPoints, i, Beacon{Rev: rev, At: at, WrittenHere: mine})
+	r.clockSyncPoints = slices.Insert(r.clockSyncPoints, i, ClockSyncPoint{Rev: rev, At: at, WrittenHere: isOwnWrite})
 	if len(r.clockSyncPoints) > maxClockSyncPoints {
 		r.clockSyncPoints = slices.Delete(r.clockSyncPoints, 0, len(r.clockSyncPoints)-maxClockSyncPoints)
 	}
@@ -223,7 +223,7 @@ func (r *Recorder) BeginStep(step Step, detail string) *RunningStep {
 func (r *Recorder) BeginStepAt(step Step, at cluster.Instant, detail string) *RunningStep {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e := &recordedEvent{Event: Event{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
+	e := &recordedEvent{StepEvent: StepEvent{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
 	r.assignEventToTimeline(e)
 	return &RunningStep{recorder: r, event: e}
 }
@@ -308,10 +308,10 @@ func isFenceStep(s Step) bool {
 }
 
 // UnsavedTimelines returns the per-epoch timelines that have changed since they were last saved.
-func (r *Recorder) UnsavedTimelines() []NodePart {
+func (r *Recorder) UnsavedTimelines() []NodeTimeline {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var parts []NodePart
+	var parts []NodeTimeline
 	for _, p := range r.epochTimelines {
 		if p.Seq != p.savedSeq {
 			parts = append(parts, p.snapshot())
@@ -321,7 +321,7 @@ func (r *Recorder) UnsavedTimelines() []NodePart {
 }
 
 // MarkSaved records that this version of the node's timeline is in the store.
-func (r *Recorder) MarkSaved(p NodePart) {
+func (r *Recorder) MarkSaved(p NodeTimeline) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if own := r.findTimeline(p.Epoch); own != nil {
@@ -330,22 +330,22 @@ func (r *Recorder) MarkSaved(p NodePart) {
 }
 
 // EpochTimeline returns a snapshot of this node's timeline for an epoch.
-func (r *Recorder) EpochTimeline(epoch cluster.Epoch) (NodePart, bool) {
+func (r *Recorder) EpochTimeline(epoch cluster.Epoch) (NodeTimeline, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.findTimeline(epoch)
 	if p == nil {
-		return NodePart{}, false
+		return NodeTimeline{}, false
 	}
 	return p.snapshot(), true
 }
 
-func (p *epochTimeline) snapshot() NodePart {
-	s := p.NodePart
+func (p *epochTimeline) snapshot() NodeTimeline {
+	s := p.NodeTimeline
 	s.Observations, s.Beacons = slices.Clone(p.Observations), slices.Clone(p.Beacons)
-	s.Events = make([]Event, len(p.events))
+	s.Events = make([]StepEvent, len(p.events))
 	for i, e := range p.events {
-		s.Events[i] = e.Event
+		s.Events[i] = e.StepEvent
 	}
 	return s
 }
@@ -362,7 +362,7 @@ func (r *Recorder) findOrCreateTimeline(epoch cluster.Epoch) *epochTimeline {
 	if p := r.findTimeline(epoch); p != nil {
 		return p
 	}
-	p := &epochTimeline{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, Service: r.Service,
+	p := &epochTimeline{NodeTimeline: NodeTimeline{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, Service: r.Service,
 		EarlierBoots: r.earlierBoots[epoch]}}
 	r.insertTimeline(p)
 	return p

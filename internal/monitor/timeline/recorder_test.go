@@ -16,7 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func stepNames(p NodePart) []Step {
+func stepNames(p NodeTimeline) []Step {
 	var names []Step
 	for _, e := range p.Events {
 		names = append(names, e.Step)
@@ -24,7 +24,7 @@ func stepNames(p NodePart) []Step {
 	return names
 }
 
-func mustPart(t *testing.T, r *Recorder, epoch cluster.Epoch) NodePart {
+func mustPart(t *testing.T, r *Recorder, epoch cluster.Epoch) NodeTimeline {
 	t.Helper()
 	p, ok := r.EpochTimeline(epoch)
 	if !ok {
@@ -123,8 +123,8 @@ func TestRecorder_MergesOwnStoreWriteWithItsWatchEvent(t *testing.T) {
 	w.setTime(12)
 	r.RecordClusterRecordWrite(rec, 10, cluster.LeaseExpired, "not renewed for 800ms")
 	got := mustPart(t, r, 4).Observations
-	want := []RecordObservation{{Rev: 10, At: seenAt, WrittenHere: true, Why: cluster.LeaseExpired,
-		Detail: "not renewed for 800ms", Record: SummarizeRecord(rec)}}
+	want := []ClusterRecordObservation{{Rev: 10, At: seenAt, WrittenHere: true, Why: cluster.LeaseExpired,
+		Detail: "not renewed for 800ms", Record: SummarizeClusterRecord(rec)}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
@@ -301,11 +301,11 @@ func TestRecorder_IsSafeForConcurrentUse(t *testing.T) {
 }
 
 func TestNodeTimeline_PreservesUnknownJSONFields(t *testing.T) {
-	p, err := Decode([]byte(`{"schema":1,"node":"db1","epoch":4,"clock":"x","seq":3,"sights":null,"weather":{"rain":true}}`))
+	p, err := DecodeNodeTimeline([]byte(`{"schema":1,"node":"db1","epoch":4,"clock":"x","seq":3,"sights":null,"weather":{"rain":true}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := Encode(p)
+	b, err := EncodeNodeTimeline(p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,10 +316,10 @@ func TestNodeTimeline_PreservesUnknownJSONFields(t *testing.T) {
 	if string(fields["weather"]) != `{"rain":true}` {
 		t.Errorf("the unknown field was lost: %s", b)
 	}
-	if _, err := Decode([]byte(`{"schema":2}`)); !errors.Is(err, cluster.ErrNewerSchema) {
+	if _, err := DecodeNodeTimeline([]byte(`{"schema":2}`)); !errors.Is(err, cluster.ErrNewerSchema) {
 		t.Errorf("schema 2 gave %v", err)
 	}
-	if _, err := Decode([]byte(`{`)); err == nil || !strings.Contains(err.Error(), "stored timeline") {
+	if _, err := DecodeNodeTimeline([]byte(`{`)); err == nil || !strings.Contains(err.Error(), "stored timeline") {
 		t.Errorf("broken JSON gave %v", err)
 	}
 }

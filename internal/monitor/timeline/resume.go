@@ -11,32 +11,32 @@ import (
 // next save does not overwrite that timeline. It may be called after new events have been recorded.
 // A timeline from an earlier boot of the host is kept separately, because its times are not
 // comparable with the current monotonic clock.
-func (r *Recorder) RestoreTimeline(p NodePart) bool {
-	if p.Node != r.Node || p.Schema > Schema {
+func (r *Recorder) RestoreTimeline(stored NodeTimeline) bool {
+	if stored.Node != r.Node || stored.Schema > Schema {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.Clock != r.Clock {
-		r.keepTimelineOfEarlierBoot(p)
+	if stored.Clock != r.Clock {
+		r.keepTimelineOfEarlierBoot(stored)
 		return false
 	}
-	own := r.findTimeline(p.Epoch)
+	own := r.findTimeline(stored.Epoch)
 	if own == nil {
-		own = &epochTimeline{NodePart: p, savedSeq: p.Seq}
+		own = &epochTimeline{NodeTimeline: stored, savedSeq: stored.Seq}
 		r.insertTimeline(own)
 	} else {
-		own.Seq = max(own.Seq, p.Seq) + 1
-		own.EarlierBoots = p.EarlierBoots
-		own.Choice = cmp.Or(own.Choice, p.Choice)
-		own.Observations = mergeByRevision(p.Observations, own.Observations, func(s RecordObservation) cluster.Revision { return s.Rev })
-		own.Beacons = mergeByRevision(p.Beacons, own.Beacons, func(b Beacon) cluster.Revision { return b.Rev })
+		own.Seq = max(own.Seq, stored.Seq) + 1
+		own.EarlierBoots = stored.EarlierBoots
+		own.Choice = cmp.Or(own.Choice, stored.Choice)
+		own.Observations = mergeByRevision(stored.Observations, own.Observations, func(s ClusterRecordObservation) cluster.Revision { return s.Rev })
+		own.Beacons = mergeByRevision(stored.Beacons, own.Beacons, func(b ClockSyncPoint) cluster.Revision { return b.Rev })
 	}
 
 	var before []*recordedEvent
-	for _, e := range p.Events {
+	for _, e := range stored.Events {
 		// A step that was still running was aborted when the previous agent process exited.
-		before = append(before, &recordedEvent{Event: e, ended: true, owner: own})
+		before = append(before, &recordedEvent{StepEvent: e, ended: true, owner: own})
 	}
 	own.events = append(before, own.events...)
 	r.restoreSteadyPhaseStart(own)
@@ -90,14 +90,14 @@ func (p *epochTimeline) steadyPhaseStart() cluster.Instant {
 
 // keepTimelineOfEarlierBoot keeps a timeline that was recorded before this host rebooted. If the
 // current boot also has a timeline for that epoch, both are saved together.
-func (r *Recorder) keepTimelineOfEarlierBoot(p NodePart) {
+func (r *Recorder) keepTimelineOfEarlierBoot(p NodeTimeline) {
 	all := append(p.EarlierBoots, p)
 	all[len(all)-1].EarlierBoots = nil
 	if len(all) > maxEarlierBoots {
 		all = all[len(all)-maxEarlierBoots:]
 	}
 	if r.earlierBoots == nil {
-		r.earlierBoots = map[cluster.Epoch][]NodePart{}
+		r.earlierBoots = map[cluster.Epoch][]NodeTimeline{}
 	}
 	r.earlierBoots[p.Epoch] = all
 	if own := r.findTimeline(p.Epoch); own != nil {

@@ -14,14 +14,14 @@ const (
 	hookStepPrefix           = "hook "
 )
 
-// RouteCheckStep returns the name of the timeline step in which node n checks which server the
+// ClientRouteCheckStep returns the name of the timeline step in which node n checks which server the
 // clients in its network reach. The step's detail is the result of the check. The step's duration
 // includes the round trip to n.
-func RouteCheckStep(n cluster.NodeName) Step { return Step(routeCheckStepPrefix + n) }
+func ClientRouteCheckStep(n cluster.NodeName) Step { return Step(routeCheckStepPrefix + n) }
 
-// EndpointStep returns the name of the timeline step in which an endpoint is pointed to the new
+// EndpointUpdateStep returns the name of the timeline step in which an endpoint is pointed to the new
 // primary and verified. The step's detail is the status that the endpoint reports.
-func EndpointStep(name string) Step { return Step(endpointStepPrefix + name) }
+func EndpointUpdateStep(name string) Step { return Step(endpointStepPrefix + name) }
 
 // EndpointStatusStep returns the name of the timeline step that records a later status of an
 // updated endpoint, for example that a DNS resolver's cache has expired.
@@ -50,10 +50,10 @@ func (t TextRenderer) writeClientRouting(b *strings.Builder, s Switch) {
 			t.writeHeading(b, "client routing")
 			first = false
 		}
-		detail := Sanitize(sp.Detail)
+		detail := ReplaceControlChars(sp.Detail)
 		if sp.Outcome == OutcomeFailed {
 			detail = "failed: " + detail
 		}
-		t.writeWrapped(b, fmt.Sprintf("  %s: ", Sanitize(string(sp.Step))), detail)
+		t.writeWrapped(b, fmt.Sprintf("  %s: ", ReplaceControlChars(string(sp.Step))), detail)
 	}
 }

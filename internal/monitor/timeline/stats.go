@@ -15,9 +15,9 @@ type DurationStats struct {
 	Worst  Millis `json:"worst_ms"`
 }
 
-// ComputeStats measures each failover or switchover with the function took and returns the
+// ComputeDurationStats measures each failover or switchover with the function took and returns the
 // statistics. It skips those for which took returns false.
-func ComputeStats(switches []Switch, took func(Switch) (Millis, bool)) DurationStats {
+func ComputeDurationStats(switches []Switch, took func(Switch) (Millis, bool)) DurationStats {
 	var all []Millis
 	for _, s := range switches {
 		if t, ok := took(s); ok {
@@ -34,12 +34,12 @@ func ComputeStats(switches []Switch, took func(Switch) (Millis, bool)) DurationS
 // SwitchoverDuration returns the duration of a completed switchover. This is longer than the
 // outage, because clients can still write at the beginning of a switchover.
 func SwitchoverDuration(s Switch) (Millis, bool) {
-	return s.totalDuration() + s.firstCommitWait(), s.Kind == KindSwitchover && s.Ended && s.Serving != nil
+	return s.durationUntilServing() + s.firstCommitWait(), s.Kind == KindSwitchover && s.Ended && s.Serving != nil
 }
 
-// totalDuration returns the time from the start of the failover or switchover until the new primary
+// durationUntilServing returns the time from the start of the failover or switchover until the new primary
 // was serving.
-func (s Switch) totalDuration() Millis {
+func (s Switch) durationUntilServing() Millis {
 	if s.Serving == nil {
 		return 0
 	}
@@ -55,10 +55,10 @@ func (s Switch) firstCommitWait() Millis {
 	return *s.Writing - *s.Serving
 }
 
-// FirstCommitDuration returns a function that measures how long the new primary's first write
+// FirstCommitWaitFunc returns a function that measures how long the new primary's first write
 // waited, in a completed failover or switchover of the given kind. That write usually waits for a
 // semi-sync replica to connect.
-func FirstCommitDuration(kind Kind) func(Switch) (Millis, bool) {
+func FirstCommitWaitFunc(kind PrimaryChangeKind) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
 		return s.firstCommitWait(), s.Kind == kind && s.Ended && s.Serving != nil
 	}
@@ -75,11 +75,11 @@ func ElectionDuration(s Switch) (Millis, bool) {
 	return *s.Serving - s.Changes[i].At + s.firstCommitWait(), true
 }
 
-// MilestoneDuration returns a function that measures the total time spent on the given milestones
+// MilestoneDurationFunc returns a function that measures the total time spent on the given milestones
 // in a completed failover or switchover of the given kind. The time of a milestone is counted from
 // the previous milestone. Milestones that are reached in parallel and that clients do not wait for
 // are skipped, such as attaching the replicas or writing the epoch's first transaction.
-func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bool) {
+func MilestoneDurationFunc(kind PrimaryChangeKind, milestones ...string) func(Switch) (Millis, bool) {
 	return func(s Switch) (took Millis, known bool) {
 		if s.Kind != kind || !s.Ended || s.Serving == nil {
 			return 0, false
@@ -99,9 +99,9 @@ func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bo
 	}
 }
 
-// FencingDuration returns a function that measures failovers with one of the given reasons, from
+// FencingDurationFunc returns a function that measures failovers with one of the given reasons, from
 // the first sign of failure until the old primary had certainly stopped serving.
-func FencingDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
+func FencingDurationFunc(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
 		i := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseElecting })
 		if i < 0 || s.Kind != KindFailover || !s.Ended || !slices.Contains(reasons, s.Reason) {
@@ -111,11 +111,11 @@ func FencingDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	}
 }
 
-// FailoverDuration returns a function that measures failovers with one of the given reasons, from
+// FailoverDurationFunc returns a function that measures failovers with one of the given reasons, from
 // the first sign of failure until the new primary completed its first write.
-func FailoverDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
+func FailoverDurationFunc(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
-		return s.totalDuration() + s.firstCommitWait(), s.Kind == KindFailover && s.Ended && s.Serving != nil && slices.Contains(reasons, s.Reason)
+		return s.durationUntilServing() + s.firstCommitWait(), s.Kind == KindFailover && s.Ended && s.Serving != nil && slices.Contains(reasons, s.Reason)
 	}
 }
 
@@ -134,9 +134,9 @@ func RoutingVerificationDelay(s Switch) (took Millis, known bool) {
 	return took, known
 }
 
-// StepDuration returns a function that measures how long the new primary took for a step that
+// StepDurationFunc returns a function that measures how long the new primary took for a step that
 // routes clients to it, in any failover or switchover.
-func StepDuration(step Step) func(Switch) (Millis, bool) {
+func StepDurationFunc(step Step) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
 		sp, ok := lastCompletedStep(s.Spans, func(sp Span) bool { return sp.Step == step && sp.Node == s.To })
 		return sp.Took, ok

@@ -7,14 +7,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestComputeStats_ReturnsMedianAndWorstDuration(t *testing.T) {
+func TestComputeDurationStats_ReturnsMedianAndWorstDuration(t *testing.T) {
 	ms := func(n int) Millis { return Millis(time.Duration(n) * time.Millisecond) }
 	failover := func(electing, serving int) Switch {
 		at := ms(serving)
 		return Switch{Kind: KindFailover, Ended: true, Serving: &at, Took: ms(serving + 700), Changes: []Change{
-			{RecordSummary: RecordSummary{Phase: cluster.PhaseFencing}},
-			{RecordSummary: RecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing)},
-			{RecordSummary: RecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing + 50)}, // a candidate that failed
+			{ClusterRecordSummary: ClusterRecordSummary{Phase: cluster.PhaseFencing}},
+			{ClusterRecordSummary: ClusterRecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing)},
+			{ClusterRecordSummary: ClusterRecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing + 50)}, // a candidate that failed
 		}}
 	}
 	at := ms(60)
@@ -28,20 +28,20 @@ func TestComputeStats_ReturnsMedianAndWorstDuration(t *testing.T) {
 	all := []Switch{failover(100, 150), planned, failover(0, 40), undone, failover(300, 900), inProgress, unknown,
 		failover(20, 80), {Kind: KindBootstrap, Ended: true, Serving: &at}}
 
-	if got, want := ComputeStats(all, ElectionDuration), (DurationStats{Runs: 4, Median: ms(50), Worst: ms(600)}); got != want {
+	if got, want := ComputeDurationStats(all, ElectionDuration), (DurationStats{Runs: 4, Median: ms(50), Worst: ms(600)}); got != want {
 		t.Errorf("elections took %+v, want %+v", got, want)
 	}
-	if got, want := ComputeStats(all, SwitchoverDuration), (DurationStats{Runs: 1, Median: ms(80), Worst: ms(80)}); got != want {
+	if got, want := ComputeDurationStats(all, SwitchoverDuration), (DurationStats{Runs: 1, Median: ms(80), Worst: ms(80)}); got != want {
 		t.Errorf("switchovers took %+v, want %+v", got, want)
 	}
-	if got := ComputeStats(nil, ElectionDuration); got != (DurationStats{}) {
+	if got := ComputeDurationStats(nil, ElectionDuration); got != (DurationStats{}) {
 		t.Errorf("an empty history has the statistics %+v", got)
 	}
 }
 
 // A replica that attaches, or a marker that is acknowledged, while clients still wait for the VIPs
 // must not shorten the measured phase.
-func TestMilestoneDuration_IgnoresParallelSteps(t *testing.T) {
+func TestMilestoneDurationFunc_IgnoresParallelSteps(t *testing.T) {
 	ms := func(n int) Millis { return Millis(time.Duration(n) * time.Millisecond) }
 	at := ms(820)
 	s := Switch{Kind: KindFailover, Ended: true, Began: ms(-20), Serving: &at, Took: ms(840), Milestones: []Milestone{
@@ -50,9 +50,9 @@ func TestMilestoneDuration_IgnoresParallelSteps(t *testing.T) {
 		{Name: MilestoneFirewallOpened, At: ms(320)}, {Name: MilestoneFirstWriteAcked, At: ms(600)}, {Name: MilestoneReplicasAttached, At: ms(700)},
 		{Name: MilestoneVIPBound, At: ms(820)}, {Name: MilestoneEndpointsVerified, At: ms(830)},
 	}, Spans: []Span{
-		{Node: "db2", Step: RouteCheckStep("db3"), Start: ms(821), Took: ms(4), Outcome: OutcomeOK},
-		{Node: "db2", Step: RouteCheckStep("db1"), Start: ms(821), Took: ms(9), Outcome: OutcomeOK},
-		{Node: "db2", Step: RouteCheckStep("w1"), Start: ms(821), Took: ms(900), Outcome: OutcomeFailed},
+		{Node: "db2", Step: ClientRouteCheckStep("db3"), Start: ms(821), Took: ms(4), Outcome: OutcomeOK},
+		{Node: "db2", Step: ClientRouteCheckStep("db1"), Start: ms(821), Took: ms(9), Outcome: OutcomeOK},
+		{Node: "db2", Step: ClientRouteCheckStep("w1"), Start: ms(821), Took: ms(900), Outcome: OutcomeFailed},
 	}}
 
 	var sum Millis
@@ -61,7 +61,7 @@ func TestMilestoneDuration_IgnoresParallelSteps(t *testing.T) {
 		want  Millis
 	}{{[]string{MilestoneFailureConfirmed, MilestoneFenced}, ms(20)}, {[]string{MilestoneVotesReceived, MilestoneCandidateChosen}, ms(170)},
 		{[]string{MilestonePromoted, MilestoneLeaseAcquired}, ms(130)}, {[]string{MilestoneFirewallOpened, MilestoneVIPBound}, ms(520)}} {
-		got, ok := MilestoneDuration(KindFailover, tt.names...)(s)
+		got, ok := MilestoneDurationFunc(KindFailover, tt.names...)(s)
 		if sum += got; !ok || got != tt.want {
 			t.Errorf("reaching %v took %s, want %s", tt.names, got.Duration(), tt.want.Duration())
 		}

@@ -25,7 +25,7 @@ func (s Switch) summaryFields() []summaryField {
 		{"time", FormatTimestamp(s.At)},
 		{"reason", FormatReason(s.Reason, s.Detail)},
 		{"outage", s.DescribeOutage()},
-		{"data loss", s.DataLoss()},
+		{"data loss", s.DescribeDataLoss()},
 	} {
 		if f.text != "" {
 			fields = append(fields, f)
@@ -34,9 +34,9 @@ func (s Switch) summaryFields() []summaryField {
 	return fields
 }
 
-// Summary writes a report of one failover or switchover that fits on one screen. It shortens long
+// WriteShortReport writes a report of one failover or switchover that fits on one screen. It shortens long
 // values; WriteWaterfallReport shows them in full.
-func (t TextRenderer) Summary(w io.Writer, s Switch) error {
+func (t TextRenderer) WriteShortReport(w io.Writer, s Switch) error {
 	t.Width = min(t.width(), maxSummaryWidth)
 	var b strings.Builder
 	fmt.Fprintln(&b, t.colorize(ansiBold, shortenWithEllipsis(s.Title(), t.Width)))

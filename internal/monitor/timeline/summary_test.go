@@ -11,7 +11,7 @@ import (
 func summaryOf(t *testing.T, r TextRenderer, s Switch) string {
 	t.Helper()
 	var b strings.Builder
-	if err := r.Summary(&b, s); err != nil {
+	if err := r.WriteShortReport(&b, s); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -26,7 +26,7 @@ func checkedCrash(t *testing.T, risks ...cluster.ReadinessReason) Switch {
 	return mustMerge(t, w.parts())
 }
 
-func TestSummary_ShowsReasonOutageAndDataLoss(t *testing.T) {
+func TestWriteShortReport_ShowsReasonOutageAndDataLoss(t *testing.T) {
 	want := `epoch 7, failover: db1 to db2
   time       2026-03-01T02:58:07Z
   reason     primary-resigned: mariadbd (pid 812) was killed by signal 9
@@ -38,7 +38,7 @@ func TestSummary_ShowsReasonOutageAndDataLoss(t *testing.T) {
 	}
 }
 
-func TestSummary_FitsOneScreenWithLongValues(t *testing.T) {
+func TestWriteShortReport_FitsOneScreenWithLongValues(t *testing.T) {
 	long := strings.Repeat("0-1-4711,", 40) + strings.Repeat(" a long error message", 100)
 	s := checkedCrash(t, cluster.ReadinessReason{Reason: cluster.ReplicationFilter, Detail: long})
 	s.From, s.Detail, s.Stalls = cluster.NodeName(strings.Repeat("n", 120)), long, []Stall{{Detail: long}}
@@ -56,10 +56,10 @@ func TestSummary_FitsOneScreenWithLongValues(t *testing.T) {
 	}
 }
 
-func TestDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
+func TestDescribeDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
 	edit := func(s Switch, change func(*Switch)) Switch { change(&s); return s }
 	promotion := func(epoch cluster.Epoch, planned bool) Change {
-		return Change{RecordSummary: RecordSummary{Epoch: epoch, Phase: cluster.PhasePromoting, Planned: planned}}
+		return Change{ClusterRecordSummary: ClusterRecordSummary{Epoch: epoch, Phase: cluster.PhasePromoting, Planned: planned}}
 	}
 	async := cluster.ReadinessReason{Reason: cluster.Asynchronous, Detail: "commits do not wait"}
 	switchover := Switch{Kind: KindSwitchover, Ended: true, From: "db1", To: "db2", Changes: []Change{promotion(7, true)}}
@@ -84,7 +84,7 @@ func TestDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
 		"switchover without a recorded promotion": {edit(switchover, func(s *Switch) { s.Changes = nil }), "unknown: "},
 		"rolled-back switchover":                  {edit(switchover, func(s *Switch) { s.Kind = KindRolledBack }), "none: db1 remained"},
 	} {
-		if got := tt.s.DataLoss(); !strings.HasPrefix(got, tt.want) {
+		if got := tt.s.DescribeDataLoss(); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: got %q, want the prefix %q", name, got, tt.want)
 		}
 	}
@@ -94,7 +94,7 @@ func TestHasCompleteSummary_NeedsTimelineOfEveryInvolvedNode(t *testing.T) {
 	w := crashScenario(skewedClocks())
 	w.nodes["db3"].RecordDataLossCheck(nil)
 	for _, missing := range []cluster.NodeName{"", "db1", "db2", "db3"} {
-		var parts []NodePart
+		var parts []NodeTimeline
 		for _, p := range w.parts() {
 			if p.Node != missing {
 				parts = append(parts, p)

@@ -46,7 +46,7 @@ var svgColors = [...]string{"#0f8bd0", "#d9822b", "#1a9e77", "#b56fc4", "#8a8f3c
 
 // WriteSVG writes a failover or switchover as an SVG waterfall chart.
 func WriteSVG(w io.Writer, s Switch) error {
-	rs, sc := waterfallRows(s)
+	rs, sc := buildChartRows(s)
 	p := svgChart{scale: sc, height: svgChartTop + len(rs)*svgRowHeight + 16, colors: nodeColors(s)}
 	p.writeHeader(s)
 	p.writeAxis()
@@ -111,7 +111,7 @@ func (p *svgChart) writeAxis() {
 	}
 }
 
-func (p *svgChart) writeClusterRecordChange(r waterfallRow, y int) {
+func (p *svgChart) writeClusterRecordChange(r chartRow, y int) {
 	c, x, mid := r.change, p.xPosition(r.start), float64(y)+svgRowHeight/2.0
 	p.printf(`<line class="change" x1="%d" x2="%.1f" y1="%.1f" y2="%.1f"/>`, svgChartLeft, x, mid, mid)
 	p.printf(`<line class="change" x1="%.1f" x2="%.1f" y1="%.1f" y2="%d"/>`, x, x, mid, p.height-12)
@@ -123,7 +123,7 @@ func (p *svgChart) writeClusterRecordChange(r waterfallRow, y int) {
 	p.printf(`<text class="quiet" x="16" y="%.1f">%s</text>`+"\n", mid+4, escapeXML(truncateText(label, 34)))
 }
 
-func (p *svgChart) writeStepBar(r waterfallRow, y int) {
+func (p *svgChart) writeStepBar(r chartRow, y int) {
 	sp, mid := r.span, float64(y)+svgRowHeight/2.0
 	from, to := p.xPosition(r.start), p.xPosition(r.end)
 	took := FormatDuration(sp.Took.Duration())
@@ -158,6 +158,6 @@ func detailSuffix(detail string) string {
 func escapeXML(s string) string {
 	var b strings.Builder
 	// EscapeText fails only if the writer fails, and a strings.Builder never does.
-	_ = xml.EscapeText(&b, []byte(Sanitize(s)))
+	_ = xml.EscapeText(&b, []byte(ReplaceControlChars(s)))
 	return cmp.Or(b.String(), "-")
 }

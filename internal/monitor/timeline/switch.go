@@ -8,15 +8,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Kind is the type of a primary change: bootstrap, switchover, rolled-back switchover or failover.
-type Kind string
+// PrimaryChangeKind is the type of a primary change: bootstrap, switchover, rolled-back switchover or failover.
+type PrimaryChangeKind string
 
 // The kinds of primary changes.
 const (
-	KindBootstrap  Kind = "bootstrap"   // the cluster got its first primary
-	KindSwitchover Kind = "switchover"  // a planned change in which the candidate became primary
-	KindRolledBack Kind = "rolled-back" // a switchover was rolled back, so the old primary still serves
-	KindFailover   Kind = "failover"    // an unplanned change of the primary
+	KindBootstrap  PrimaryChangeKind = "bootstrap"   // the cluster got its first primary
+	KindSwitchover PrimaryChangeKind = "switchover"  // a planned change in which the candidate became primary
+	KindRolledBack PrimaryChangeKind = "rolled-back" // a switchover was rolled back, so the old primary still serves
+	KindFailover   PrimaryChangeKind = "failover"    // an unplanned change of the primary
 )
 
 // Switch is one change of primary (a failover or switchover), merged from the timelines of all
@@ -25,10 +25,10 @@ const (
 // All its times are relative to the first cluster record change, when the cluster left the steady
 // phase. Events that led to the change of primary have negative times.
 type Switch struct {
-	Schema int           `json:"schema"`
-	First  cluster.Epoch `json:"first_epoch"`
-	Epoch  cluster.Epoch `json:"epoch"` // the last epoch, in which the new primary serves
-	Kind   Kind          `json:"kind"`
+	Schema int               `json:"schema"`
+	First  cluster.Epoch     `json:"first_epoch"`
+	Epoch  cluster.Epoch     `json:"epoch"` // the last epoch, in which the new primary serves
+	Kind   PrimaryChangeKind `json:"kind"`
 	// Ended is true if the cluster returned to the steady phase. Otherwise the failover or
 	// switchover is still in progress, or the node timeline that records its end is missing.
 	Ended bool `json:"ended"`
@@ -69,7 +69,7 @@ type Switch struct {
 // Change is one change of the cluster record during a failover or switchover.
 type Change struct {
 	Rev cluster.Revision `json:"rev"`
-	RecordSummary
+	ClusterRecordSummary
 	// The fields Why and Evidence give the reason for this single change of the cluster record. In
 	// contrast, the record's own Reason and Detail fields explain the whole failover or switchover.
 	Why      cluster.Reason `json:"why,omitempty"`
@@ -114,16 +114,16 @@ type ClockAlignment struct {
 
 // GroupByPrimaryChange merges the per-node timelines of a cluster's history into failovers and
 // switchovers, oldest first. It drops epochs that have events but no cluster record change.
-func GroupByPrimaryChange(parts []NodePart) []Switch {
-	byEpoch := map[cluster.Epoch][]NodePart{}
+func GroupByPrimaryChange(parts []NodeTimeline) []Switch {
+	byEpoch := map[cluster.Epoch][]NodeTimeline{}
 	for _, p := range parts {
 		byEpoch[p.Epoch] = append(byEpoch[p.Epoch], p)
 	}
 	epochs := slices.Sorted(maps.Keys(byEpoch))
 	var switches []Switch
-	var group []NodePart
+	var group []NodeTimeline
 	flush := func() {
-		if s, ok := Merge(group); ok {
+		if s, ok := MergeNodeTimelines(group); ok {
 			switches = append(switches, s)
 		}
 		group = nil
@@ -152,8 +152,8 @@ func FindByEpoch(switches []Switch, epoch cluster.Epoch) (Switch, bool) {
 	return switches[i], true
 }
 
-func reachesSteadyPhase(p NodePart) bool {
-	return slices.ContainsFunc(p.Observations, func(s RecordObservation) bool { return s.Record.Phase == cluster.PhaseSteady })
+func reachesSteadyPhase(p NodeTimeline) bool {
+	return slices.ContainsFunc(p.Observations, func(s ClusterRecordObservation) bool { return s.Record.Phase == cluster.PhaseSteady })
 }
 
 // summarizeChanges derives the kind, the reason, and the old and new primary of a failover or

@@ -29,8 +29,8 @@ func (t TextRenderer) width() int {
 	return max(60, t.Width)
 }
 
-// List writes one line per failover or switchover, newest first.
-func (t TextRenderer) List(w io.Writer, switches []Switch) error {
+// WriteHistoryTable writes one line per failover or switchover, newest first.
+func (t TextRenderer) WriteHistoryTable(w io.Writer, switches []Switch) error {
 	if len(switches) == 0 {
 		_, err := fmt.Fprintln(w, "no failover or switchover has been recorded yet")
 		return err
@@ -44,7 +44,7 @@ func (t TextRenderer) List(w io.Writer, switches []Switch) error {
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.epochRange(), cmp.Or(FormatTimestamp(s.At), "-"), s.kindText(),
 			cmp.Or(string(s.From), "-"), cmp.Or(s.newPrimaryText(), "-"),
-			cmp.Or(s.formatOutageDuration(), "-"), Sanitize(string(s.Reason)), longest)
+			cmp.Or(s.formatOutageDuration(), "-"), ReplaceControlChars(string(s.Reason)), longest)
 	}
 	return tw.Flush()
 }
@@ -87,13 +87,13 @@ func (s Switch) Title() string {
 	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.newPrimaryText(), "-"))
 }
 
-// WriteWaterfallReport writes the full report of one failover or switchover, including its waterfall chart.
-func (t TextRenderer) WriteWaterfallReport(w io.Writer, s Switch) error {
+// WriteFullReport writes the full report of one failover or switchover, including its waterfall chart.
+func (t TextRenderer) WriteFullReport(w io.Writer, s Switch) error {
 	var b strings.Builder
 	fmt.Fprintln(&b, t.colorize(ansiBold, s.Title()))
-	t.writeSummary(&b, s)
+	t.writeReportHeader(&b, s)
 	t.writeMilestones(&b, s)
-	t.writeWaterfallBars(&b, s)
+	t.writeStepChart(&b, s)
 	t.writeClusterRecordChanges(&b, s)
 	t.writeClientRouting(&b, s)
 	t.writeCandidateChoice(&b, s)
@@ -102,11 +102,11 @@ func (t TextRenderer) WriteWaterfallReport(w io.Writer, s Switch) error {
 	return err
 }
 
-func (t TextRenderer) writeSummary(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeReportHeader(b *strings.Builder, s Switch) {
 	fields := s.summaryFields()
 	if s.Kind == KindSwitchover && s.Serving != nil {
 		fields = append(fields, summaryField{"duration",
-			fmt.Sprintf("%s from the request until %s was serving", FormatDuration(s.totalDuration().Duration()), s.To)})
+			fmt.Sprintf("%s from the request until %s was serving", FormatDuration(s.durationUntilServing().Duration()), s.To)})
 	}
 	if m, ok := s.SlowestMilestone(); ok && m.After > 0 {
 		fields = append(fields, summaryField{"slowest", fmt.Sprintf("%s, %s", m.Name, FormatDuration(m.After.Duration()))})
@@ -124,7 +124,7 @@ func (t TextRenderer) writeMilestones(b *strings.Builder, s Switch) {
 	tw := tabwriter.NewWriter(b, 0, 8, 2, ' ', tabwriter.AlignRight)
 	for _, m := range s.Milestones {
 		fmt.Fprintf(tw, "%s\t+%s\t  %s\n", FormatDuration((m.At - s.Began).Duration()),
-			FormatDuration(m.After.Duration()), withParenthetical(m.Name, string(m.Node)))
+			FormatDuration(m.After.Duration()), appendInParentheses(m.Name, string(m.Node)))
 	}
 	tw.Flush()
 }
@@ -248,7 +248,7 @@ func FormatDuration(d time.Duration) string {
 func FormatTimestamp(at string) string {
 	t, err := time.Parse(time.RFC3339Nano, at)
 	if err != nil {
-		return Sanitize(at)
+		return ReplaceControlChars(at)
 	}
 	return t.Format("2006-01-02T15:04:05.999Z07:00")
 }
@@ -257,16 +257,16 @@ func FormatTimestamp(at string) string {
 func FormatReason[R ~string](r R, detail string) string {
 	switch {
 	case detail == "":
-		return Sanitize(string(r))
+		return ReplaceControlChars(string(r))
 	case r == "":
-		return Sanitize(detail)
+		return ReplaceControlChars(detail)
 	}
-	return Sanitize(string(r)) + ": " + Sanitize(detail)
+	return ReplaceControlChars(string(r)) + ": " + ReplaceControlChars(detail)
 }
 
-// Sanitize replaces control characters with spaces, so that text from a server's error message
+// ReplaceControlChars replaces control characters with spaces, so that text from a server's error message
 // cannot move the cursor or change the colours of a terminal.
-func Sanitize(s string) string {
+func ReplaceControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || r == utf8.RuneError {
 			return ' '
@@ -275,9 +275,9 @@ func Sanitize(s string) string {
 	}, s)
 }
 
-func withParenthetical(a, b string) string {
-	if b == "" {
-		return a
+func appendInParentheses(text, note string) string {
+	if note == "" {
+		return text
 	}
-	return a + " (" + b + ")"
+	return text + " (" + note + ")"
 }

@@ -67,9 +67,9 @@ const (
 	OutcomeFalseAlarm Outcome = "cleared" // The suspected failure was a false alarm.
 )
 
-// NodePart is the timeline that one node recorded during one epoch. It is stored under
+// NodeTimeline is the timeline that one node recorded during one epoch. It is stored under
 // history/<epoch>/<node>.
-type NodePart struct {
+type NodeTimeline struct {
 	Schema int              `json:"schema"`
 	Node   cluster.NodeName `json:"node"`
 	Epoch  cluster.Epoch    `json:"epoch"`
@@ -81,18 +81,18 @@ type NodePart struct {
 	// Service is true if the cluster protects a service, such as a proxy, instead of a database.
 	Service bool `json:"service,omitempty"`
 
-	Observations []RecordObservation `json:"sights"`            // cluster record changes, sorted by revision
-	Beacons      []Beacon            `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision
-	Events       []Event             `json:"events,omitempty"`  // this node's steps, in the order in which they started
-	Choice       *Choice             `json:"choice,omitempty"`  // the candidate choice; set only on the node that decided the election
+	Observations []ClusterRecordObservation `json:"sights"`            // cluster record changes, sorted by revision
+	Beacons      []ClockSyncPoint           `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision
+	Events       []StepEvent                `json:"events,omitempty"`  // this node's steps, in the order in which they started
+	Choice       *Choice                    `json:"choice,omitempty"`  // the candidate choice; set only on the node that decided the election
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.
-	EarlierBoots []NodePart `json:"before,omitempty"`
+	EarlierBoots []NodeTimeline `json:"before,omitempty"`
 
 	unknownFields map[string]json.RawMessage
 }
 
-// RecordObservation is a cluster record change as one node observed it.
-type RecordObservation struct {
+// ClusterRecordObservation is a cluster record change as one node observed it.
+type ClusterRecordObservation struct {
 	Rev cluster.Revision `json:"rev"`
 	At  cluster.Instant  `json:"at"`
 	// InitialRead is true if the node read this cluster record at startup. The field At is then the
@@ -105,11 +105,11 @@ type RecordObservation struct {
 	Why         cluster.Reason `json:"why,omitempty"`
 	Detail      string         `json:"detail,omitempty"`
 
-	Record RecordSummary `json:"record"`
+	Record ClusterRecordSummary `json:"record"`
 }
 
-// RecordSummary holds the fields of the cluster record that the timeline keeps.
-type RecordSummary struct {
+// ClusterRecordSummary holds the fields of the cluster record that the timeline keeps.
+type ClusterRecordSummary struct {
 	Epoch     cluster.Epoch    `json:"epoch"`
 	Phase     cluster.Phase    `json:"phase"`
 	Primary   cluster.NodeName `json:"primary,omitempty"`
@@ -123,26 +123,26 @@ type RecordSummary struct {
 	Since     string           `json:"since,omitempty"` // wall-clock time in RFC 3339 format
 }
 
-// SummarizeRecord returns the fields of the cluster record r that the timeline keeps.
-func SummarizeRecord(r cluster.Record) RecordSummary {
-	return RecordSummary{
+// SummarizeClusterRecord returns the fields of the cluster record r that the timeline keeps.
+func SummarizeClusterRecord(r cluster.Record) ClusterRecordSummary {
+	return ClusterRecordSummary{
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
 		Planned: r.Planned, Reason: r.Reason, Detail: r.Detail, By: r.By, Request: r.Request, Since: r.Since,
 	}
 }
 
-// Beacon is a reference point for aligning the nodes' clocks. It is the time at which a node saw a
+// ClockSyncPoint is a reference point for aligning the nodes' clocks. It is the time at which a node saw a
 // store change shortly before the epoch began. The change is one that all nodes watch, such as a
 // lease renewal. These points are needed for a partitioned node, because that node sees the cluster
 // record changes much later than the other nodes.
-type Beacon struct {
+type ClockSyncPoint struct {
 	Rev         cluster.Revision `json:"rev"`
 	At          cluster.Instant  `json:"at"`
 	WrittenHere bool             `json:"mine,omitempty"` // true if this node wrote the store change
 }
 
-// Event is one step of a failover or switchover on one node, timed with that node's clock.
-type Event struct {
+// StepEvent is one step of a failover or switchover on one node, timed with that node's clock.
+type StepEvent struct {
 	Step    Step             `json:"step"`
 	Rev     cluster.Revision `json:"rev"`     // revision of the cluster record known when the step started
 	Phase   cluster.Phase    `json:"phase"`   // cluster phase known when the step started
@@ -168,22 +168,22 @@ type RejectedCandidate struct {
 	Detail string           `json:"detail,omitempty"`
 }
 
-type nodeTimelineJSON NodePart
+type nodeTimelineJSON NodeTimeline
 
 // MarshalJSON encodes the node's timeline, including the unknown fields that a newer version wrote.
-func (p NodePart) MarshalJSON() ([]byte, error) {
+func (p NodeTimeline) MarshalJSON() ([]byte, error) {
 	return cluster.MarshalWithUnknownFields(nodeTimelineJSON(p), p.unknownFields)
 }
 
 // UnmarshalJSON decodes the node's timeline and preserves unknown fields.
-func (p *NodePart) UnmarshalJSON(b []byte) error {
+func (p *NodeTimeline) UnmarshalJSON(b []byte) error {
 	unknown, err := cluster.UnmarshalWithUnknownFields(b, (*nodeTimelineJSON)(p))
 	p.unknownFields = unknown
 	return err
 }
 
-// Encode returns a node's timeline as JSON, for writing to the store.
-func Encode(p NodePart) ([]byte, error) {
+// EncodeNodeTimeline returns a node's timeline as JSON, for writing to the store.
+func EncodeNodeTimeline(p NodeTimeline) ([]byte, error) {
 	b, err := json.Marshal(p)
 	if err != nil {
 		return nil, fmt.Errorf("encode the history of epoch %d on %s: %w", p.Epoch, p.Node, err)
@@ -191,19 +191,19 @@ func Encode(p NodePart) ([]byte, error) {
 	return b, nil
 }
 
-// Decode parses a node's stored timeline. For a timeline from a newer version, it returns the
+// DecodeNodeTimeline parses a node's stored timeline. For a timeline from a newer version, it returns the
 // fields that it could read together with cluster.ErrNewerSchema.
-func Decode(b []byte) (NodePart, error) {
-	var p NodePart
+func DecodeNodeTimeline(b []byte) (NodeTimeline, error) {
+	var p NodeTimeline
 	if err := json.Unmarshal(b, &p); err != nil {
-		return NodePart{}, fmt.Errorf("decode a node's stored timeline: %w", err)
+		return NodeTimeline{}, fmt.Errorf("decode a node's stored timeline: %w", err)
 	}
 	switch {
 	case p.Schema > Schema:
 		return p, fmt.Errorf("decode a node's stored timeline: schema %d: %w (this version supports schema %d)",
 			p.Schema, cluster.ErrNewerSchema, Schema)
 	case p.Schema < 1:
-		return NodePart{}, fmt.Errorf("decode a node's stored timeline: invalid schema number %d", p.Schema)
+		return NodeTimeline{}, fmt.Errorf("decode a node's stored timeline: invalid schema number %d", p.Schema)
 	}
 	return p, nil
 }

@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// Waterfall is the layout of a Gantt-style chart with one bar per step of a failover or switchover.
+// ChartLayout is the layout of a Gantt-style chart with one bar per step of a failover or switchover.
 // It is for callers that draw the chart themselves. Positions and widths are fractions of the
 // chart's width.
-type Waterfall struct {
-	Ticks []WaterfallTick
-	Rows  []WaterfallBar
+type ChartLayout struct {
+	Ticks []ChartTick
+	Rows  []ChartBar
 }
 
-// WaterfallTick is one mark on the time axis.
-type WaterfallTick struct {
+// ChartTick is one mark on the time axis.
+type ChartTick struct {
 	Position float64
 	Label    string
 }
 
-// WaterfallBar is one row of the chart. Either Change or Span is set.
-type WaterfallBar struct {
+// ChartBar is one row of the chart. Either Change or Span is set.
+type ChartBar struct {
 	Change      *Change
 	Span        *Span
 	Start       Millis // start time of the row, relative to Switch.Began
@@ -29,16 +29,16 @@ type WaterfallBar struct {
 	Color       int  // the index of the node's colour
 }
 
-// NewWaterfall lays out a failover or switchover with the same rows, scale and colours as WriteSVG.
-func NewWaterfall(s Switch) Waterfall {
-	rows, scale := waterfallRows(s)
+// NewChartLayout lays out a failover or switchover with the same rows, scale and colours as WriteSVG.
+func NewChartLayout(s Switch) ChartLayout {
+	rows, scale := buildChartRows(s)
 	nodes := slices.Sorted(maps.Keys(nodeColors(s)))
-	var w Waterfall
+	var w ChartLayout
 	for _, at := range scale.ticks(8) {
-		w.Ticks = append(w.Ticks, WaterfallTick{scale.fraction(at), tickLabel(at)})
+		w.Ticks = append(w.Ticks, ChartTick{scale.fraction(at), tickLabel(at)})
 	}
 	for _, r := range rows {
-		bar := WaterfallBar{Change: r.change, Span: r.span, Start: r.start, Left: scale.fraction(r.start), IsCutOff: r.end > scale.length}
+		bar := ChartBar{Change: r.change, Span: r.span, Start: r.start, Left: scale.fraction(r.start), IsCutOff: r.end > scale.length}
 		if r.span != nil {
 			if r.span.Outcome == OutcomeUnfinished {
 				r.end = scale.length

@@ -89,7 +89,7 @@ func failureReason(ctx context.Context, err error) string {
 	if ctx.Err() != nil {
 		return "timed out"
 	}
-	return timeline.Sanitize(err.Error())
+	return timeline.ReplaceControlChars(err.Error())
 }
 
 // failures returns the number of failed checks and the reason for the most recent one.

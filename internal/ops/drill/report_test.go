@@ -20,7 +20,7 @@ func sampleReport() *Report {
 			Errors: []ErrorCount{{Error: "refused by " + scriptInjection, Times: 7}}}},
 		Clients: []Client{{User: scriptInjection, Host: "web1", Before: 3, After: 3, Back: new(ms(1200))}, {User: "old", Host: "web2", Before: 1, Missing: true}},
 		Switches: []timeline.Switch{{Kind: timeline.KindFailover, Ended: true, From: "db1", To: "db2", Detail: scriptInjection,
-			Changes: []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseSteady}}}}},
+			Changes: []timeline.Change{{ClusterRecordSummary: timeline.ClusterRecordSummary{Phase: cluster.PhaseSteady}}}}},
 		Problems: []string{scriptInjection}}
 }
 

@@ -11,7 +11,7 @@ import (
 // Text renders the report for a terminal.
 func (r *Report) Text(t timeline.TextRenderer) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s.\nLost writes: %s.\nFault: %s.\n", r.Cluster, r.headline(), timeline.Sanitize(r.Writes.Verdict()), r.describeFault())
+	fmt.Fprintf(&b, "%s: %s.\nLost writes: %s.\nFault: %s.\n", r.Cluster, r.headline(), timeline.ReplaceControlChars(r.Writes.Verdict()), r.describeFault())
 	writeList(&b, "Not recovered", r.Problems)
 	writeList(&b, "Recommendations", r.Advice)
 
@@ -22,9 +22,9 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 	}
 	times.Flush()
 	for _, w := range r.Watched {
-		fmt.Fprintf(&b, "\n%s\n  %s\n", timeline.Sanitize(w.Name), w.Summary())
+		fmt.Fprintf(&b, "\n%s\n  %s\n", timeline.ReplaceControlChars(w.Name), w.Summary())
 		for _, f := range w.Errors {
-			fmt.Fprintf(&b, "  %d × %s\n", f.Times, timeline.Sanitize(f.Error))
+			fmt.Fprintf(&b, "  %d × %s\n", f.Times, timeline.ReplaceControlChars(f.Error))
 		}
 	}
 
@@ -34,7 +34,7 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 		fmt.Fprintln(w, "  CLIENT\tBEFORE\tNOW\tFIRST RECONNECTION")
 	}
 	for _, c := range r.Clients {
-		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.Sanitize(c.Name()), c.Before, c.After, c.State())
+		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.ReplaceControlChars(c.Name()), c.Before, c.After, c.State())
 	}
 	w.Flush()
 	fmt.Fprintln(&b, "  "+r.clientsNote())
@@ -42,7 +42,7 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 	fmt.Fprintln(&b, "\nFor all ways to shorten an outage, run `baton doctor`.")
 	for _, s := range r.Switches { // failover timelines are printed last, because they are long
 		fmt.Fprintln(&b)
-		_ = t.WriteWaterfallReport(&b, s) // writing to a Builder cannot fail
+		_ = t.WriteFullReport(&b, s) // writing to a Builder cannot fail
 	}
 	return b.String()
 }
@@ -53,7 +53,7 @@ func writeList(b *strings.Builder, title string, lines []string) {
 	}
 	fmt.Fprintf(b, "\n%s\n", title)
 	for _, l := range lines {
-		fmt.Fprintln(b, "  - "+timeline.Sanitize(l))
+		fmt.Fprintln(b, "  - "+timeline.ReplaceControlChars(l))
 	}
 }
 
@@ -120,7 +120,7 @@ func formatMillis(m timeline.Millis) string { return timeline.FormatDuration(m.D
 func (r *Report) clientsNote() string {
 	switch {
 	case r.ClientsWhy != "":
-		return "not known: " + timeline.Sanitize(r.ClientsWhy)
+		return "not known: " + timeline.ReplaceControlChars(r.ClientsWhy)
 	case len(r.Clients) == 0:
 		return "no other client was connected"
 	}

@@ -64,7 +64,7 @@ func Run(ctx context.Context, check config.ServiceCheck, node cluster.NodeName, 
 		return Result{Outcome: Passed}
 	}
 	detail := describeError(err, check)
-	detail = timeline.Sanitize(runcmd.Redact(ctx, detail[:min(len(detail), maxRedactedBytes)]))
+	detail = timeline.ReplaceControlChars(runcmd.Redact(ctx, detail[:min(len(detail), maxRedactedBytes)]))
 	return Result{outcome, httpclient.Excerpt([]byte(detail), []string{prometheusPassword.Reveal()})}
 }
 
