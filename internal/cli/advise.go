@@ -70,7 +70,7 @@ type clientAdvice struct {
 	// explains why some information is unavailable.
 	From    string `json:"from"`
 	Missing string `json:"missing,omitempty"`
-	advise.Advice
+	advise.ClientAdvice
 	PrimaryAddresses []advise.ConnectAddress `json:"ways"`
 	Readers          []advise.ConnectAddress `json:"readers,omitempty"`
 	Proxies          []string                `json:"proxies,omitempty"`
@@ -97,7 +97,7 @@ func (e *Env) recommendClientSettings(ctx context.Context, kind, address string,
 	if err != nil {
 		return err
 	}
-	d := clientAdvice{Cluster: known.cluster, From: known.source, Missing: known.missingReason, Advice: a,
+	d := clientAdvice{Cluster: known.cluster, From: known.source, Missing: known.missingReason, ClientAdvice: a,
 		PrimaryAddresses: append([]advise.ConnectAddress{}, known.facts.PrimaryAddresses...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
 	return e.printResult(d, func(b *strings.Builder) { e.printClientAdvice(b, d) })
 }
@@ -122,7 +122,7 @@ func (e *Env) printClientAdvice(b *strings.Builder, advice clientAdvice) {
 		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, a))
 	}
 
-	for _, place := range advise.Sections() {
+	for _, place := range advise.SettingSections() {
 		all := advice.SettingsAtLocation(place.Where)
 		if len(all) == 0 {
 			continue

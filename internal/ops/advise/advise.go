@@ -40,8 +40,8 @@ type Setting struct {
 	caveat string
 }
 
-// File is code or configuration that the user pastes into the application or onto its host.
-type File struct {
+// ConfigSnippet is code or configuration that the user pastes into the application or onto its host.
+type ConfigSnippet struct {
 	Name     string `json:"name"`
 	Language string `json:"language"`
 	Text     string `json:"text"`
@@ -62,14 +62,14 @@ type RetryPolicy struct {
 	TotalMS   int64 `json:"for_ms"`
 }
 
-// Answer is a frequently asked question about failovers, with its answer.
-type Answer struct {
+// FAQEntry is a frequently asked question about failovers, with its answer.
+type FAQEntry struct {
 	Question string `json:"question"`
 	Answer   string `json:"answer"`
 }
 
-// Advice holds the recommendations for one kind of client.
-type Advice struct {
+// ClientAdvice holds the recommendations for one kind of client.
+type ClientAdvice struct {
 	Kind     string         `json:"kind"`
 	Title    string         `json:"title"`
 	Connect  ConnectAddress `json:"connect"` // the address that the snippet connects to
@@ -78,21 +78,21 @@ type Advice struct {
 	Retry    RetryPolicy    `json:"retry"`
 	// Files contain all client settings, ready to paste. Snippet and Language are copies of the
 	// first file's text and language.
-	Files    []File   `json:"files"`
-	Snippet  string   `json:"snippet"`
-	Language string   `json:"language"`
-	Answers  []Answer `json:"answers"`
+	Files    []ConfigSnippet `json:"files"`
+	Snippet  string          `json:"snippet"`
+	Language string          `json:"language"`
+	Answers  []FAQEntry      `json:"answers"`
 	// Assumed lists the unknown properties of the cluster and the values assumed for them.
 	Assumed []string `json:"assumed,omitempty"`
 }
 
 // SettingsAtLocation returns the settings that are configured in the location w.
-func (a Advice) SettingsAtLocation(w SettingLocation) []Setting {
+func (a ClientAdvice) SettingsAtLocation(w SettingLocation) []Setting {
 	return slices.DeleteFunc(slices.Clone(a.Settings), func(s Setting) bool { return s.Where != w })
 }
 
-// Value returns the value of the setting with the given key, or "" if there is none.
-func (a Advice) Value(key string) string {
+// SettingValue returns the value of the setting with the given key, or "" if there is none.
+func (a ClientAdvice) SettingValue(key string) string {
 	i := slices.IndexFunc(a.Settings, func(s Setting) bool { return s.Key == key })
 	if i < 0 {
 		return ""
@@ -100,39 +100,39 @@ func (a Advice) Value(key string) string {
 	return a.Settings[i].Value
 }
 
-// Kind is a supported client driver or connection pool.
-type Kind struct {
+// ClientKind is a supported client driver or connection pool.
+type ClientKind struct {
 	Name    string   `json:"kind"`
 	Title   string   `json:"title"`
 	Aliases []string `json:"also,omitempty"` // alternative names of the client kind
 
-	settings func(timeouts) []Setting
+	settings func(recommendedTimeouts) []Setting
 	avoid    []AntiPattern
-	files    func(Advice) []File
+	files    func(ClientAdvice) []ConfigSnippet
 }
 
 // ClientKinds returns all supported kinds of clients.
-func ClientKinds() []Kind {
-	return slices.Concat(javaClientKinds(), pythonClientKinds(), phpClientKinds(), scriptingClientKinds(), goClientKinds())
+func ClientKinds() []ClientKind {
+	return slices.Concat(javaClientKinds(), pythonClientKinds(), phpClientKinds(), scriptingLanguageClientKinds(), goClientKinds())
 }
 
 // RecommendClientSettings returns the recommended settings for a kind of client in the given cluster.
-func RecommendClientSettings(kind string, facts ClusterInfo) (Advice, error) {
+func RecommendClientSettings(kind string, facts ClusterInfo) (ClientAdvice, error) {
 	k, err := findClientKind(kind)
 	if err != nil {
-		return Advice{}, err
+		return ClientAdvice{}, err
 	}
 
 	r := deriveTimeouts(facts)
-	a := Advice{Kind: k.Name, Title: k.Title, Connect: facts.preferredAddress(), Avoid: k.avoid, Retry: r.retry,
-		Assumed: facts.assumptions()}
-	for _, s := range append(k.settings(r), r.serverSetting()) {
+	a := ClientAdvice{Kind: k.Name, Title: k.Title, Connect: facts.preferredAddress(), Avoid: k.avoid, Retry: r.retry,
+		Assumed: facts.describeAssumedDefaults()}
+	for _, s := range append(k.settings(r), r.serverWaitTimeoutSetting()) {
 		if s.Key != "" {
 			a.Settings = append(a.Settings, s)
 		}
 	}
-	a.Answers = append([]Answer{describeRecoveryTime(r, a)}, buildFAQ(r)...)
-	a.Files = append(k.files(a), hostFiles(a)...)
+	a.Answers = append([]FAQEntry{describeRecoveryTime(r, a)}, buildFAQ(r)...)
+	a.Files = append(k.files(a), jvmAndSysctlFiles(a)...)
 	a.Snippet, a.Language = a.Files[0].Text, a.Files[0].Language
 	return a, nil
 }
@@ -143,25 +143,25 @@ const (
 	SysctlFile      = "90-database-client.conf"
 )
 
-// hostFiles returns the JVM security file and the sysctl file for the client's host. They contain
+// jvmAndSysctlFiles returns the JVM security file and the sysctl file for the client's host. They contain
 // the settings that the application's code cannot apply reliably.
-func hostFiles(a Advice) (all []File) {
+func jvmAndSysctlFiles(a ClientAdvice) (all []ConfigSnippet) {
 	// A separate file is needed, because the alternatives are unreliable: the JDK's java.security
 	// file overrides -Dsun.net.inetaddr.negative.ttl, and Security.setProperty has no effect after
 	// the JVM's first DNS lookup.
 	if jvm := a.SettingsAtLocation(JVM); len(jvm) > 0 {
-		all = append(all, File{JVMSecurityFile, "properties",
+		all = append(all, ConfigSnippet{JVMSecurityFile, "properties",
 			"# Start the JVM with -Djava.security.properties=" + JVMSecurityFile + "\n" + formatSettings(jvm, "%s=%s")})
 	}
 	if system := a.SettingsAtLocation(System); len(system) > 0 {
-		all = append(all, File{SysctlFile, "sysctl",
+		all = append(all, ConfigSnippet{SysctlFile, "sysctl",
 			"# For /etc/sysctl.d on the application's host. It applies to all programs on that host.\n" + formatSettings(system, "%s=%s")})
 	}
 	return all
 }
 
 // findClientKind looks up a client kind by its name or an alias, ignoring case and punctuation.
-func findClientKind(name string) (Kind, error) {
+func findClientKind(name string) (ClientKind, error) {
 	normalize := func(s string) string {
 		return strings.NewReplacer("-", "", "_", "", "/", "", " ", "", ".", "", ":", "").Replace(strings.ToLower(s))
 	}
@@ -183,7 +183,7 @@ func findClientKind(name string) (Kind, error) {
 	if near != "" {
 		suggestion = fmt.Sprintf("did you mean %s? ", near)
 	}
-	return Kind{}, fmt.Errorf("unknown client kind %q; %sthe supported kinds are %s", name, suggestion, strings.Join(names, ", "))
+	return ClientKind{}, fmt.Errorf("unknown client kind %q; %sthe supported kinds are %s", name, suggestion, strings.Join(names, ", "))
 }
 
 // editDistance returns the Levenshtein distance between a and b.
@@ -210,14 +210,14 @@ func editDistance(a, b string) int {
 	return row[len(b)]
 }
 
-// Section is a location of settings with its display title.
-type Section struct {
+// SettingSection is a location of settings with its display title.
+type SettingSection struct {
 	Where SettingLocation
 	Title string
 }
 
-// Sections returns all locations of settings in display order.
-func Sections() []Section {
-	return []Section{{Pool, "The pool"}, {URL, "Parameters of the URL or DSN"}, {Driver, "Options in the code that connects"},
+// SettingSections returns all locations of settings in display order.
+func SettingSections() []SettingSection {
+	return []SettingSection{{Pool, "The pool"}, {URL, "Parameters of the URL or DSN"}, {Driver, "Options in the code that connects"},
 		{JVM, "Security properties of the JVM"}, {System, "Kernel settings (sysctl) on the client host"}, {Server, "The database servers"}}
 }

@@ -42,7 +42,7 @@ func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 		}
 		got := map[string]string{}
 		for key := range want {
-			got[key] = a.Value(key)
+			got[key] = a.SettingValue(key)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", kind, diff)
@@ -50,9 +50,9 @@ func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 	}
 }
 
-// TestClientConfigSnippet_RejectsReadOnlyServer checks that the snippets contain the initial statement. `make
+// TestClientConfigSnippet_MakesClientRejectReadOnlyServer checks that the snippets contain the initial statement. `make
 // bench-clients` tests its effect on real servers.
-func TestClientConfigSnippet_RejectsReadOnlyServer(t *testing.T) {
+func TestClientConfigSnippet_MakesClientRejectReadOnlyServer(t *testing.T) {
 	const statement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 	for kind, line := range map[string]string{"hikari": "connection-init-sql: " + statement, "druid": "connection-init-sqls: " + statement,
 		"tomcat": "init-sql: " + statement, "sqlalchemy": `"init_command": "` + statement + `",`, "pymysql": `init_command="` + statement + `",`} {
@@ -83,9 +83,9 @@ func TestClientAdvice_ResolvesDriverAliases(t *testing.T) {
 	}
 }
 
-// TestTimeouts_PoolClosesBeforeWaitTimeout checks the order of the pool's limits for a wide range
+// TestRecommendedTimeouts_PoolClosesConnectionsBeforeServerWaitTimeout checks the order of the pool's limits for a wide range
 // of wait_timeout values.
-func TestTimeouts_PoolClosesBeforeWaitTimeout(t *testing.T) {
+func TestRecommendedTimeouts_PoolClosesConnectionsBeforeServerWaitTimeout(t *testing.T) {
 	for _, wait := range []time.Duration{40 * time.Second, time.Minute, 10 * time.Minute, time.Hour, 8 * time.Hour, 365 * 24 * time.Hour} {
 		r := deriveTimeouts(ClusterInfo{WaitTimeout: wait})
 		if !(wait > r.lifetime.value && r.lifetime.value > r.idle.value && r.lifetime.value > r.pingInterval.value && r.idle.value > 0 && r.pingInterval.value > 0) {
@@ -94,7 +94,7 @@ func TestTimeouts_PoolClosesBeforeWaitTimeout(t *testing.T) {
 	}
 	for _, tt := range []struct{ is, want time.Duration }{
 		{time.Minute, time.Hour}, {2 * time.Hour, 2 * time.Hour}, {48 * time.Hour, 8 * time.Hour}} {
-		if got := deriveTimeouts(ClusterInfo{WaitTimeout: tt.is}).serverSetting(); got.Value != newTimeLimit(tt.want, "").secondsSetting(Server, "").Value {
+		if got := deriveTimeouts(ClusterInfo{WaitTimeout: tt.is}).serverWaitTimeoutSetting(); got.Value != newDurationWithReason(tt.want, "").toSecondsSetting(Server, "").Value {
 			t.Errorf("for a wait_timeout of %s %s is advised, want %s", tt.is, got.Value, tt.want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
 	}
 	want := map[string]string{"connect_timeout": "5", "read_timeout": "3611", "TCP_KEEPIDLE": "10", "TCP_USER_TIMEOUT": "12000"}
 	for key, value := range want {
-		if got := a.Value(key); got != value {
+		if got := a.SettingValue(key); got != value {
 			t.Errorf("%s is %s, want %s", key, got, value)
 		}
 	}
@@ -121,8 +121,8 @@ func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
 	}
 }
 
-// TestSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets all settings.
-func TestSnippet_ContainsAllSettings(t *testing.T) {
+// TestClientConfigSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets all settings.
+func TestClientConfigSnippet_ContainsAllSettings(t *testing.T) {
 	for _, k := range ClientKinds() {
 		a, err := RecommendClientSettings(k.Name, typicalFacts())
 		if err != nil {
@@ -148,7 +148,7 @@ func TestSnippet_ContainsAllSettings(t *testing.T) {
 	}
 }
 
-func TestSnippet_FormatsIPv6PerDriver(t *testing.T) {
+func TestClientConfigSnippet_FormatsIPv6AddressForEachDriver(t *testing.T) {
 	six := ClusterInfo{PrimaryAddresses: []ConnectAddress{{Host: "fd77::50", Port: 3306}}}
 	for kind, want := range map[string]string{"connectorj": "jdbc:mysql://[fd77::50]:3306/", "go": "tcp([fd77::50]:3306)",
 		"mysqli": "'[fd77::50]'", "pdo": "host=[fd77::50];", "perl": "host=[fd77::50];", "pymysql": `host="fd77::50"`} {
@@ -158,7 +158,7 @@ func TestSnippet_FormatsIPv6PerDriver(t *testing.T) {
 	}
 }
 
-func allFiles(a Advice) (text string) {
+func allFiles(a ClientAdvice) (text string) {
 	for _, f := range a.Files {
 		text += f.Text
 	}
@@ -166,7 +166,7 @@ func allFiles(a Advice) (text string) {
 }
 
 // forEachKind calls check with the advice for every kind of client.
-func forEachKind(t *testing.T, facts ClusterInfo, check func(a Advice)) {
+func forEachKind(t *testing.T, facts ClusterInfo, check func(a ClientAdvice)) {
 	t.Helper()
 	for _, k := range ClientKinds() {
 		a, err := RecommendClientSettings(k.Name, facts)
@@ -177,31 +177,31 @@ func forEachKind(t *testing.T, facts ClusterInfo, check func(a Advice)) {
 	}
 }
 
-func TestFiles_LimitStatementsOnlyOnRequest(t *testing.T) {
+func TestClientConfigSnippet_LimitsStatementDurationOnlyIfRequested(t *testing.T) {
 	limit := regexp.MustCompile(`(?i)(read|write|socket)[-_]?timeout\W+\d\d|, timeout: \d\d`)
 	facts := fastProfileFacts
-	forEachKind(t, facts, func(a Advice) {
+	forEachKind(t, facts, func(a ClientAdvice) {
 		if code := allFiles(a); !limit.MatchString(code) || !strings.Contains(code, "aborts every statement that takes longer than 32s") {
 			t.Errorf("%s: with --longest, the timeout or its comment is missing:\n%s", a.Kind, code)
 		}
 	})
 	facts.LongestStatement = 0
-	forEachKind(t, facts, func(a Advice) {
+	forEachKind(t, facts, func(a ClientAdvice) {
 		if code := allFiles(a); limit.MatchString(code) || strings.Contains(code, "TCP_USER_TIMEOUT") {
 			t.Errorf("%s: a timeout can abort a statement behind a VIP:\n%s", a.Kind, code)
 		}
 	})
 }
 
-func TestFiles_SetNoUserVariableBehindProxySQL(t *testing.T) {
+func TestClientConfigSnippet_SetsNoUserVariableBehindProxySQL(t *testing.T) {
 	facts := typicalFacts()
 	facts.HasProxySQL = true
-	forEachKind(t, facts.ForAddress("proxy.example.org", 6033), func(a Advice) {
+	forEachKind(t, facts.ForAddress("proxy.example.org", 6033), func(a ClientAdvice) {
 		if code := allFiles(a); strings.Contains(code, "read_only") {
 			t.Errorf("%s:\n%s", a.Kind, code)
 		}
 	})
-	if a, err := RecommendClientSettings("hikari", facts.ForAddress("10.77.0.50", 3306)); err != nil || a.Value("connectionInitSql") == "" {
+	if a, err := RecommendClientSettings("hikari", facts.ForAddress("10.77.0.50", 3306)); err != nil || a.SettingValue("connectionInitSql") == "" {
 		t.Errorf("a client that bypasses ProxySQL gets no initial statement: %v", err)
 	}
 }
@@ -219,7 +219,7 @@ func TestRecoveryTime_DependsOnAddressAndDriver(t *testing.T) {
 	}
 }
 
-func TestHikari_WarnsOfIdleConnectionsThatCannotBeReset(t *testing.T) {
+func TestHikariAdvice_WarnsOfIdleConnectionsThatCannotBeReset(t *testing.T) {
 	for host, want := range map[string]bool{"10.77.0.50": false, "db.example.org": true} {
 		a, err := RecommendClientSettings("hikari", typicalFacts().ForAddress(host, 3306))
 		if err != nil || strings.Contains(a.Snippet, "each idle connection uses up 1s of connectionTimeout") != want {

@@ -54,7 +54,7 @@ func renderDocument(t *testing.T) string {
 
 	b.WriteString("\n## Client kernel and server settings\n\n| where | key | value | purpose |\n|---|---|---|---|\n")
 	r := deriveTimeouts(typicalFacts())
-	for _, s := range append(r.systemKeepalive.sysctlSettings(), r.serverSetting()) {
+	for _, s := range append(r.systemKeepalive.sysctlSettings(), r.serverWaitTimeoutSetting()) {
 		writeSettingRow(&b, s)
 	}
 	b.WriteString("\nThe first four are for clients that cannot set socket options. In a container they apply only to that container.\n")
@@ -75,7 +75,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	keys := config.Keys()
 	lease := keys[slices.IndexFunc(keys, func(k config.Key) bool { return k.Path == "timing.lease" })]
-	var columns [][]timeLimit
+	var columns [][]durationWithReason
 	for _, text := range []string{lease.FastDefault, lease.BalancedDefault, lease.WANDefault} {
 		d, err := time.ParseDuration(text)
 		if err != nil {
@@ -84,7 +84,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 		f := typicalFacts()
 		f.Lease = d
 		r := deriveTimeouts(f)
-		columns = append(columns, []timeLimit{r.connect, r.acquireConnection, r.read, r.write, r.pingTimeout, r.lifetime, r.idle, r.pingInterval, r.socketKeepalive.idle,
+		columns = append(columns, []durationWithReason{r.connect, r.acquireConnection, r.read, r.write, r.pingTimeout, r.lifetime, r.idle, r.pingInterval, r.socketKeepalive.idle,
 			r.socketKeepalive.userTimeout})
 	}
 
@@ -97,7 +97,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 
 // writeKindSection writes the settings that are specific to one client kind. The common settings
 // follow in a later section.
-func writeKindSection(t *testing.T, b *strings.Builder, k Kind) {
+func writeKindSection(t *testing.T, b *strings.Builder, k ClientKind) {
 	t.Helper()
 	a, err := RecommendClientSettings(k.Name, typicalFacts())
 	if err != nil {

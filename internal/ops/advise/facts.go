@@ -90,15 +90,15 @@ func (f ClusterInfo) ForAddress(host string, port int) ClusterInfo {
 	return f
 }
 
-// canResetAfterHostLoss reports whether the client's open connections are reset after the old
+// canResetConnectionsAfterHostLoss reports whether the client's open connections are reset after the old
 // primary's host is lost. That is possible only if the new primary takes over the IP address that
 // the client connects to.
-func (f ClusterInfo) canResetAfterHostLoss() bool {
+func (f ClusterInfo) canResetConnectionsAfterHostLoss() bool {
 	return !f.preferredAddress().Name && !f.HasSiteVIPs
 }
 
-// shortestTTLName returns the DNS name with the shortest TTL among the primary's addresses.
-func (f ClusterInfo) shortestTTLName() (ConnectAddress, bool) {
+// dnsNameWithShortestTTL returns the DNS name with the shortest TTL among the primary's addresses.
+func (f ClusterInfo) dnsNameWithShortestTTL() (ConnectAddress, bool) {
 	names := slices.DeleteFunc(slices.Clone(f.PrimaryAddresses), func(w ConnectAddress) bool { return !w.Name })
 	if len(names) == 0 {
 		return ConnectAddress{}, false
@@ -106,8 +106,8 @@ func (f ClusterInfo) shortestTTLName() (ConnectAddress, bool) {
 	return slices.MinFunc(names, func(a, b ConnectAddress) int { return int(a.TTL - b.TTL) }), true
 }
 
-// assumptions describes the values that are assumed for the unknown properties of the cluster.
-func (f ClusterInfo) assumptions() (all []string) {
+// describeAssumedDefaults describes the values that are assumed for the unknown properties of the cluster.
+func (f ClusterInfo) describeAssumedDefaults() (all []string) {
 	assume := func(known bool, format string, args ...any) {
 		if !known {
 			all = append(all, fmt.Sprintf(format, args...))

@@ -7,47 +7,47 @@ import (
 	"time"
 )
 
-func goClientKinds() []Kind {
+func goClientKinds() []ClientKind {
 	quick := AntiPattern{"a readTimeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 	live := AntiPattern{"checkConnLiveness=false", "the pool would return connections that the server has closed"}
 	resend := AntiPattern{"rejectReadOnly=true", "after error 1290 it resends the whole request, so what a procedure or a multi-statement request has committed is applied twice"}
 
-	return []Kind{
+	return []ClientKind{
 		{Name: "go", Title: "Go: go-sql-driver/mysql with database/sql", Aliases: []string{"golang", "go-sql-driver", "gorm", "sqlx"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append(append([]Setting{
-					r.connect.durationSetting(URL, "timeout"), r.read.durationSetting(URL, "readTimeout"), r.write.durationSetting(URL, "writeTimeout"),
+					r.connect.toGoDurationSetting(URL, "timeout"), r.read.toGoDurationSetting(URL, "readTimeout"), r.write.toGoDurationSetting(URL, "writeTimeout"),
 					r.rejectReadOnlyDSNParameter(),
 				}, goPoolSettings(r)...), r.socketKeepalive.socketOptions()...)
 			},
-			avoid: []AntiPattern{live, quick, resend}, files: goDriverFiles},
+			avoid: []AntiPattern{live, quick, resend}, files: renderGoSQLDriverSnippets},
 
 		{Name: "baton", Title: "Go: Baton's client package", Aliases: []string{"baton-client", "client"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
-					r.connect.durationSetting(URL, "timeout"), r.read.durationSetting(URL, "readTimeout"), r.write.durationSetting(URL, "writeTimeout"),
+					r.connect.toGoDurationSetting(URL, "timeout"), r.read.toGoDurationSetting(URL, "readTimeout"), r.write.toGoDurationSetting(URL, "writeTimeout"),
 					fixedSetting(Driver, "Source", clientSourceExpr(r.clusterInfo), "how the connector finds the primary"),
-					r.acquireConnection.durationSetting(Driver, "Wait"),
-					connectorDeadHostTimeout(r).durationSetting(Driver, "DeadHostTimeout"),
+					r.acquireConnection.toGoDurationSetting(Driver, "Wait"),
+					connectorDeadHostTimeout(r).toGoDurationSetting(Driver, "DeadHostTimeout"),
 				}, goPoolSettings(r)...)
 			},
-			avoid: []AntiPattern{live, quick, {"rejectReadOnly", "the connector ignores it, and resends only what is certain not to have run"}}, files: goConnectorFiles},
+			avoid: []AntiPattern{live, quick, {"rejectReadOnly", "the connector ignores it, and resends only what is certain not to have run"}}, files: renderGoConnectorSnippets},
 	}
 }
 
 // connectorDeadHostTimeout returns the TCP_USER_TIMEOUT to recommend for the connector of Baton's
 // Go client package. The value is short only if no other mechanism would close the connections to a
 // failed host.
-func connectorDeadHostTimeout(r timeouts) timeLimit {
+func connectorDeadHostTimeout(r recommendedTimeouts) durationWithReason {
 	if short := r.socketKeepalive.userTimeout; short.value > 0 && len(r.clusterInfo.Agents) == 0 {
 		return short
 	}
-	return newTimeLimit(time.Minute, "timeout for unacknowledged data: longer than a lock wait of LOAD DATA LOCAL, because a failover closes the old connections anyway")
+	return newDurationWithReason(time.Minute, "timeout for unacknowledged data: longer than a lock wait of LOAD DATA LOCAL, because a failover closes the old connections anyway")
 }
 
-func goDriverFiles(a Advice) []File {
+func renderGoSQLDriverSnippets(a ClientAdvice) []ConfigSnippet {
 	imports, control := "", ""
-	if ms := a.Value("TCP_USER_TIMEOUT"); ms != "" {
+	if ms := a.SettingValue("TCP_USER_TIMEOUT"); ms != "" {
 		imports = "\t\"syscall\"\n"
 		control = `	dialer.Control = func(_, _ string, c syscall.RawConn) error {
 		const TCP_USER_TIMEOUT = 18 // Linux
@@ -55,7 +55,7 @@ func goDriverFiles(a Advice) []File {
 	}
 `
 	}
-	return []File{{"database.go", "go", renderCode(a, "// ", `package main
+	return []ConfigSnippet{{"database.go", "go", renderCode(a, "// ", `package main
 
 import (
 	"context"
@@ -101,12 +101,12 @@ func (c retryingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		}
 	}
 }
-`, "imports", imports, "control", control, "address", a.Connect.HostPort(), "query", dsnQuery(a), "pool", goPoolCode(a),
-		"idle", a.Value("TCP_KEEPIDLE"), "every", a.Value("TCP_KEEPINTVL"), "count", a.Value("TCP_KEEPCNT"))}}
+`, "imports", imports, "control", control, "address", a.Connect.HostPort(), "query", dsnQuery(a), "pool", renderGoPoolSetupCode(a),
+		"idle", a.SettingValue("TCP_KEEPIDLE"), "every", a.SettingValue("TCP_KEEPINTVL"), "count", a.SettingValue("TCP_KEEPCNT"))}}
 }
 
-func goConnectorFiles(a Advice) []File {
-	return []File{{"database.go", "go", renderCode(a, "// ", `package main
+func renderGoConnectorSnippets(a ClientAdvice) []ConfigSnippet {
+	return []ConfigSnippet{{"database.go", "go", renderCode(a, "// ", `package main
 
 import (
 	"database/sql"
@@ -129,14 +129,14 @@ import (
 	db := sql.OpenDB(connector)
 {pool}	return db, nil
 }
-`, "source", a.Value("Source"), "query", dsnQuery(a), "wait", goDurationExpr(a.Value("Wait")),
-		"dead", goDurationExpr(a.Value("DeadHostTimeout")), "pool", goPoolCode(a))}}
+`, "source", a.SettingValue("Source"), "query", dsnQuery(a), "wait", goDurationExpr(a.SettingValue("Wait")),
+		"dead", goDurationExpr(a.SettingValue("DeadHostTimeout")), "pool", renderGoPoolSetupCode(a))}}
 }
 
 // rejectReadOnlyDSNParameter returns a DSN parameter that makes a connection to a read-only server
 // fail (see rejectReadOnlySetting). The Go driver sends an unknown parameter as SET key = value on
 // each new connection.
-func (r timeouts) rejectReadOnlyDSNParameter() Setting {
+func (r recommendedTimeouts) rejectReadOnlyDSNParameter() Setting {
 	s := r.rejectReadOnlySetting(URL, "")
 	s.Key, s.Value, _ = strings.Cut(strings.TrimPrefix(s.Value, "SET "), " = ")
 	return s
@@ -144,7 +144,7 @@ func (r timeouts) rejectReadOnlyDSNParameter() Setting {
 
 // dsnQuery returns the query string of the DSN. Only the values are escaped, because the driver
 // does not unescape the keys.
-func dsnQuery(a Advice) string {
+func dsnQuery(a ClientAdvice) string {
 	parameters := a.SettingsAtLocation(URL)
 	for i := range parameters {
 		parameters[i].Value = url.QueryEscape(parameters[i].Value)
@@ -168,11 +168,11 @@ func clientSourceExpr(f ClusterInfo) string {
 	return text + "}"
 }
 
-func goPoolSettings(r timeouts) []Setting {
-	return []Setting{r.lifetime.durationSetting(Pool, "SetConnMaxLifetime"), r.idle.durationSetting(Pool, "SetConnMaxIdleTime")}
+func goPoolSettings(r recommendedTimeouts) []Setting {
+	return []Setting{r.lifetime.toGoDurationSetting(Pool, "SetConnMaxLifetime"), r.idle.toGoDurationSetting(Pool, "SetConnMaxIdleTime")}
 }
 
-func goPoolCode(a Advice) (text string) {
+func renderGoPoolSetupCode(a ClientAdvice) (text string) {
 	for _, s := range a.SettingsAtLocation(Pool) {
 		text += fmt.Sprintf("\tdb.%s(%s)\n", s.Key, goDurationExpr(s.Value))
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func javaClientKinds() []Kind {
+func javaClientKinds() []ClientKind {
 	failover := AntiPattern{"jdbc:mysql://db1,db2/…, jdbc:mysql:replication: and jdbc:mysql:loadbalance:",
 		"the driver would choose a server itself, and could write to a replica or to an old primary"}
 	reconnect := AntiPattern{"autoReconnect=true",
@@ -16,89 +16,93 @@ func javaClientKinds() []Kind {
 	dead := AntiPattern{"networkaddress.cache.ttl=-1", "the JVM would connect to the old primary until it is restarted"}
 	common := []AntiPattern{reconnect, failover, quick, dead}
 
-	return []Kind{
+	return []ClientKind{
 		{Name: "hikari", Title: "HikariCP", Aliases: []string{"HikariCP", "spring", "spring-boot"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
 					hikariConnectionTimeout(r),
 					fixedSetting(Pool, "initializationFailTimeout", "-1", "the pool starts without a connection, so that a program that starts during a failover waits for connectionTimeout"),
-					r.pingTimeout.millisSetting(Pool, "validationTimeout"),
-					r.pingInterval.atLeast(30*time.Second).millisSetting(Pool, "keepaliveTime"),
-					r.idle.atLeast(10*time.Second).millisSetting(Pool, "idleTimeout"),
-					r.lifetime.atLeast(30*time.Second).millisSetting(Pool, "maxLifetime"),
+					r.pingTimeout.toMillisecondsSetting(Pool, "validationTimeout"),
+					r.pingInterval.atLeast(30*time.Second).toMillisecondsSetting(Pool, "keepaliveTime"),
+					r.idle.atLeast(10*time.Second).toMillisecondsSetting(Pool, "idleTimeout"),
+					r.lifetime.atLeast(30*time.Second).toMillisecondsSetting(Pool, "maxLifetime"),
 					r.rejectReadOnlySetting(Pool, "connectionInitSql"),
 				}, jdbcSettings(r)...)
 			},
 			avoid: append([]AntiPattern{{"connectionTestQuery", "HikariCP pings through the driver, which is faster"}}, common...),
-			files: func(a Advice) []File { return []File{springFile(a, "hikari", "com.zaxxer.hikari.HikariDataSource")} }},
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return []ConfigSnippet{renderSpringBootConfig(a, "hikari", "com.zaxxer.hikari.HikariDataSource")}
+			}},
 
 		{Name: "druid", Title: "Alibaba Druid", Aliases: []string{"alibaba-druid"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
-					r.acquireConnection.millisSetting(Pool, "maxWait"),
-					r.connect.millisSetting(Pool, "connectTimeout"),
-					cmp.Or(r.read.millisSetting(Pool, "socketTimeout"),
+					r.acquireConnection.toMillisecondsSetting(Pool, "maxWait"),
+					r.connect.toMillisecondsSetting(Pool, "connectTimeout"),
+					cmp.Or(r.read.toMillisecondsSetting(Pool, "socketTimeout"),
 						fixedSetting(Pool, "socketTimeout", "-1", "no read timeout: with 0, some versions from 1.2.12 to 1.2.21 abort statements after 10 s")),
 					fixedSetting(Pool, "validConnectionCheckerClassName", "com.alibaba.druid.pool.JDBC4ValidConnectionChecker",
 						"validates with Connection.isValid: the default checker sends a ping that ignores validationQueryTimeout"),
-					r.pingTimeout.secondsSetting(Pool, "validationQueryTimeout"),
+					r.pingTimeout.toSecondsSetting(Pool, "validationQueryTimeout"),
 					fixedSetting(Pool, "testWhileIdle", "true", "a connection is validated before use if it was idle for timeBetweenEvictionRunsMillis"),
-					newTimeLimit(time.Second, "short, so that only busy connections skip validation").millisSetting(Pool, "timeBetweenEvictionRunsMillis"),
+					newDurationWithReason(time.Second, "short, so that only busy connections skip validation").toMillisecondsSetting(Pool, "timeBetweenEvictionRunsMillis"),
 					fixedSetting(Pool, "keepAlive", "true", "idle connections are also validated, and replaced if they are broken"),
-					r.pingInterval.atLeast(30*time.Second).millisSetting(Pool, "keepAliveBetweenTimeMillis"),
-					r.idle.atLeast(30*time.Second).millisSetting(Pool, "minEvictableIdleTimeMillis"),
-					newTimeLimit(r.lifetime.value, "idle timeout of the minIdle connections that the pool keeps").atLeast(30*time.Second).millisSetting(Pool, "maxEvictableIdleTimeMillis"),
-					r.lifetime.atLeast(30*time.Second).millisSetting(Pool, "phyTimeoutMillis"),
-					newTimeLimit(200*time.Millisecond, "the delay between connection attempts while there is no primary").millisSetting(Pool, "timeBetweenConnectErrorMillis"),
+					r.pingInterval.atLeast(30*time.Second).toMillisecondsSetting(Pool, "keepAliveBetweenTimeMillis"),
+					r.idle.atLeast(30*time.Second).toMillisecondsSetting(Pool, "minEvictableIdleTimeMillis"),
+					newDurationWithReason(r.lifetime.value, "idle timeout of the minIdle connections that the pool keeps").atLeast(30*time.Second).toMillisecondsSetting(Pool, "maxEvictableIdleTimeMillis"),
+					r.lifetime.atLeast(30*time.Second).toMillisecondsSetting(Pool, "phyTimeoutMillis"),
+					newDurationWithReason(200*time.Millisecond, "the delay between connection attempts while there is no primary").toMillisecondsSetting(Pool, "timeBetweenConnectErrorMillis"),
 					r.rejectReadOnlySetting(Pool, "connectionInitSqls"),
 				}, jdbcSettings(r)[2:]...)
 			},
 			avoid: append([]AntiPattern{
 				{"omitting socketTimeout before Druid 1.2.22", "versions since 1.2.12 may set it to 10 s, which aborts longer statements"},
 				{"breakAfterAcquireFailure=true", "the pool would fail permanently at the first failover"}}, common...),
-			files: func(a Advice) []File { return []File{springFile(a, "druid", "com.alibaba.druid.pool.DruidDataSource")} }},
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return []ConfigSnippet{renderSpringBootConfig(a, "druid", "com.alibaba.druid.pool.DruidDataSource")}
+			}},
 
 		{Name: "tomcat", Title: "Tomcat JDBC pool", Aliases: []string{"tomcat-jdbc"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
-					r.poolExhaustedTimeout().millisSetting(Pool, "maxWait"),
+					r.poolExhaustedTimeout().toMillisecondsSetting(Pool, "maxWait"),
 					fixedSetting(Pool, "testOnBorrow", "true", "a connection is validated before use"),
-					newTimeLimit(time.Second, "a connection that was validated within this time is not validated again").millisSetting(Pool, "validationInterval"),
-					r.pingTimeout.secondsSetting(Pool, "validationQueryTimeout"),
+					newDurationWithReason(time.Second, "a connection that was validated within this time is not validated again").toMillisecondsSetting(Pool, "validationInterval"),
+					r.pingTimeout.toSecondsSetting(Pool, "validationQueryTimeout"),
 					fixedSetting(Pool, "testWhileIdle", "true", "idle connections are also validated"),
-					newTimeLimit(min(r.pingInterval.value, 5*time.Second), "the interval between checks of idle connections").millisSetting(Pool, "timeBetweenEvictionRunsMillis"),
-					r.idle.millisSetting(Pool, "minEvictableIdleTimeMillis"),
-					r.lifetime.millisSetting(Pool, "maxAge"),
+					newDurationWithReason(min(r.pingInterval.value, 5*time.Second), "the interval between checks of idle connections").toMillisecondsSetting(Pool, "timeBetweenEvictionRunsMillis"),
+					r.idle.toMillisecondsSetting(Pool, "minEvictableIdleTimeMillis"),
+					r.lifetime.toMillisecondsSetting(Pool, "maxAge"),
 					r.rejectReadOnlySetting(Pool, "initSQL"),
 				}, jdbcSettings(r)...)
 			},
 			avoid: append([]AntiPattern{{"removeAbandoned=true", "it closes connections whose statements are merely slow"},
 				{"validationQuery", "with a query, validationQueryTimeout does not end the wait for a dead host"}}, common...),
-			files: func(a Advice) []File {
-				return []File{springFile(a, "tomcat", "org.apache.tomcat.jdbc.pool.DataSource"), tomcatPostProcessorFile(a)}
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return []ConfigSnippet{renderSpringBootConfig(a, "tomcat", "org.apache.tomcat.jdbc.pool.DataSource"), renderTomcatPostProcessor(a)}
 			}},
 
 		{Name: "connectorj", Title: "MySQL Connector/J", Aliases: []string{"connector/j", "mysql-connector-j", "mysql-connector-java", "jdbc", "java"},
-			settings: jdbcSettings, avoid: common, files: driverManagerFiles("mysql")},
+			settings: jdbcSettings, avoid: common, files: newJDBCSnippetRenderer("mysql")},
 
 		{Name: "mariadb-java", Title: "MariaDB Connector/J", Aliases: []string{"mariadb-java-client", "mariadb-connector-j", "mariadb-jdbc"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append(jdbcSettings(r),
-					r.socketKeepalive.idle.secondsSetting(URL, "tcpKeepIdle"), r.socketKeepalive.interval.secondsSetting(URL, "tcpKeepInterval"),
+					r.socketKeepalive.idle.toSecondsSetting(URL, "tcpKeepIdle"), r.socketKeepalive.interval.toSecondsSetting(URL, "tcpKeepInterval"),
 					r.socketKeepalive.probeCountSetting(URL, "tcpKeepCount"),
 				)
 			},
 			avoid: []AntiPattern{{"jdbc:mariadb:sequential:, replication: and loadbalance:", failover.Reason}, quick, dead},
-			files: driverManagerFiles("mariadb")},
+			files: newJDBCSnippetRenderer("mariadb")},
 	}
 }
 
 // hikariConnectionTimeout returns HikariCP's connectionTimeout setting. The pool validates idle
 // connections one at a time. If the connections to a failed host are not reset, validating them can
 // use up the whole timeout.
-func hikariConnectionTimeout(r timeouts) Setting {
-	s := r.acquireConnection.millisSetting(Pool, "connectionTimeout")
-	if !r.clusterInfo.canResetAfterHostLoss() {
+func hikariConnectionTimeout(r recommendedTimeouts) Setting {
+	s := r.acquireConnection.toMillisecondsSetting(Pool, "connectionTimeout")
+	if !r.clusterInfo.canResetConnectionsAfterHostLoss() {
 		s.caveat = fmt.Sprintf("After the loss of the primary's host, each idle connection uses up %s of {key}. Retry a request that gets no connection.",
 			formatDuration(r.pingTimeout.value))
 	}
@@ -107,41 +111,41 @@ func hikariConnectionTimeout(r timeouts) Setting {
 
 // jdbcSettings returns the settings that have the same name in both JDBC drivers, and the JVM and
 // system settings that they rely on.
-func jdbcSettings(r timeouts) []Setting {
-	all := []Setting{r.connect.millisSetting(URL, "connectTimeout"), r.read.millisSetting(URL, "socketTimeout"),
+func jdbcSettings(r recommendedTimeouts) []Setting {
+	all := []Setting{r.connect.toMillisecondsSetting(URL, "connectTimeout"), r.read.toMillisecondsSetting(URL, "socketTimeout"),
 		fixedSetting(URL, "tcpKeepAlive", "true", "TCP keepalive detects a dead host on an idle connection")}
 	return append(append(all, jvmDNSSettings(r)...), r.systemKeepalive.sysctlSettings()...)
 }
 
 // jvmDNSSettings returns the settings of the JVM's DNS cache.
-func jvmDNSSettings(r timeouts) []Setting {
-	return []Setting{r.dnsTTL.secondsSetting(JVM, "networkaddress.cache.ttl"),
-		newTimeLimit(min(r.dnsTTL.value, time.Second), "the cache time for failed DNS lookups").
-			secondsSetting(JVM, "networkaddress.cache.negative.ttl")}
+func jvmDNSSettings(r recommendedTimeouts) []Setting {
+	return []Setting{r.dnsTTL.toSecondsSetting(JVM, "networkaddress.cache.ttl"),
+		newDurationWithReason(min(r.dnsTTL.value, time.Second), "the cache time for failed DNS lookups").
+			toSecondsSetting(JVM, "networkaddress.cache.negative.ttl")}
 }
 
-// springFile renders the connection pool's configuration for Spring Boot. It sets
+// renderSpringBootConfig renders the connection pool's configuration for Spring Boot. It sets
 // spring.datasource.type. Without that key, Spring Boot would choose a pool from the class path and
 // ignore the settings of any other pool.
-func springFile(a Advice, pool, class string) File {
+func renderSpringBootConfig(a ClientAdvice, pool, dataSourceClass string) ConfigSnippet {
 	var settings strings.Builder
 	for _, s := range a.SettingsAtLocation(Pool) {
 		fmt.Fprintf(&settings, "      %s: %s\n", kebabCase(s.Key), s.Value)
 	}
-	return File{"application.yml", "yaml", renderCode(a, "# ", `{caveats}spring:
+	return ConfigSnippet{"application.yml", "yaml", renderCode(a, "# ", `{caveats}spring:
   datasource:
     type: {class}
     url: {url}
     username: app
     password: ${DB_PASSWORD}
     {pool}:
-{settings}`, "class", class, "url", jdbcURL("mysql", a), "pool", pool, "settings", settings.String())}
+{settings}`, "class", dataSourceClass, "url", jdbcURL("mysql", a), "pool", pool, "settings", settings.String())}
 }
 
-// tomcatPostProcessorFile renders a Java class that applies the Tomcat pool settings that cannot be
+// renderTomcatPostProcessor renders a Java class that applies the Tomcat pool settings that cannot be
 // expressed as Spring Boot properties.
-func tomcatPostProcessorFile(a Advice) File {
-	return File{"PoolPostProcessor.java", "java", renderCode(a, "// ", `import java.sql.Connection;
+func renderTomcatPostProcessor(a ClientAdvice) ConfigSnippet {
+	return ConfigSnippet{"PoolPostProcessor.java", "java", renderCode(a, "// ", `import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.concurrent.ThreadLocalRandom;
 import org.springframework.beans.factory.config.BeanPostProcessor;
@@ -161,12 +165,12 @@ public class PoolPostProcessor implements BeanPostProcessor {
         };
     }
 }
-`, "loop", javaRetryLoop(a, "super.getConnection()", 16))}
+`, "loop", renderJavaRetryLoop(a, "super.getConnection()", 16))}
 }
 
-// javaRetryLoop renders the body of a Java method that retries the expression connectExpr until it
+// renderJavaRetryLoop renders the body of a Java method that retries the expression connectExpr until it
 // returns a connection.
-func javaRetryLoop(a Advice, connect string, indent int) string {
+func renderJavaRetryLoop(a ClientAdvice, connectExpr string, indent int) string {
 	var b strings.Builder
 	for line := range strings.Lines(renderCode(a, "// ", `long start = System.nanoTime();
 for (long pause = {first}; ; pause = Math.min(2 * pause, {most})) {
@@ -182,13 +186,13 @@ for (long pause = {first}; ; pause = Math.min(2 * pause, {most})) {
         }
     }
 }
-`, "connect", connect)) {
+`, "connect", connectExpr)) {
 		b.WriteString(strings.Repeat(" ", indent) + line)
 	}
 	return b.String()
 }
 
-func jdbcURL(driver string, a Advice) string {
+func jdbcURL(driver string, a ClientAdvice) string {
 	url := fmt.Sprintf("jdbc:%s://%s/shop", driver, a.Connect.HostPort())
 	if params := queryString(a.SettingsAtLocation(URL)); params != "" {
 		url += "?" + params
@@ -196,9 +200,9 @@ func jdbcURL(driver string, a Advice) string {
 	return url
 }
 
-func driverManagerFiles(driver string) func(Advice) []File {
-	return func(a Advice) []File {
-		return []File{{"Database.java", "java", renderCode(a, "// ", `{caveats}import java.sql.Connection;
+func newJDBCSnippetRenderer(driver string) func(ClientAdvice) []ConfigSnippet {
+	return func(a ClientAdvice) []ConfigSnippet {
+		return []ConfigSnippet{{"Database.java", "java", renderCode(a, "// ", `{caveats}import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.util.concurrent.ThreadLocalRandom;
@@ -209,6 +213,6 @@ public final class Database {
     public static Connection connect() throws SQLException {
 {loop}    }
 }
-`, "url", jdbcURL(driver, a), "loop", javaRetryLoop(a, `DriverManager.getConnection(URL, "app", System.getenv("DB_PASSWORD"))`, 8))}}
+`, "url", jdbcURL(driver, a), "loop", renderJavaRetryLoop(a, `DriverManager.getConnection(URL, "app", System.getenv("DB_PASSWORD"))`, 8))}}
 	}
 }

@@ -5,22 +5,22 @@ import (
 	"strconv"
 )
 
-func pythonClientKinds() []Kind {
+func pythonClientKinds() []ClientKind {
 	quick := AntiPattern{"a read_timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 	ping := AntiPattern{"ping(reconnect=True) within a transaction", "the transaction is lost on the new connection, but the program continues without noticing"}
 
-	return []Kind{
+	return []ClientKind{
 		{Name: "sqlalchemy", Title: "SQLAlchemy", Aliases: []string{"sqla", "flask-sqlalchemy"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
 					fixedSetting(Pool, "pool_pre_ping", "True", "a connection is validated before use"),
-					r.lifetime.secondsSetting(Pool, "pool_recycle"),
-					r.poolExhaustedTimeout().secondsSetting(Pool, "pool_timeout"),
+					r.lifetime.toSecondsSetting(Pool, "pool_recycle"),
+					r.poolExhaustedTimeout().toSecondsSetting(Pool, "pool_timeout"),
 				}, pythonDriverSettings(r)...)
 			},
 			avoid: []AntiPattern{quick, {"pool_recycle=-1 (the default)", "the server closes idle connections at wait_timeout, and the pool does not notice"}},
-			files: func(a Advice) []File {
-				return pythonFiles(a, `from sqlalchemy import URL, create_engine, event
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return renderPythonSnippets(a, `from sqlalchemy import URL, create_engine, event
 
 engine = create_engine(
     URL.create("mysql+pymysql", "app", os.environ["DB_PASSWORD"], "{host}", {port}, "shop"),  # or mysql+mysqldb
@@ -36,27 +36,27 @@ def connect(dialect, record, args, kwargs):
 			}},
 
 		{Name: "pymysql", Title: "PyMySQL", Aliases: []string{"python"}, settings: pythonDriverSettings, avoid: []AntiPattern{quick, ping},
-			files: func(a Advice) []File {
-				return pythonConnect("pymysql", "pymysql.err.OperationalError", "connection._sock.fileno()", a)
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return renderPythonDriverSnippets("pymysql", "pymysql.err.OperationalError", "connection._sock.fileno()", a)
 			}},
 
 		{Name: "mysqlclient", Title: "mysqlclient (MySQLdb)", Aliases: []string{"MySQLdb", "django"}, settings: pythonDriverSettings,
 			avoid: []AntiPattern{quick, {"MYSQL_OPT_RECONNECT, ping(True)", ping.Reason}},
-			files: func(a Advice) []File {
-				return pythonConnect("MySQLdb", "MySQLdb.OperationalError", "connection.fileno()", a)
+			files: func(a ClientAdvice) []ConfigSnippet {
+				return renderPythonDriverSnippets("MySQLdb", "MySQLdb.OperationalError", "connection.fileno()", a)
 			}},
 	}
 }
 
 // pythonDriverSettings returns the settings that have the same name in both Python drivers.
-func pythonDriverSettings(r timeouts) []Setting {
-	return append([]Setting{r.connect.secondsSetting(Driver, "connect_timeout"), r.read.secondsSetting(Driver, "read_timeout"),
-		r.write.secondsSetting(Driver, "write_timeout"), r.rejectReadOnlySetting(Driver, "init_command")}, r.socketKeepalive.socketOptions()...)
+func pythonDriverSettings(r recommendedTimeouts) []Setting {
+	return append([]Setting{r.connect.toSecondsSetting(Driver, "connect_timeout"), r.read.toSecondsSetting(Driver, "read_timeout"),
+		r.write.toSecondsSetting(Driver, "write_timeout"), r.rejectReadOnlySetting(Driver, "init_command")}, r.socketKeepalive.socketOptions()...)
 }
 
 // pythonConnectArgs returns the driver settings that are not socket options, with their values as
 // Python literals.
-func pythonConnectArgs(a Advice) (all []Setting) {
+func pythonConnectArgs(a ClientAdvice) (all []Setting) {
 	for _, s := range a.SettingsAtLocation(Driver) {
 		if s.Call == "" {
 			if _, err := strconv.Atoi(s.Value); err != nil {
@@ -68,33 +68,33 @@ func pythonConnectArgs(a Advice) (all []Setting) {
 	return all
 }
 
-func socketOptions(a Advice, socket string) string {
-	text := socket + ".setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)\n"
+func renderPythonSetsockoptCalls(a ClientAdvice, socketVar string) string {
+	text := socketVar + ".setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)\n"
 	for _, s := range a.SettingsAtLocation(Driver) {
 		if s.Call == setsockopt {
-			text += fmt.Sprintf("%s.setsockopt(socket.IPPROTO_TCP, socket.%s, %s)\n", socket, s.Key, s.Value)
+			text += fmt.Sprintf("%s.setsockopt(socket.IPPROTO_TCP, socket.%s, %s)\n", socketVar, s.Key, s.Value)
 		}
 	}
 	return text
 }
 
-// pythonConnect renders a Python module with a function named connect, which calls the database
+// renderPythonDriverSnippets renders a Python module with a function named connect, which calls the database
 // driver directly, without a pool.
-func pythonConnect(module, failure, fd string, a Advice) []File {
-	return pythonFiles(a, "import "+module+"\n\ndef connect():\n", module+`.connect(
+func renderPythonDriverSnippets(module, exceptionClass, fdExpr string, a ClientAdvice) []ConfigSnippet {
+	return renderPythonSnippets(a, "import "+module+"\n\ndef connect():\n", module+`.connect(
                 host="{host}", port={port}, user="app", password=os.environ["DB_PASSWORD"], database="shop",
-{args}            )`, failure, fd, "args", formatSettings(pythonConnectArgs(a), "                %s=%s,"))
+{args}            )`, exceptionClass, fdExpr, "args", formatSettings(pythonConnectArgs(a), "                %s=%s,"))
 }
 
-// pythonFiles renders a Python module that begins with header. The last line of header must declare
+// renderPythonSnippets renders a Python module that begins with header. The last line of header must declare
 // a function. The generated function body retries connectExpr while it raises exceptionClass, and
 // then sets the socket options on the file descriptor fdExpr.
-func pythonFiles(a Advice, head, connect, failure, fd string, words ...string) []File {
-	return []File{{"database.py", "python", renderCode(a, "# ", "{caveats}import os, random, socket, time\n"+head+
+func renderPythonSnippets(a ClientAdvice, header, connectExpr, exceptionClass, fdExpr string, replacements ...string) []ConfigSnippet {
+	return []ConfigSnippet{{"database.py", "python", renderCode(a, "# ", "{caveats}import os, random, socket, time\n"+header+
 		`    end, pause = time.monotonic() + {for_s}, {first_s}
     while True:
         try:
-            connection = `+connect+`
+            connection = `+connectExpr+`
             break
         except {failure}:
             if time.monotonic() > end:
@@ -104,5 +104,5 @@ func pythonFiles(a Advice, head, connect, failure, fd string, words ...string) [
     fd = {fd}
     with socket.socket(fileno=os.dup(fd)) as s:  # a duplicate shares the connection's socket options
 {options}    return connection
-`, append(words, "failure", failure, "fd", fd, "options", socketOptions(a, "        s"))...)}}
+`, append(replacements, "failure", exceptionClass, "fd", fdExpr, "options", renderPythonSetsockoptCalls(a, "        s"))...)}}
 }

@@ -1,54 +1,54 @@
 package advise
 
-func scriptingClientKinds() []Kind {
+func scriptingLanguageClientKinds() []ClientKind {
 	reconnect := func(what string) AntiPattern {
 		return AntiPattern{what, "an open transaction is lost, but the program continues without noticing"}
 	}
 	quick := AntiPattern{"a read timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 
-	return []Kind{
+	return []ClientKind{
 		{Name: "mysql2", Title: "Node.js mysql2", Aliases: []string{"node", "nodejs", "node-mysql2", "javascript", "typescript", "npm"},
-			settings: func(r timeouts) []Setting {
-				keep := newTimeLimit(r.socketKeepalive.idle.value, "idle time before the first TCP keepalive probe; ten probes follow, one per second")
-				idle := newTimeLimit(r.pingInterval.value, "idle timeout: the pool closes the connection, because mysql2 does not validate connections before use")
+			settings: func(r recommendedTimeouts) []Setting {
+				keep := newDurationWithReason(r.socketKeepalive.idle.value, "idle time before the first TCP keepalive probe; ten probes follow, one per second")
+				idle := newDurationWithReason(r.pingInterval.value, "idle timeout: the pool closes the connection, because mysql2 does not validate connections before use")
 				return append([]Setting{
-					r.connect.millisSetting(Driver, "connectTimeout"),
+					r.connect.toMillisecondsSetting(Driver, "connectTimeout"),
 					fixedSetting(Driver, "enableKeepAlive", "true", "TCP keepalive detects a dead host on an idle connection"),
-					keep.millisSetting(Driver, "keepAliveInitialDelay"),
+					keep.toMillisecondsSetting(Driver, "keepAliveInitialDelay"),
 					fixedSetting(Pool, "waitForConnections", "true", "the program waits while all connections are in use"),
 					fixedSetting(Pool, "connectionLimit", "10", "as many as your program needs"),
 					fixedSetting(Pool, "maxIdle", "9", "idleTimeout applies only if this is less than connectionLimit"),
-					idle.millisSetting(Pool, "idleTimeout"),
-					r.read.millisSetting(Driver, "timeout").withSetterFunction("query"),
+					idle.toMillisecondsSetting(Pool, "idleTimeout"),
+					r.read.toMillisecondsSetting(Driver, "timeout").withSetterFunction("query"),
 					r.rejectReadOnlySetting(Pool, "connection").withSetterFunction("query"),
 				}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{quick, {"createPoolCluster with all servers", "it would write to a replica or to an old primary"}},
-			files: nodeFiles},
+			files: renderNodeJSSnippets},
 
 		{Name: "ruby", Title: "Ruby mysql2, Rails", Aliases: []string{"ruby-mysql2", "rails", "activerecord"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
-					r.connect.secondsSetting(Driver, "connect_timeout"), r.read.secondsSetting(Driver, "read_timeout"),
-					r.write.secondsSetting(Driver, "write_timeout"),
+					r.connect.toSecondsSetting(Driver, "connect_timeout"), r.read.toSecondsSetting(Driver, "read_timeout"),
+					r.write.toSecondsSetting(Driver, "write_timeout"),
 					fixedSetting(Driver, "reconnect", "false", "an automatic reconnect loses the open transaction"),
 					r.rejectReadOnlySetting(Driver, "init_command"),
-					r.poolExhaustedTimeout().secondsSetting(Pool, "checkout_timeout"),
-					r.idle.secondsSetting(Pool, "idle_timeout"),
+					r.poolExhaustedTimeout().toSecondsSetting(Pool, "checkout_timeout"),
+					r.idle.toSecondsSetting(Pool, "idle_timeout"),
 				}, r.systemKeepalive.sysctlSettings()...)
 			},
-			avoid: []AntiPattern{reconnect("reconnect: true"), quick}, files: railsFiles},
+			avoid: []AntiPattern{reconnect("reconnect: true"), quick}, files: renderRailsSnippets},
 
 		{Name: "perl", Title: "Perl DBD::mysql", Aliases: []string{"DBD::mysql", "dbi"},
-			settings: func(r timeouts) []Setting {
+			settings: func(r recommendedTimeouts) []Setting {
 				return append([]Setting{
-					r.connect.secondsSetting(URL, "mysql_connect_timeout"), r.read.secondsSetting(URL, "mysql_read_timeout"),
-					r.write.secondsSetting(URL, "mysql_write_timeout"),
+					r.connect.toSecondsSetting(URL, "mysql_connect_timeout"), r.read.toSecondsSetting(URL, "mysql_read_timeout"),
+					r.write.toSecondsSetting(URL, "mysql_write_timeout"),
 					fixedSetting(Driver, "mysql_auto_reconnect", "0", "it is enabled automatically under mod_perl and CGI"),
 				}, r.systemKeepalive.sysctlSettings()...)
 			},
-			avoid: []AntiPattern{reconnect("mysql_auto_reconnect=1"), quick}, files: func(a Advice) []File {
-				return []File{{"database.pl", "perl", renderCode(a, "# ", `{caveats}use DBI;
+			avoid: []AntiPattern{reconnect("mysql_auto_reconnect=1"), quick}, files: func(a ClientAdvice) []ConfigSnippet {
+				return []ConfigSnippet{{"database.pl", "perl", renderCode(a, "# ", `{caveats}use DBI;
 use Time::HiRes qw(sleep time);
 
 sub connect_db {
@@ -69,7 +69,7 @@ sub connect_db {
 	}
 }
 
-func nodeFiles(a Advice) []File {
+func renderNodeJSSnippets(a ClientAdvice) []ConfigSnippet {
 	var options []Setting
 	for _, s := range a.Settings {
 		if (s.Where == Pool || s.Where == Driver) && s.Call == "" {
@@ -77,7 +77,7 @@ func nodeFiles(a Advice) []File {
 		}
 	}
 	declaration, check, timeout := "", "", ""
-	if statement := a.Value("connection"); statement != "" {
+	if statement := a.SettingValue("connection"); statement != "" {
 		declaration = "const checked = new WeakSet();\n"
 		check = `      if (!checked.has(connection.connection)) {
         await connection.query("` + statement + `");
@@ -85,10 +85,10 @@ func nodeFiles(a Advice) []File {
       }
 `
 	}
-	if ms := a.Value("timeout"); ms != "" {
+	if ms := a.SettingValue("timeout"); ms != "" {
 		timeout = "// Pass the timeout with each statement: connection.query({ sql, timeout: " + ms + " })\n"
 	}
-	return []File{{"database.js", "js", renderCode(a, "// ", `{caveats}{timeout}const mysql = require('mysql2/promise');
+	return []ConfigSnippet{{"database.js", "js", renderCode(a, "// ", `{caveats}{timeout}const mysql = require('mysql2/promise');
 
 const pool = mysql.createPool({
   host: '{host}', port: {port}, user: 'app', password: process.env.DB_PASSWORD, database: 'shop',
@@ -114,8 +114,8 @@ module.exports = { getConnection };
 `, "options", formatSettings(options, "  %s: %s,"), "timeout", timeout, "declaration", declaration, "check", check)}}
 }
 
-func railsFiles(a Advice) []File {
-	return []File{{"database.yml", "yaml", renderCode(a, "# ", `# For config/ in Rails. In plain Ruby, pass all options except the last two to Mysql2::Client.new.
+func renderRailsSnippets(a ClientAdvice) []ConfigSnippet {
+	return []ConfigSnippet{{"database.yml", "yaml", renderCode(a, "# ", `# For config/ in Rails. In plain Ruby, pass all options except the last two to Mysql2::Client.new.
 {caveats}production:
   adapter: mysql2
   host: {host}

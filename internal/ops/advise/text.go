@@ -49,14 +49,14 @@ func formatSettings(all []Setting, format string) string {
 //   - {for}, {first}, {most}: total retry time, initial delay and maximum delay, in milliseconds
 //   - {for_s}, {first_s}, {most_s}: the same three values in seconds
 //   - {caveats}: the settings' side effects, as comment lines that start with commentPrefix
-func renderCode(a Advice, commentPrefix, template string, words ...string) string {
+func renderCode(a ClientAdvice, commentPrefix, template string, replacements ...string) string {
 	var caveats strings.Builder
 	for _, s := range a.Settings {
 		if s.caveat != "" {
 			fmt.Fprintf(&caveats, "%s%s\n", commentPrefix, strings.ReplaceAll(s.caveat, "{key}", s.Key))
 		}
 	}
-	return fillPlaceholders(template, append(words, "caveats", caveats.String(), "host", a.Connect.Host, "port", strconv.Itoa(a.Connect.Port),
+	return fillPlaceholders(template, append(replacements, "caveats", caveats.String(), "host", a.Connect.Host, "port", strconv.Itoa(a.Connect.Port),
 		"for", fmt.Sprint(a.Retry.TotalMS), "first", fmt.Sprint(a.Retry.InitialMS), "most", fmt.Sprint(a.Retry.MaxMS),
 		"for_s", formatSeconds(a.Retry.TotalMS), "first_s", formatSeconds(a.Retry.InitialMS), "most_s", formatSeconds(a.Retry.MaxMS))...)
 }
@@ -72,11 +72,11 @@ func queryString(all []Setting) string {
 
 // fillPlaceholders replaces placeholders such as {host} in text. replacements holds pairs of name
 // and value. If a name occurs twice, the first pair is used.
-func fillPlaceholders(text string, words ...string) string {
-	for i := 0; i+1 < len(words); i += 2 {
-		words[i] = "{" + words[i] + "}"
+func fillPlaceholders(text string, replacements ...string) string {
+	for i := 0; i+1 < len(replacements); i += 2 {
+		replacements[i] = "{" + replacements[i] + "}"
 	}
-	return strings.NewReplacer(words...).Replace(text)
+	return strings.NewReplacer(replacements...).Replace(text)
 }
 
 // formatSeconds formats milliseconds as a decimal number of seconds.

@@ -62,7 +62,7 @@ func (b *Bench) installAdvice(ctx context.Context, s *benchCase) error {
 	if err != nil {
 		return err
 	}
-	var advice advise.Advice
+	var advice advise.ClientAdvice
 	if err := json.Unmarshal(out, &advice); err != nil {
 		return err
 	}
