@@ -156,7 +156,7 @@ func (c *cleaner) removeTables(ctx context.Context) error {
 			continue
 		}
 		name := t.Family + " " + t.Name
-		if why := c.reasonToKeepFirewallGate(ctx, t); why != "" {
+		if why := c.reasonToKeepFirewallTable(ctx, t); why != "" {
 			c.report.Kept = append(c.report.Kept, Resource{Kind: "table", Name: name, Why: why})
 			continue
 		}
@@ -165,10 +165,10 @@ func (c *cleaner) removeTables(ctx context.Context) error {
 	return nil
 }
 
-// reasonToKeepFirewallGate returns why a leftover firewall table must be kept, or "" if it can be
+// reasonToKeepFirewallTable returns why a leftover firewall table must be kept, or "" if it can be
 // removed. A table is kept if the server that it protects may accept writes, because another server
 // may be the primary by now.
-func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.LeftoverTable) string {
+func (c *cleaner) reasonToKeepFirewallTable(ctx context.Context, t fence.LeftoverTable) string {
 	if c.ForceOpenGate || len(t.Ports) == 0 || !hasListener(t.Ports) {
 		return ""
 	}

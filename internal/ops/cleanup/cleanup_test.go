@@ -161,7 +161,7 @@ func TestClean_RemovesOnlyAgentResources(t *testing.T) {
 	}
 }
 
-func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
+func TestClean_KeepsFirewallRulesOfWritableServer(t *testing.T) {
 	enterTestNamespace(t)
 	leaveAgentResources(t)
 	server, err := net.Listen("tcp4", ":3306")
