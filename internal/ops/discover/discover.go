@@ -49,9 +49,9 @@ func (s Server) String() string {
 // ListensAt reports whether the server's socket is at path, which may contain symbolic links.
 func (s Server) ListensAt(path string) bool { return isSameFile(s.Socket, path) }
 
-// Servers returns the servers that listen on a unix socket in this network namespace. Without root
+// FindRunningServers returns the servers that listen on a unix socket in this network namespace. Without root
 // privileges, it finds only the servers of the current user.
-func Servers() (all []Server) {
+func FindRunningServers() (all []Server) {
 	sockets, ports := listeningUnixSockets(), listeningPorts()
 	entries, _ := os.ReadDir("/proc") // without /proc, no server is found
 	for _, e := range entries {
@@ -112,7 +112,7 @@ func inspectProcess(pid int, sockets map[string]string, ports map[string]int) (s
 func listeningUnixSockets() map[string]string {
 	const acceptsConnections = "00010000"
 	paths := map[string]string{}
-	for _, row := range readTable("/proc/net/unix") {
+	for _, row := range readProcTable("/proc/net/unix") {
 		if len(row) >= 8 && row[3] == acceptsConnections && filepath.IsAbs(row[7]) {
 			paths["socket:["+row[6]+"]"] = strings.Join(row[7:], " ")
 		}
@@ -124,7 +124,7 @@ func listeningUnixSockets() map[string]string {
 func listeningPorts() map[string]int {
 	const stateListen = "0A"
 	ports := map[string]int{}
-	for _, row := range append(readTable("/proc/net/tcp"), readTable("/proc/net/tcp6")...) {
+	for _, row := range append(readProcTable("/proc/net/tcp"), readProcTable("/proc/net/tcp6")...) {
 		if len(row) < 10 || row[3] != stateListen {
 			continue
 		}
@@ -136,7 +136,7 @@ func listeningPorts() map[string]int {
 	return ports
 }
 
-func readTable(file string) (rows [][]string) {
+func readProcTable(file string) (rows [][]string) {
 	content, _ := os.ReadFile(file) // a kernel without IPv6 has no tcp6
 	for line := range strings.Lines(string(content)) {
 		rows = append(rows, strings.Fields(line))

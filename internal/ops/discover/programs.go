@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// FindProgram returns the path of the first of the named programs that was installed with the
+// FindInstalledProgram returns the path of the first of the named programs that was installed with the
 // server, or "". It looks beside the server's binary and in the directory bin of the server's
 // basedir, which is the parent of bin, sbin or libexec.
 //
 // Any user can start a process named mysqld, and the caller runs the result as root. So the program
 // and its directories must belong to root, to the current user or to the user mysql.
-func (s Server) FindProgram(names ...string) string {
+func (s Server) FindInstalledProgram(names ...string) string {
 	if s.Program == "" {
 		return ""
 	}

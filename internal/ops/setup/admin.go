@@ -31,7 +31,7 @@ func (p *plan) newAdminClient(own config.Server) (adminClient, error) {
 	if own.Flavor == flavor.MySQL {
 		programs = []string{"mysql"}
 	}
-	candidates := append([]string{p.serverAt(own.Socket).FindProgram(programs...)}, programs...)
+	candidates := append([]string{p.serverAt(own.Socket).FindInstalledProgram(programs...)}, programs...)
 	if p.Client != "" {
 		programs, candidates = []string{p.Client}, []string{p.Client}
 	}

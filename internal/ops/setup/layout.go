@@ -57,12 +57,12 @@ func (p *plan) discoverLayout(ctx context.Context) config.Findings {
 		set("start", "systemctl", "start", unit)
 		set("stop", "systemctl", "stop", unit)
 	}
-	if decoder := server.FindProgram(own.Binlog, "mysqlbinlog"); decoder != "" &&
+	if decoder := server.FindInstalledProgram(own.Binlog, "mysqlbinlog"); decoder != "" &&
 		(own.Binlog == "mysqlbinlog" || own.Binlog == "mariadb-binlog") && !runcmd.Resolves(own.Binlog, decoder) {
 		own.Binlog = decoder
 		set("binlog_program", decoder)
 	}
-	if program := server.FindProgram(filepath.Base(server.Program)); program != "" && own.Flavor == flavor.MySQL && len(own.Program) == 0 &&
+	if program := server.FindInstalledProgram(filepath.Base(server.Program)); program != "" && own.Flavor == flavor.MySQL && len(own.Program) == 0 &&
 		!runcmd.Resolves("mysqld", program) {
 		own.Program = append([]string{program}, server.OptionFileArgs...)
 		set("program", slices.Clone(own.Program)...)

@@ -19,7 +19,7 @@ import (
 // this machine too, and setup must not see those.
 func discoverServers(t *testing.T, servers ...*dbtest.Server) (found []discover.Server) {
 	t.Helper()
-	all := discover.Servers()
+	all := discover.FindRunningServers()
 	for _, s := range servers {
 		i := slices.IndexFunc(all, func(d discover.Server) bool { return d.PID == s.PID() })
 		if i < 0 || all[i].Socket != s.Socket || !slices.Contains(all[i].Ports, s.Port) {

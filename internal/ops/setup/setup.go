@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
 
 func newPlan(o Options) *plan {
 	return &plan{Options: o, systemctl: systemctl, clusters: installed.List(), optionDirs: optionDirs, packageUnitDir: findPackageUnitDir(),
-		servers: discover.Servers(), appArmor: hostAppArmor,
+		servers: discover.FindRunningServers(), appArmor: hostAppArmor,
 		adminUnitDir: "/etc/systemd/system", defaultConfig: installed.DefaultConfigFile()}
 }
 
