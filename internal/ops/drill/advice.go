@@ -13,14 +13,14 @@ import (
 // buildAdvice returns recommendations that would have improved this drill's result. Those about
 // lost writes come first, then those about the clients, and last those about the cluster in the
 // given outage scenario.
-func buildAdvice(r *Report, scenario string, b api.OutageEstimate) (all []string) {
+func buildAdvice(r *Report, scenario string, estimate api.OutageEstimate) (all []string) {
 	if r.Writes.HasLoss() {
 		all = append(all, "Acknowledged writes can be lost while the cluster replicates asynchronously: check the durability in `baton status`, and run `baton lost` on the old primary.")
 	}
 	if forClients := buildClientAdvice(r); len(forClients) > 0 {
 		all = append(append(all, forClients...), "For the recommended driver and pool settings, run `baton advise client`.")
 	}
-	for _, a := range b.Advice {
+	for _, a := range estimate.Advice {
 		if len(r.Switches) > 0 && a.ShortensScenario(scenario) {
 			all = append(all, a.Text)
 		}
@@ -45,10 +45,10 @@ func buildClientAdvice(r *Report) (all []string) {
 	case !r.OnFailedHost && isMuchLonger(application.Out, databaseOut):
 		all = append(all, fmt.Sprintf("The application was unavailable for %s, but the database for only %s: make the application discard dead connections and reconnect without long delays.",
 			formatMillis(application.Out), formatMillis(databaseOut)))
-	case slices.ContainsFunc(r.Clients, func(c Client) bool { return c.Back != nil && isMuchLonger(*c.Back, databaseOut) }) && !r.OnFailedHost:
+	case slices.ContainsFunc(r.Clients, func(c ClientReconnectResult) bool { return c.Back != nil && isMuchLonger(*c.Back, databaseOut) }) && !r.OnFailedHost:
 		all = append(all, "Some clients reconnected much later than the database recovered: make them reconnect without long delays.")
 	}
-	if slices.ContainsFunc(r.Clients, func(c Client) bool { return c.Missing }) {
+	if slices.ContainsFunc(r.Clients, func(c ClientReconnectResult) bool { return c.Missing }) {
 		all = append(all, "Clients that have not come back are either stuck on a dead connection or connect only on demand: enable TCP keepalive and let their pools validate connections.")
 	}
 	if slices.ContainsFunc(r.Watched, hasReadOnlyError) {

@@ -38,9 +38,9 @@ func (l clientSample) connectionCount(n cluster.NodeName, user, host string) (co
 	return max(count, 0), true
 }
 
-// trackClients returns the clients that were connected to the primary before the fault, with the
+// trackClientReconnects returns the clients that were connected to the primary before the fault, with the
 // time at which each reconnected.
-func trackClients(before clientSample, after []clientSample, faultAt time.Time) (all []Client, why string) {
+func trackClientReconnects(before clientSample, after []clientSample, faultAt time.Time) (all []ClientReconnectResult, errorText string) {
 	if before.errText != "" {
 		return nil, before.errText
 	}
@@ -50,16 +50,16 @@ func trackClients(before clientSample, after []clientSample, faultAt time.Time) 
 		}
 		for _, c := range s.Clients {
 			if count, _ := before.connectionCount(s.Node, c.User, c.Host); count > 0 {
-				all = append(all, trackClient(Client{User: c.User, Host: c.Host, Before: count, After: count}, before, after, faultAt))
+				all = append(all, trackClientReconnect(ClientReconnectResult{User: c.User, Host: c.Host, Before: count, After: count}, before, after, faultAt))
 			}
 		}
-		why = s.ReadError
+		errorText = s.ReadError
 	}
-	return all, why
+	return all, errorText
 }
 
-// trackClient determines when a client reconnected to the primary and stayed connected.
-func trackClient(c Client, before clientSample, after []clientSample, faultAt time.Time) Client {
+// trackClientReconnect determines when a client reconnected to the primary and stayed connected.
+func trackClientReconnect(c ClientReconnectResult, before clientSample, after []clientSample, faultAt time.Time) ClientReconnectResult {
 	last := before.primary
 	for _, l := range after {
 		others := 0 // connections that the client already had while this server was a replica
@@ -127,18 +127,18 @@ func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
 	ls.samples = append(ls.samples, l)
 }
 
-func (ls *clientSampler) clients(faultAt time.Time) (all []Client, why string) {
+func (ls *clientSampler) clientReconnects(faultAt time.Time) (all []ClientReconnectResult, errorText string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if len(ls.samples) == 0 {
 		return nil, "no sample of the connections was taken"
 	}
 	after := slices.DeleteFunc(slices.Clone(ls.samples), func(l clientSample) bool { return l.startedAt.Before(faultAt) })
-	return trackClients(ls.samples[0], after, faultAt)
+	return trackClientReconnects(ls.samples[0], after, faultAt)
 }
 
 // allReconnected reports whether all clients have reconnected.
 func (ls *clientSampler) allReconnected(faultAt time.Time) bool {
-	all, _ := ls.clients(faultAt)
-	return !slices.ContainsFunc(all, func(c Client) bool { return c.Missing })
+	all, _ := ls.clientReconnects(faultAt)
+	return !slices.ContainsFunc(all, func(c ClientReconnectResult) bool { return c.Missing })
 }

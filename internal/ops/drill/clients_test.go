@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
+func TestTrackClientReconnects_DetectsReconnectToNewPrimary(t *testing.T) {
 	broken := time.Unix(1000, 0)
 	// db1 was the primary. The client has had two read connections to db2 all along.
 	sampleAt := func(after time.Duration, primary cluster.NodeName, on1, on2 int) clientSample {
@@ -33,7 +33,7 @@ func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 			sampleAt(4*s, "db2", 0, 4)}, 4 * s, false, 2},
 		"a sample failed": {[]clientSample{failedSample, sampleAt(9*s, "db2", 0, 5)}, 9 * s, false, 3},
 	} {
-		all, why := trackClients(sampleAt(-s, "db1", 3, 2), tt.after, broken)
+		all, why := trackClientReconnects(sampleAt(-s, "db1", 3, 2), tt.after, broken)
 		if why != "" || len(all) != 1 {
 			t.Fatalf("%s: %+v, %s", name, all, why)
 		}
@@ -45,10 +45,10 @@ func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 	}
 }
 
-func TestTrackClients_IgnoresDrillConnections(t *testing.T) {
+func TestTrackClientReconnects_IgnoresDrillConnections(t *testing.T) {
 	own := convergence.Login{User: "shop", Host: "db1", Connections: 4}
 	before := clientSample{primary: "db1", drillConnections: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
-	if all, why := trackClients(before, nil, time.Time{}); len(all) > 0 || why != "" {
+	if all, why := trackClientReconnects(before, nil, time.Time{}); len(all) > 0 || why != "" {
 		t.Errorf("got %+v, %s", all, why)
 	}
 }

@@ -97,7 +97,7 @@ func (d *drill) openProbes(ctx context.Context) error {
 		d.probes = append(d.probes, newProbe(targetDatabase, "the database, through "+d.Address, w.checkWritable, databaseSchedule))
 	}
 	if d.HealthURL != "" {
-		p := healthURL{url: d.HealthURL, client: &http.Client{}}
+		p := healthURLChecker{url: d.HealthURL, client: &http.Client{}}
 		if err := checkWithTimeout(ctx, p.check); err != nil {
 			return errors.Join(invalidInputError("the application's health check fails, so no fault was injected: %w", err), d.closeDBClient())
 		}
@@ -126,7 +126,7 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 		return nil, err
 	}
 	for _, p := range d.probes {
-		if n, why := p.failures(); n > 0 {
+		if n, why := p.countFailures(); n > 0 {
 			return nil, invalidInputError("%s failed %d times during the warm-up, so no fault was injected: %s", p.name, n, why)
 		}
 	}
@@ -165,7 +165,7 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 		case err != nil:
 			problem = "the agent on this host does not respond: " + err.Error()
 		case !st.IsSettled():
-			problem = "the cluster has not recovered (" + describeAbnormalState(st) + "): see `baton status`"
+			problem = "the cluster has not recovered (" + describeUnhealthyNodes(st) + "): see `baton status`"
 		}
 		for _, p := range d.probes {
 			if problem == "" && !p.isStable(stablePeriod) {
@@ -190,9 +190,9 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 	}
 }
 
-// describeAbnormalState returns the cluster's one-line status, followed by the nodes that are not a
+// describeUnhealthyNodes returns the cluster's one-line status, followed by the nodes that are not a
 // primary, a witness or a working replica.
-func describeAbnormalState(st api.Status) string {
+func describeUnhealthyNodes(st api.Status) string {
 	text := st.Headline()
 	for _, n := range st.Nodes {
 		follows := n.RuntimeRole == api.RoleReplica && n.Receiving
@@ -211,8 +211,8 @@ func (d *drill) completeReport(faultAt time.Time) {
 	for _, p := range d.probes {
 		r.Watched = append(r.Watched, p.result(faultAt))
 	}
-	r.Clients, r.ClientsWhy = d.sampler.clients(faultAt)
-	r.Writes = d.checkWrites()
+	r.Clients, r.ClientsWhy = d.sampler.clientReconnects(faultAt)
+	r.Writes = d.checkForLostWrites()
 
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -230,23 +230,23 @@ func (d *drill) completeReport(faultAt time.Time) {
 	}
 	budget, noBudget := d.Agent.OutageEstimate(ctx)
 	lost, noLost := d.Agent.LostTransactionReports(ctx)
-	r.Writes.PossiblyLost = countPossiblyLost(lost, faultAt)
+	r.Writes.PossiblyLost = countPossiblyLostTransactions(lost, faultAt)
 	if err := errors.Join(err, noBudget, noLost); err != nil {
 		r.Problems = append(r.Problems, "cannot read all details of what Baton did: "+err.Error())
 	}
 	r.Advice = buildAdvice(r, d.fault.OutageScenario, budget)
 }
 
-// checkWrites checks that the primary has every row whose INSERT was acknowledged to the drill. If
+// checkForLostWrites checks that the primary has every row whose INSERT was acknowledged to the drill. If
 // no row is missing, it deletes the rows. Otherwise it keeps them, so that the operator can examine
 // them.
-func (d *drill) checkWrites() WriteCheck {
+func (d *drill) checkForLostWrites() LostWriteCheck {
 	if d.WriteTable == "" {
-		return WriteCheck{NotCheckedWhy: "pass --connect and --write-table to check"}
+		return LostWriteCheck{NotCheckedWhy: "pass --connect and --write-table to check"}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c := d.dbClient.rows.check(ctx, d.dbClient.pool)
+	c := d.dbClient.rows.checkForLostRows(ctx, d.dbClient.pool)
 	if c.Checked && c.Lost == 0 {
 		if err := d.dbClient.rows.deleteRows(ctx, d.dbClient.pool); err != nil {
 			d.Progress("cannot delete the drill's rows from " + d.WriteTable + ": " + err.Error())

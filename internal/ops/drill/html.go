@@ -61,8 +61,8 @@ func (r *Report) Pieces(w ProbeResult) (all []BarSegment) {
 // HTML renders the report as a self-contained page.
 func (r *Report) HTML() ([]byte, error) {
 	var b bytes.Buffer
-	err := pageTemplate.Execute(&b, map[string]any{"R": r, "Headline": r.headline(), "Fault": r.describeFault(),
-		"Durations": r.durations(), "ClientsNote": r.clientsNote()})
+	err := pageTemplate.Execute(&b, map[string]any{"R": r, "Headline": r.summarizeOutage(), "Fault": r.describeFault(),
+		"Durations": r.durationTableRows(), "ClientsNote": r.noteOnClientTable()})
 	if err != nil {
 		return nil, fmt.Errorf("write the drill report: %w", err)
 	}

@@ -67,8 +67,8 @@ func (d *drill) newFaultSpec(ctx context.Context) (faultSpec, error) {
 	return o, err
 }
 
-// apply injects the fault.
-func (o faultSpec) apply() error {
+// injectFault injects the fault.
+func (o faultSpec) injectFault() error {
 	switch o.Action {
 	case actionKillServer:
 		return proc.Signal(o.Process, syscall.SIGKILL)
@@ -85,14 +85,14 @@ func (o faultSpec) apply() error {
 func (o faultSpec) revert(ctx context.Context) error {
 	switch o.Action {
 	case actionKillServer:
-		return o.startServer(ctx)
+		return o.ensureServerRunning(ctx)
 	case actionHangServer, actionHangAgent:
 		err := proc.Signal(o.Process, syscall.SIGCONT)
 		if err != nil && !errors.Is(err, proc.ErrGone) {
 			return err
 		}
 		if o.Action == actionHangServer { // Baton may have killed the hung server, so wait until it runs again
-			return o.startServer(ctx)
+			return o.ensureServerRunning(ctx)
 		}
 		return nil
 	case actionBlockNetwork:
@@ -101,9 +101,9 @@ func (o faultSpec) revert(ctx context.Context) error {
 	return nil
 }
 
-// startServer waits until the database server listens. It runs the start command if neither Baton
+// ensureServerRunning waits until the database server listens. It runs the start command if neither Baton
 // nor systemd starts the server in time.
-func (o faultSpec) startServer(ctx context.Context) error {
+func (o faultSpec) ensureServerRunning(ctx context.Context) error {
 	var failed error
 	for next := time.Now().Add(o.StartGrace); ctx.Err() == nil; {
 		findCtx, cancel := context.WithTimeout(ctx, time.Second)
@@ -159,7 +159,7 @@ func RunInjector(in io.Reader, out io.Writer) int {
 	if err != nil {
 		return fail(fmt.Errorf("read the fault specification: %w", err))
 	}
-	if err := o.apply(); err != nil {
+	if err := o.injectFault(); err != nil {
 		return fail(errors.Join(err, o.revert(context.Background())))
 	}
 	report(faultInjectorStatus{Injected: true})

@@ -131,7 +131,7 @@ func TestInjector_RestartsKilledServer(t *testing.T) {
 	}
 }
 
-func TestInjector_RejectsInvalidSpec(t *testing.T) {
+func TestInjector_RejectsInvalidFaultSpec(t *testing.T) {
 	for _, text := range []string{"", "{}\n", "kill\n", `{"deed": "flood"}` + "\n"} {
 		var output strings.Builder
 		if code := RunInjector(strings.NewReader(text), &output); code != 1 || !strings.Contains(output.String(), "error") {

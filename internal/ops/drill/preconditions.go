@@ -68,14 +68,14 @@ func (d *drill) predictOutage(ctx context.Context) (expected string, err error) 
 	if err != nil {
 		return "", err
 	}
-	return expectedOutage(budget, d.fault.OutageScenario), nil
+	return describeExpectedOutage(budget, d.fault.OutageScenario), nil
 }
 
-// expectedOutage describes the expected duration of the outage in one scenario.
-func expectedOutage(b api.OutageEstimate, way string) string {
-	for _, w := range b.Scenarios {
+// describeExpectedOutage describes the expected duration of the outage in one scenario.
+func describeExpectedOutage(estimate api.OutageEstimate, scenario string) string {
+	for _, w := range estimate.Scenarios {
 		switch {
-		case w.Name != way:
+		case w.Name != scenario:
 		case w.Total != nil:
 			return "about " + timeline.FormatDuration(w.Total.Duration())
 		default:

@@ -92,14 +92,14 @@ func failureReason(ctx context.Context, err error) string {
 	return timeline.ReplaceControlChars(err.Error())
 }
 
-// failures returns the number of failed checks and the reason for the most recent one.
-func (p *probe) failures() (n int, why string) {
+// countFailures returns the number of failed checks and the reason for the most recent one.
+func (p *probe) countFailures() (n int, lastReason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n = len(p.failedChecks); n > 0 {
-		why = p.failedChecks[n-1].why
+		lastReason = p.failedChecks[n-1].why
 	}
-	return n, why
+	return n, lastReason
 }
 
 // isStable reports whether a check has succeeded recently and none has failed during the given
@@ -138,13 +138,13 @@ func checkWithTimeout(ctx context.Context, check func(context.Context) error) er
 	return check(ctx)
 }
 
-// healthURL is the application's health check endpoint.
-type healthURL struct {
+// healthURLChecker is the application's health check endpoint.
+type healthURLChecker struct {
 	url    string
 	client *http.Client
 }
 
-func (p healthURL) check(ctx context.Context) error {
+func (p healthURLChecker) check(ctx context.Context) error {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url, nil)
 	if err != nil {
 		return err

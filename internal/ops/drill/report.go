@@ -26,12 +26,12 @@ type Report struct {
 	// The measured outages then differ from the outages that other clients see.
 	OnFailedHost bool `json:"on_failed_host,omitempty"`
 
-	Writes  WriteCheck    `json:"writes"`
-	Watched []ProbeResult `json:"watched"`
+	Writes  LostWriteCheck `json:"writes"`
+	Watched []ProbeResult  `json:"watched"`
 	// Clients lists the clients that were connected to the primary. If they are unknown, ClientsWhy
 	// gives the reason.
-	Clients    []Client `json:"clients"`
-	ClientsWhy string   `json:"clients_why,omitempty"`
+	Clients    []ClientReconnectResult `json:"clients"`
+	ClientsWhy string                  `json:"clients_why,omitempty"`
 	// Switches are the failovers and switchovers that Baton ran, with their phases.
 	Switches []timeline.Switch `json:"switches,omitempty"`
 	Advice   []string          `json:"advice,omitempty"`
@@ -71,8 +71,8 @@ type ErrorCount struct {
 	Times int    `json:"times"`
 }
 
-// Client is a database account that connects from one host. It may stand for several programs.
-type Client struct {
+// ClientReconnectResult is a database account that connects from one host. It may stand for several programs.
+type ClientReconnectResult struct {
 	User   string `json:"user"`
 	Host   string `json:"host"`
 	Before int    `json:"before"` // connections to the primary before the fault

@@ -18,7 +18,7 @@ func sampleReport() *Report {
 	return &Report{Cluster: "shop", What: "the server of db1 is killed", From: "db1", To: "db2", Took: ms(9000),
 		Watched: []ProbeResult{{Target: targetApplication, Name: "the application, " + scriptInjection, Out: ms(910), Outages: []Outage{{Took: ms(910)}},
 			Errors: []ErrorCount{{Error: "refused by " + scriptInjection, Times: 7}}}},
-		Clients: []Client{{User: scriptInjection, Host: "web1", Before: 3, After: 3, Back: new(ms(1200))}, {User: "old", Host: "web2", Before: 1, Missing: true}},
+		Clients: []ClientReconnectResult{{User: scriptInjection, Host: "web1", Before: 3, After: 3, Back: new(ms(1200))}, {User: "old", Host: "web2", Before: 1, Missing: true}},
 		Switches: []timeline.Switch{{Kind: timeline.KindFailover, Ended: true, From: "db1", To: "db2", Detail: scriptInjection,
 			Changes: []timeline.Change{{ClusterRecordSummary: timeline.ClusterRecordSummary{Phase: cluster.PhaseSteady}}}}},
 		Problems: []string{scriptInjection}}
@@ -35,8 +35,8 @@ func TestHTML_EscapesUntrustedText(t *testing.T) {
 	}
 }
 
-func TestTextReport_LeadsWithOutageAndLostWrites(t *testing.T) {
-	for want, writes := range map[string]WriteCheck{
+func TestTextReport_StartsWithOutageAndLostWrites(t *testing.T) {
+	for want, writes := range map[string]LostWriteCheck{
 		"not checked (no table)":                                              {NotCheckedWhy: "no table"},
 		"none of the drill's 90 acknowledged writes":                          {Checked: true, Acknowledged: 90},
 		"2 of the drill's 90 acknowledged writes are missing":                 {Checked: true, Acknowledged: 90, Lost: 2},
@@ -53,15 +53,15 @@ func TestTextReport_LeadsWithOutageAndLostWrites(t *testing.T) {
 	}
 }
 
-func TestPossiblyLost_CountsOnlyNewAcknowledgedTransactions(t *testing.T) {
+func TestPossiblyLostCount_IncludesOnlyAcknowledgedTransactionsSinceFault(t *testing.T) {
 	reports := []api.LostReport{{At: "2026-01-01T10:00:00Z", Acknowledged: "possibly", Transactions: 1},
 		{At: "2026-01-01T10:00:02Z", Acknowledged: "no", Transactions: 2}, {At: "2026-01-01T09:59:59Z", Acknowledged: "possibly", Transactions: 4}}
-	if got := countPossiblyLost(reports, time.Date(2026, 1, 1, 10, 0, 0, 5e8, time.UTC)); got != 1 {
+	if got := countPossiblyLostTransactions(reports, time.Date(2026, 1, 1, 10, 0, 0, 5e8, time.UTC)); got != 1 {
 		t.Errorf("got %d, want 1", got)
 	}
 }
 
-func TestAdvice_FitsFaultAndResult(t *testing.T) {
+func TestAdvice_DependsOnFaultAndDrillResult(t *testing.T) {
 	ms := func(n int) timeline.Millis { return timeline.Millis(time.Duration(n) * time.Millisecond) }
 	doctor := api.OutageEstimate{Advice: []api.Advice{{AppliesTo: api.ScenarioServerHang, Text: "timing.hang"},
 		{AppliesTo: "the server is unreachable", Text: "probes"}, {AppliesTo: "host failure", Text: "timing.lease"}}}
@@ -93,8 +93,8 @@ func TestHTMLReport_PositionsOutagesOnTimelineBar(t *testing.T) {
 	}
 }
 
-func TestUnhealthyClusterDescription_NamesNodeOnHold(t *testing.T) {
-	got := describeAbnormalState(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
+func TestUnhealthyClusterDescription_NamesNodeHeldForOperator(t *testing.T) {
+	got := describeUnhealthyNodes(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
 		{Name: "db1", RuntimeRole: api.RolePrimary}, {Name: "db2", RuntimeRole: api.RoleHeld}, {Name: "db3", RuntimeRole: api.RoleReplica, Receiving: true}}})
 	if got != "steady, primary db1, db2 is held" {
 		t.Errorf("got %s", got)

@@ -11,13 +11,13 @@ import (
 // Text renders the report for a terminal.
 func (r *Report) Text(t timeline.TextRenderer) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s.\nLost writes: %s.\nFault: %s.\n", r.Cluster, r.headline(), timeline.ReplaceControlChars(r.Writes.Verdict()), r.describeFault())
+	fmt.Fprintf(&b, "%s: %s.\nLost writes: %s.\nFault: %s.\n", r.Cluster, r.summarizeOutage(), timeline.ReplaceControlChars(r.Writes.Verdict()), r.describeFault())
 	writeList(&b, "Not recovered", r.Problems)
 	writeList(&b, "Recommendations", r.Advice)
 
 	fmt.Fprintln(&b, "\nHow the times relate")
 	times := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
-	for _, row := range r.durations() {
+	for _, row := range r.durationTableRows() {
 		fmt.Fprintf(times, "  %s\t%s\t%s\n", row.Name, row.Value, row.Meaning)
 	}
 	times.Flush()
@@ -37,7 +37,7 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.ReplaceControlChars(c.Name()), c.Before, c.After, c.State())
 	}
 	w.Flush()
-	fmt.Fprintln(&b, "  "+r.clientsNote())
+	fmt.Fprintln(&b, "  "+r.noteOnClientTable())
 
 	fmt.Fprintln(&b, "\nFor all ways to shorten an outage, run `baton doctor`.")
 	for _, s := range r.Switches { // failover timelines are printed last, because they are long
@@ -57,9 +57,9 @@ func writeList(b *strings.Builder, title string, lines []string) {
 	}
 }
 
-// headline describes the application's outage in one phrase. If the application was not monitored,
+// summarizeOutage describes the application's outage in one phrase. If the application was not monitored,
 // it describes the outage of the database address.
-func (r *Report) headline() string {
+func (r *Report) summarizeOutage() string {
 	w, ok := r.probeResult(targetApplication)
 	if !ok {
 		if w, ok = r.probeResult(targetDatabase); !ok {
@@ -90,9 +90,9 @@ func (r *Report) describeFault() string {
 // of what the duration includes.
 type durationRow struct{ Name, Value, Meaning string }
 
-// durations returns the rows of the report's table of durations: the outage of the servers, of the
+// durationTableRows returns the rows of the report's table of durations: the outage of the servers, of the
 // database address and of the application, and then the duration of the whole drill.
-func (r *Report) durations() (all []durationRow) {
+func (r *Report) durationTableRows() (all []durationRow) {
 	if len(r.Switches) > 0 {
 		meaning := "between the writes that the agents saw on the old and the new primary"
 		if r.Fault != "none" {
@@ -115,9 +115,9 @@ func (r *Report) durations() (all []durationRow) {
 
 func formatMillis(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) }
 
-// clientsNote returns the note below the report's table of clients. The note explains the rows, or
+// noteOnClientTable returns the note below the report's table of clients. The note explains the rows, or
 // why the table is empty.
-func (r *Report) clientsNote() string {
+func (r *Report) noteOnClientTable() string {
 	switch {
 	case r.ClientsWhy != "":
 		return "not known: " + timeline.ReplaceControlChars(r.ClientsWhy)
@@ -161,11 +161,11 @@ func (w ProbeResult) Waits() string {
 }
 
 // Name returns the client as user@host, as the server lists it.
-func (c Client) Name() string { return c.User + "@" + c.Host }
+func (c ClientReconnectResult) Name() string { return c.User + "@" + c.Host }
 
 // State returns the client's reconnection status as text: "not yet", "never disconnected", or the
 // time that it took to reconnect.
-func (c Client) State() string {
+func (c ClientReconnectResult) State() string {
 	switch {
 	case c.Missing:
 		return "not yet"

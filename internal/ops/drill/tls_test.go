@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-func TestOpenDBClient_VerifiesWithCA(t *testing.T) {
+func TestOpenDBClient_VerifiesServerCertificateWithCA(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"right", "wrong"} {

@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// WriteCheck says whether acknowledged writes were lost.
-type WriteCheck struct {
+// LostWriteCheck says whether acknowledged writes were lost.
+type LostWriteCheck struct {
 	// Checked is true if the drill looked for each of its acknowledged rows on the primary.
 	// Otherwise NotCheckedWhy gives the reason.
 	Checked       bool   `json:"checked"`
@@ -29,10 +29,10 @@ type WriteCheck struct {
 }
 
 // HasLoss reports whether acknowledged writes were lost, or may have been.
-func (c WriteCheck) HasLoss() bool { return c.Lost > 0 || c.PossiblyLost > 0 }
+func (c LostWriteCheck) HasLoss() bool { return c.Lost > 0 || c.PossiblyLost > 0 }
 
 // Verdict returns a text that says whether acknowledged writes were lost, and how many.
-func (c WriteCheck) Verdict() string {
+func (c LostWriteCheck) Verdict() string {
 	var text string
 	switch {
 	case !c.Checked:
@@ -48,9 +48,9 @@ func (c WriteCheck) Verdict() string {
 	return text
 }
 
-// countPossiblyLost counts the lost transactions that may have been acknowledged to clients. It
+// countPossiblyLostTransactions counts the lost transactions that may have been acknowledged to clients. It
 // uses only the `baton lost` reports that were created since the fault.
-func countPossiblyLost(reports []api.LostReport, faultAt time.Time) (n int) {
+func countPossiblyLostTransactions(reports []api.LostReport, faultAt time.Time) (n int) {
 	for _, r := range reports {
 		at, err := time.Parse(time.RFC3339, r.At)
 		if err == nil && !at.Before(faultAt.Truncate(time.Second)) && r.Acknowledged != "no" {
@@ -94,15 +94,15 @@ func (w *rowWriter) insert(ctx context.Context, pool *sql.DB) error {
 	return nil
 }
 
-// check compares the acknowledged rows with those on the primary.
-func (w *rowWriter) check(ctx context.Context, pool *sql.DB) WriteCheck {
+// checkForLostRows compares the acknowledged rows with those on the primary.
+func (w *rowWriter) checkForLostRows(ctx context.Context, pool *sql.DB) LostWriteCheck {
 	stored, err := w.readRows(ctx, pool)
 	if err != nil {
-		return WriteCheck{NotCheckedWhy: "cannot read the rows on the primary: " + failureReason(ctx, err)}
+		return LostWriteCheck{NotCheckedWhy: "cannot read the rows on the primary: " + failureReason(ctx, err)}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c := WriteCheck{Checked: true, Acknowledged: len(w.acknowledged)}
+	c := LostWriteCheck{Checked: true, Acknowledged: len(w.acknowledged)}
 	for _, n := range w.acknowledged {
 		if !stored[n] {
 			c.Lost++
