@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// firewalld holds the runtime configuration of firewalld.
-type firewalld struct {
-	zones       []section
+// firewalldConfig holds the runtime configuration of firewalld.
+type firewalldConfig struct {
+	zones       []firewalldSection
 	defaultZone string
 	services    map[string][]string // the ports of each service that a zone uses, such as 3306/tcp
 	// hasOtherRules is true if firewalld has direct rules or user-defined policies. These may allow
@@ -18,20 +18,20 @@ type firewalld struct {
 	hasOtherRules bool
 }
 
-// section is one zone or service in the output of firewall-cmd.
-type section struct {
+// firewalldSection is one zone or service in the output of firewall-cmd.
+type firewalldSection struct {
 	name      string
 	values    map[string][]string
 	richRules []string
 }
 
-func parseSections(output string) (all []section) {
+func parseSections(output string) (all []firewalldSection) {
 	for line := range strings.Lines(output) {
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0:
 		case line[0] != ' ' && line[0] != '\t':
-			all = append(all, section{name: words[0], values: map[string][]string{}})
+			all = append(all, firewalldSection{name: words[0], values: map[string][]string{}})
 		case len(all) == 0:
 		case words[0] == "rule":
 			all[len(all)-1].richRules = append(all[len(all)-1].richRules, strings.TrimSpace(line))
@@ -52,17 +52,17 @@ var (
 	richUnknownPattern      = regexp.MustCompile(` (NOT|not|destination|ipset=|mac=|priority=)`)
 )
 
-func readFirewalld(ctx context.Context, run Runner) (Firewall, bool) {
+func readFirewalld(ctx context.Context, run CommandRunner) (Firewall, bool) {
 	defaultZone, err := run(ctx, "firewall-cmd", "--get-default-zone")
 	if err != nil {
 		return nil, false // firewalld is not installed or not running
 	}
 	zones, err := run(ctx, "firewall-cmd", "--list-all-zones")
-	f := &firewalld{zones: parseSections(zones), defaultZone: strings.TrimSpace(defaultZone), services: map[string][]string{}}
+	f := &firewalldConfig{zones: parseSections(zones), defaultZone: strings.TrimSpace(defaultZone), services: map[string][]string{}}
 	direct, _ := run(ctx, "firewall-cmd", "--direct", "--get-all-rules")
 	policies, _ := run(ctx, "firewall-cmd", "--get-active-policies") // policies exist since firewalld 0.9
 	f.hasOtherRules = err != nil || strings.TrimSpace(direct) != "" ||
-		slices.ContainsFunc(parseSections(policies), func(p section) bool {
+		slices.ContainsFunc(parseSections(policies), func(p firewalldSection) bool {
 			return p.name != "allow-host-ipv6" && slices.Contains(p.values["egress-zones"], "HOST")
 		})
 	for _, zone := range f.zones {
@@ -80,7 +80,7 @@ func readFirewalld(ctx context.Context, run Runner) (Firewall, bool) {
 }
 
 // readService reads the ports of a service and of the services that it includes.
-func (f *firewalld) readService(ctx context.Context, run Runner, name string) []string {
+func (f *firewalldConfig) readService(ctx context.Context, run CommandRunner, name string) []string {
 	if ports, isRead := f.services[name]; isRead {
 		return ports
 	}
@@ -97,34 +97,34 @@ func (f *firewalld) readService(ctx context.Context, run Runner, name string) []
 	return f.services[name]
 }
 
-func (*firewalld) Name() string { return "firewalld" }
+func (*firewalldConfig) Name() string { return "firewalld" }
 
 // zoneOf returns the zone that handles a source: the zone of its address, or else of its interface,
 // or else the default zone.
-func (f *firewalld) zoneOf(from Source) section {
-	for _, matches := range []func(section) bool{
-		func(z section) bool {
+func (f *firewalldConfig) zoneOf(from RemoteHost) firewalldSection {
+	for _, matches := range []func(firewalldSection) bool{
+		func(z firewalldSection) bool {
 			return slices.ContainsFunc(z.values["sources"], func(text string) bool {
 				network, ok := parseNetwork(text)
 				return ok && network.Contains(from.Address)
 			})
 		},
-		func(z section) bool { return slices.Contains(z.values["interfaces"], from.Interface) },
-		func(z section) bool { return z.name == f.defaultZone },
+		func(z firewalldSection) bool { return slices.Contains(z.values["interfaces"], from.Interface) },
+		func(z firewalldSection) bool { return z.name == f.defaultZone },
 	} {
 		if i := slices.IndexFunc(f.zones, matches); i >= 0 {
 			return f.zones[i]
 		}
 	}
-	return section{name: f.defaultZone}
+	return firewalldSection{name: f.defaultZone}
 }
 
-func (f *firewalld) Verdict(from Source, port int) Verdict {
+func (f *firewalldConfig) EvaluateConnection(from RemoteHost, port int) ConnectionResult {
 	zone := f.zoneOf(from)
 	isOpen := slices.Contains(zone.values["target"], "ACCEPT") || slices.Contains(zone.values["protocols"], "tcp") ||
 		containsTCPPort(zone.values["ports"], port) ||
 		slices.ContainsFunc(zone.values["services"], func(name string) bool { return containsTCPPort(f.services[name], port) })
-	isUncertain := f.hasOtherRules || slices.ContainsFunc(f.zones, func(z section) bool {
+	isUncertain := f.hasOtherRules || slices.ContainsFunc(f.zones, func(z firewalldSection) bool {
 		return slices.ContainsFunc(z.values["sources"], func(text string) bool {
 			_, isNetwork := parseNetwork(text)
 			return !isNetwork // an IP set or a MAC address may select another zone
@@ -152,7 +152,7 @@ func (f *firewalld) Verdict(from Source, port int) Verdict {
 	return Closed
 }
 
-func (f *firewalld) richRuleCoversPort(rule string, port int) bool {
+func (f *firewalldConfig) richRuleCoversPort(rule string, port int) bool {
 	if m := richServicePattern.FindStringSubmatch(rule); m != nil {
 		return containsTCPPort(f.services[m[1]], port)
 	}
@@ -162,15 +162,15 @@ func (f *firewalld) richRuleCoversPort(rule string, port int) bool {
 	return !richOtherTrafficPattern.MatchString(rule)
 }
 
-func richRuleCoversSource(rule string, from Source) bool {
+func richRuleCoversSource(rule string, from RemoteHost) bool {
 	if m := richSourcePattern.FindStringSubmatch(rule); m != nil {
 		network, ok := parseNetwork(m[1])
 		return ok && network.Contains(from.Address)
 	}
-	return !strings.Contains(rule, "family=") || strings.Contains(rule, `family="`+familyOf(from)+`"`)
+	return !strings.Contains(rule, "family=") || strings.Contains(rule, `family="`+ipFamilyOf(from)+`"`)
 }
 
-func familyOf(from Source) string {
+func ipFamilyOf(from RemoteHost) string {
 	if from.Address.Is4() {
 		return "ipv4"
 	}
@@ -185,14 +185,14 @@ func containsTCPPort(entries []string, port int) bool {
 	})
 }
 
-// OpenCommands returns two firewall-cmd commands: one for the runtime configuration and one for the
+// CommandsToOpenPorts returns two firewall-cmd commands: one for the runtime configuration and one for the
 // permanent configuration. This avoids a reload, which would discard the operator's other runtime
 // rules.
-func (f *firewalld) OpenCommands(from Source, ports []int) [][]string {
+func (f *firewalldConfig) CommandsToOpenPorts(from RemoteHost, ports []int) [][]string {
 	command := []string{"firewall-cmd", "--zone=" + f.zoneOf(from).name}
 	for _, port := range ports {
 		command = append(command, fmt.Sprintf("--add-rich-rule=rule family=%s source address=%s port port=%d protocol=tcp accept",
-			familyOf(from), from.Address, port))
+			ipFamilyOf(from), from.Address, port))
 	}
 	return [][]string{command, slices.Concat(command[:1], []string{"--permanent"}, command[1:])}
 }

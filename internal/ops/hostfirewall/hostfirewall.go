@@ -17,43 +17,43 @@ import (
 type Firewall interface {
 	// Name returns the name of the manager.
 	Name() string
-	// Verdict returns what the firewall does with a TCP connection from another host.
-	Verdict(from Source, port int) Verdict
-	// OpenCommands returns the commands that allow a remote host to connect to the ports, both now
+	// EvaluateConnection returns what the firewall does with a TCP connection from another host.
+	EvaluateConnection(from RemoteHost, port int) ConnectionResult
+	// CommandsToOpenPorts returns the commands that allow a remote host to connect to the ports, both now
 	// and after a reboot.
-	OpenCommands(from Source, ports []int) [][]string
+	CommandsToOpenPorts(from RemoteHost, ports []int) [][]string
 }
 
-// Source is another host, with the local interface on which its packets arrive.
-type Source struct {
+// RemoteHost is another host, with the local interface on which its packets arrive.
+type RemoteHost struct {
 	Address   netip.Addr
 	Interface string
 }
 
-// Verdict is the effect of a firewall on a connection.
-type Verdict int
+// ConnectionResult is the effect of a firewall on a connection.
+type ConnectionResult int
 
 // The possible results for a connection.
 const (
-	Open   Verdict = iota
-	Closed         // no rule admits the connection
+	Open   ConnectionResult = iota
+	Closed                  // no rule admits the connection
 	// Unknown means that the result cannot be determined. None of the rules that this package
 	// understands allows the connection, but another rule might, such as one that refers to an IP
 	// set.
 	Unknown
 )
 
-// Runner runs a command and returns its output.
-type Runner func(ctx context.Context, args ...string) (string, error)
+// CommandRunner runs a command and returns its output.
+type CommandRunner func(ctx context.Context, args ...string) (string, error)
 
 // RunCommand is the Runner for this host.
 func RunCommand(ctx context.Context, args ...string) (string, error) {
 	return runcmd.Command{Args: args, Timeout: time.Minute}.Output(ctx)
 }
 
-// Detect returns the active firewall managers. Reading their rules requires root privileges.
-func Detect(ctx context.Context, run Runner) (active []Firewall) {
-	for _, read := range []func(context.Context, Runner) (Firewall, bool){readFirewalld, readUFW} {
+// DetectActiveFirewalls returns the active firewall managers. Reading their rules requires root privileges.
+func DetectActiveFirewalls(ctx context.Context, run CommandRunner) (active []Firewall) {
+	for _, read := range []func(context.Context, CommandRunner) (Firewall, bool){readFirewalld, readUFW} {
 		if f, isActive := read(ctx, run); isActive {
 			active = append(active, f)
 		}

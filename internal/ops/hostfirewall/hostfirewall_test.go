@@ -10,9 +10,9 @@ import (
 
 // assertVerdicts checks the verdicts of the firewall that prints the given outputs. The tests of
 // make test-layouts run the real programs.
-func assertVerdicts(t *testing.T, outputs map[string]string, want map[string]Verdict) {
+func assertVerdicts(t *testing.T, outputs map[string]string, want map[string]ConnectionResult) {
 	t.Helper()
-	active := Detect(t.Context(), func(_ context.Context, args ...string) (string, error) {
+	active := DetectActiveFirewalls(t.Context(), func(_ context.Context, args ...string) (string, error) {
 		if output, ok := outputs[strings.Join(args, " ")]; ok {
 			return output, nil
 		}
@@ -23,13 +23,13 @@ func assertVerdicts(t *testing.T, outputs map[string]string, want map[string]Ver
 	}
 	for connection, verdict := range want {
 		at := netip.MustParseAddrPort(connection)
-		if got := active[0].Verdict(Source{at.Addr(), "eth0"}, int(at.Port())); got != verdict {
+		if got := active[0].EvaluateConnection(RemoteHost{at.Addr(), "eth0"}, int(at.Port())); got != verdict {
 			t.Errorf("from %s to port %d: the verdict is %d, want %d", at.Addr(), at.Port(), got, verdict)
 		}
 	}
 }
 
-func TestFirewalld_Verdicts(t *testing.T) {
+func TestFirewalldConfig_DetectsOpenAndClosedPorts(t *testing.T) {
 	assertVerdicts(t, map[string]string{
 		"firewall-cmd --get-default-zone":   "public\n",
 		"firewall-cmd --info-service=mysql": "mysql\n  ports: 3306/tcp\n  includes: \n",
@@ -50,13 +50,13 @@ trusted (active)
   target: ACCEPT
   interfaces: eth1
   sources: 10.1.0.0/16
-`}, map[string]Verdict{
+`}, map[string]ConnectionResult{
 		"10.0.0.12:7480": Open, "10.0.0.13:7480": Closed, "10.0.0.13:7481": Open, "10.0.0.14:7481": Closed,
 		"10.0.0.14:3306": Open, "10.0.0.66:3306": Closed, "10.0.0.14:8010": Open, "10.0.0.14:9000": Unknown, "10.1.2.3:7480": Open,
 	})
 }
 
-func TestUFW_Verdicts(t *testing.T) {
+func TestUFW_DetectsOpenAndClosedPorts(t *testing.T) {
 	assertVerdicts(t, map[string]string{"ufw status verbose": `Status: active
 Default: deny (incoming), allow (outgoing), disabled (routed)
 
@@ -70,7 +70,7 @@ Anywhere                   DENY IN     10.0.0.66
 Anywhere                   ALLOW IN    10.1.0.0/16
 7480                       ALLOW OUT   Anywhere
 7481/tcp (v6)              ALLOW IN    Anywhere (v6)
-`}, map[string]Verdict{
+`}, map[string]ConnectionResult{
 		"10.0.0.14:3306": Open, "10.0.0.66:3306": Closed, "10.0.0.12:7481": Open, "10.0.0.13:7480": Closed, "10.0.0.13:7481": Closed,
 		"10.1.2.3:7480": Open, "[fd00::2]:7481": Open, "[fd00::2]:3306": Closed,
 	})

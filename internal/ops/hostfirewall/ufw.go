@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ufw holds the incoming rules of ufw, in the order in which they apply.
-type ufw struct {
+// ufwConfig holds the incoming rules of ufw, in the order in which they apply.
+type ufwConfig struct {
 	rules           []ufwRule
 	allowsByDefault bool
 }
@@ -23,21 +23,21 @@ var (
 	ufwPortPattern = regexp.MustCompile(`^[\d,:]+(/tcp|/udp)?$`)
 )
 
-func readUFW(ctx context.Context, run Runner) (Firewall, bool) {
+func readUFW(ctx context.Context, run CommandRunner) (Firewall, bool) {
 	status, err := run(ctx, "ufw", "status", "verbose")
 	if err != nil || !strings.Contains(status, "Status: active") {
 		return nil, false
 	}
-	f := ufw{allowsByDefault: strings.Contains(status, "allow (incoming)")}
+	f := ufwConfig{allowsByDefault: strings.Contains(status, "allow (incoming)")}
 	for _, m := range ufwRulePattern.FindAllStringSubmatch(status, -1) {
 		f.rules = append(f.rules, ufwRule{to: m[1], action: m[2], from: m[3]})
 	}
 	return f, true
 }
 
-func (ufw) Name() string { return "ufw" }
+func (ufwConfig) Name() string { return "ufw" }
 
-func (f ufw) Verdict(from Source, port int) Verdict {
+func (f ufwConfig) EvaluateConnection(from RemoteHost, port int) ConnectionResult {
 	for _, r := range f.rules {
 		switch {
 		case !r.coversSource(from) || !r.coversDestination(from, port):
@@ -53,7 +53,7 @@ func (f ufw) Verdict(from Source, port int) Verdict {
 	return Closed
 }
 
-func (r ufwRule) coversSource(from Source) bool {
+func (r ufwRule) coversSource(from RemoteHost) bool {
 	words := strings.Fields(ufwNotePattern.ReplaceAllString(r.from, ""))
 	if len(words) != 1 {
 		return false // the rule requires a source port
@@ -69,7 +69,7 @@ func (r ufwRule) coversSource(from Source) bool {
 // coversDestination reports whether the rule applies to the given TCP port and to the interface on
 // which the connection arrives. It assumes that a destination address in the rule is this node's
 // address.
-func (r ufwRule) coversDestination(from Source, port int) bool {
+func (r ufwRule) coversDestination(from RemoteHost, port int) bool {
 	to, device, hasDevice := strings.Cut(ufwNotePattern.ReplaceAllString(r.to, ""), " on ")
 	if hasDevice && strings.TrimSpace(device) != from.Interface {
 		return false
@@ -83,9 +83,9 @@ func (r ufwRule) coversDestination(from Source, port int) bool {
 	return true
 }
 
-// OpenCommands returns a ufw command that inserts an allow rule at the top of the list, so that it
+// CommandsToOpenPorts returns a ufw command that inserts an allow rule at the top of the list, so that it
 // precedes any deny rule.
-func (ufw) OpenCommands(from Source, ports []int) [][]string {
+func (ufwConfig) CommandsToOpenPorts(from RemoteHost, ports []int) [][]string {
 	var list []string
 	for _, port := range ports {
 		list = append(list, strconv.Itoa(port))

@@ -46,7 +46,7 @@ func (p *plan) planFirewall(ctx context.Context) (found config.Findings) {
 	if len(remoteNodes(p.cfg)) == 0 || !isInHostNetworkNamespace() {
 		return nil
 	}
-	for _, firewall := range hostfirewall.Detect(ctx, hostfirewall.RunCommand) {
+	for _, firewall := range hostfirewall.DetectActiveFirewalls(ctx, hostfirewall.RunCommand) {
 		found = append(found, p.planFirewallRules(firewall)...)
 		found = append(found, p.checkClientAccess(firewall)...)
 	}
@@ -60,7 +60,7 @@ func (p *plan) planFirewallRules(firewall hostfirewall.Firewall) config.Findings
 	for _, n := range remoteNodes(p.cfg) {
 		from := sourceOf(n.Address)
 		closed := slices.DeleteFunc(portsOf(p.cfg, p.cfg.LocalNode()), func(port int) bool {
-			verdict := firewall.Verdict(from, port)
+			verdict := firewall.EvaluateConnection(from, port)
 			isCertain = isCertain || verdict == hostfirewall.Closed
 			return verdict == hostfirewall.Open
 		})
@@ -68,7 +68,7 @@ func (p *plan) planFirewallRules(firewall hostfirewall.Firewall) config.Findings
 			closedPorts[port] = true
 		}
 		if len(closed) > 0 {
-			nodes, commands = append(nodes, string(n.Name)), append(commands, firewall.OpenCommands(from, closed)...)
+			nodes, commands = append(nodes, string(n.Name)), append(commands, firewall.CommandsToOpenPorts(from, closed)...)
 		}
 	}
 	if len(commands) == 0 {
@@ -105,23 +105,23 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 	if p.cfg.IsWitness() || !p.OpenFirewall {
 		return nil
 	}
-	anyHost := hostfirewall.Source{Address: netip.IPv6Unspecified(), Interface: sourceOf(remoteNodes(p.cfg)[0].Address).Interface}
+	anyHost := hostfirewall.RemoteHost{Address: netip.IPv6Unspecified(), Interface: sourceOf(remoteNodes(p.cfg)[0].Address).Interface}
 	if p.cfg.LocalNode().Address.Is4() {
 		anyHost.Address = netip.IPv4Unspecified()
 	}
-	closed := slices.DeleteFunc(slices.Clone(p.cfg.ClientPorts(p.cfg.Node)), func(port int) bool { return firewall.Verdict(anyHost, port) == hostfirewall.Open })
+	closed := slices.DeleteFunc(slices.Clone(p.cfg.ClientPorts(p.cfg.Node)), func(port int) bool { return firewall.EvaluateConnection(anyHost, port) == hostfirewall.Open })
 	if len(closed) == 0 {
 		return nil
 	}
-	example := strings.ReplaceAll(formatCommands(firewall.OpenCommands(anyHost, closed)), anyHost.Address.String(), "NETWORK")
+	example := strings.ReplaceAll(formatCommands(firewall.CommandsToOpenPorts(anyHost, closed)), anyHost.Address.String(), "NETWORK")
 	return config.Findings{warningFinding(firewall.Name(), "--open-firewall opens "+formatPorts(closed)+" only for the nodes",
 		"if no rule admits your clients yet, run: "+example)}
 }
 
 // sourceOf returns the firewall source for a remote address: the address, and the local interface
 // through which this host reaches it.
-func sourceOf(address netip.Addr) hostfirewall.Source {
-	from := hostfirewall.Source{Address: address}
+func sourceOf(address netip.Addr) hostfirewall.RemoteHost {
+	from := hostfirewall.RemoteHost{Address: address}
 	if routes, err := netlink.RouteGet(address.AsSlice()); err == nil && len(routes) > 0 {
 		if device, err := net.InterfaceByIndex(routes[0].LinkIndex); err == nil {
 			from.Interface = device.Name
