@@ -69,7 +69,7 @@ docs/migration.md describes the next steps.`,
 				o.Service = &config.Service{}
 			}
 			o.ServerUnit = n.unit
-			result, err := importer.Read(importer.Options{FlagValues: o, ServerUnitOf: defaultServerUnit, From: from, Files: files, Instances: instances,
+			result, err := importer.ImportFiles(importer.Options{FlagValues: o, ServerUnitOf: defaultServerUnit, From: from, Files: files, Instances: instances,
 				ReaderInstances: readerInstances, AcceptChanges: acceptChanges})
 			if err != nil {
 				return UsageErrorf("%w", err)

@@ -23,7 +23,7 @@ type configDraft struct {
 	cluster, flavor      string
 	nodes                []*node
 	generatedNames       bool // at least one node name was generated
-	addresses            []address
+	addresses            []virtualIP
 	keys                 map[string]string // scalar values in YAML syntax, by key path
 	hooks                []hook
 	lists                map[string][]string // additional YAML list entries, one line each, keyed by the list's name
@@ -58,7 +58,7 @@ type node struct {
 	ssh map[string]string
 }
 
-type address struct {
+type virtualIP struct {
 	ip     netip.Addr
 	device string
 	mac    string
@@ -91,9 +91,9 @@ func newConfigDraft(o Options) *configDraft {
 		secrets: map[string]config.Secret{}, instances: o.Instances, readerInstances: o.ReaderInstances, acceptsChanges: o.AcceptChanges}
 }
 
-// nodeForHost returns the node for a host name or IP address from an imported file, and creates it
+// findOrAddNodeByHost returns the node for a host name or IP address from an imported file, and creates it
 // if necessary.
-func (d *configDraft) nodeForHost(host string) *node {
+func (d *configDraft) findOrAddNodeByHost(host string) *node {
 	host = strings.TrimSpace(host)
 	ip := parseIP(host)
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
@@ -107,10 +107,10 @@ func (d *configDraft) nodeForHost(host string) *node {
 	return n
 }
 
-// nodeForServer returns the node for a server that is given as HOST or HOST:PORT.
-func (d *configDraft) nodeForServer(text string) *node {
-	host, port := splitPort(text)
-	n := d.nodeForHost(host)
+// findOrAddNodeByHostPort returns the node for a server that is given as HOST or HOST:PORT.
+func (d *configDraft) findOrAddNodeByHostPort(hostPort string) *node {
+	host, port := splitPort(hostPort)
+	n := d.findOrAddNodeByHost(host)
 	if port != 0 && n.port != 0 && port != n.port {
 		d.requireOperatorDecision("nodes", fmt.Sprintf("%s has servers on the ports %d and %d, but a cluster has one server per host", host, n.port, port),
 			"move the servers to separate hosts, or import only one of them")
@@ -119,8 +119,8 @@ func (d *configDraft) nodeForServer(text string) *node {
 	return n
 }
 
-// serverPort returns the database port for the nodes that do not specify their own port.
-func (d *configDraft) serverPort() int {
+// defaultServerPort returns the database port for the nodes that do not specify their own port.
+func (d *configDraft) defaultServerPort() int {
 	port, _ := strconv.Atoi(d.keys["server.port"])
 	return cmp.Or(port, 3306)
 }
@@ -166,7 +166,7 @@ func (d *configDraft) importDuration(s *Setting, key string, unit time.Duration)
 	}
 	switch {
 	case err != nil && s.Value != "":
-		d.rejectValueOfKey(s, key, "a duration")
+		d.rejectValueAndSetPlaceholder(s, key, "a duration")
 	case t <= 0:
 		s.Outcome, s.Why = BuiltIn, "it sets no limit; Baton uses its default for "+key
 	default:
@@ -212,9 +212,9 @@ func (d *configDraft) addMailTarget(server, from string, to []string) {
 	}
 }
 
-// writeMailTargets adds the email targets to the configuration. If the imported mail settings are
+// addMailTargetsToConfig adds the email targets to the configuration. If the imported mail settings are
 // too incomplete for any target, it marks those settings as not converted in the import report.
-func (d *configDraft) writeMailTargets() {
+func (d *configDraft) addMailTargetsToConfig() {
 	for i, t := range d.mailTargets {
 		name := "mail"
 		if i > 0 {

@@ -25,9 +25,9 @@ func (d *configDraft) buildResult(files []string) Result {
 	d.addHostAliasesToHooks()
 	d.applyHostPatterns()
 	d.restrictFailoverToSite()
-	d.writeMailTargets()
+	d.addMailTargetsToConfig()
 	for _, a := range d.flagValues.Addresses {
-		d.addAddress(address{ip: a.Address, device: a.Interface, site: a.Site})
+		d.addVIP(virtualIP{ip: a.Address, device: a.Interface, site: a.Site})
 	}
 	d.disableVIPScripts()
 	d.adoptReplicationAccount()
@@ -56,7 +56,7 @@ func (d *configDraft) buildResult(files []string) Result {
 // about that node.
 func (d *configDraft) mergeNode(given config.Node) {
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
-		return n.ip == given.Address || strings.EqualFold(n.host, string(given.Name)) || deriveName(n.host) == string(given.Name)
+		return n.ip == given.Address || strings.EqualFold(n.host, string(given.Name)) || deriveValidName(n.host) == string(given.Name)
 	})
 	if i < 0 {
 		d.nodes = append(d.nodes, &node{})
@@ -71,9 +71,9 @@ func (d *configDraft) mergeNode(given config.Node) {
 
 var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// deriveName derives a valid Baton name from a host or cluster name. It returns "" if that is not
+// deriveValidName derives a valid Baton name from a host or cluster name. It returns "" if that is not
 // possible.
-func deriveName(text string) string {
+func deriveValidName(text string) string {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return ""
 	}
@@ -91,11 +91,11 @@ func (d *configDraft) assignNodeNames() {
 		return slices.ContainsFunc(d.nodes, func(n *node) bool { return n.name == name })
 	}
 	for i, n := range d.nodes {
-		if name := deriveName(n.host); n.name == "" && !taken(name) {
+		if name := deriveValidName(n.host); n.name == "" && !taken(name) {
 			n.name = name
 		}
 		for next := i + 1; n.name == ""; next++ {
-			if name := fmt.Sprintf("%s%d", d.wording().nodePrefix, next); !taken(name) {
+			if name := fmt.Sprintf("%s%d", d.textsForClusterKind().nodePrefix, next); !taken(name) {
 				n.name, d.generatedNames = name, true
 			}
 		}
@@ -133,9 +133,9 @@ func (d *configDraft) applyHostPatterns() {
 	markUnmatched("nodes[].site", "pass --data NAME=ADDRESS@SITE", func(n *node) bool { return n.site != "" })
 }
 
-// addAddress adds a VIP, or updates its interface if the VIP is already known.
-func (d *configDraft) addAddress(a address) {
-	i := slices.IndexFunc(d.addresses, func(b address) bool { return b.ip == a.ip })
+// addVIP adds a VIP, or updates its interface if the VIP is already known.
+func (d *configDraft) addVIP(a virtualIP) {
+	i := slices.IndexFunc(d.addresses, func(b virtualIP) bool { return b.ip == a.ip })
 	switch {
 	case i < 0:
 		d.addresses = append(d.addresses, a)
@@ -151,7 +151,7 @@ func (d *configDraft) addAddress(a address) {
 func (d *configDraft) disableVIPScripts() {
 	for i, h := range d.hooks {
 		moves := len(d.addresses) > 0 && strings.HasPrefix(h.sourceSetting, "master_ip_") ||
-			slices.ContainsFunc(d.addresses, func(a address) bool { return strings.Contains(strings.Join(h.args, " "), a.ip.String()) })
+			slices.ContainsFunc(d.addresses, func(a virtualIP) bool { return strings.Contains(strings.Join(h.args, " "), a.ip.String()) })
 		if moves && h.disabledReason == "" {
 			d.hooks[i].disabledReason = "Baton moves the addresses itself, and this script would conflict with it"
 		}
@@ -165,7 +165,7 @@ func (d *configDraft) missingSettings() config.Findings {
 		found = append(found, config.Finding{Key: key, Problem: what, Remedy: hint, Severity: config.Error})
 	}
 	if d.clusterName() == "" {
-		add("cluster", "no file names the cluster", "give it a name, such as --cluster "+d.wording().clusterExample)
+		add("cluster", "no file names the cluster", "give it a name, such as --cluster "+d.textsForClusterKind().clusterExample)
 	}
 	if d.service == nil && d.serverFlavor() == "" {
 		add("server.flavor", "no file says whether the servers run MySQL or MariaDB", "pass --flavor mysql or --flavor mariadb")
@@ -182,9 +182,9 @@ func (d *configDraft) missingSettings() config.Findings {
 	data := slices.ContainsFunc(d.nodes, func(n *node) bool { return n.role != cluster.WitnessRole })
 	switch {
 	case !data:
-		add("nodes", "no file names the servers", "specify each one, such as --data "+d.wording().nodePrefix+"1=10.77.0.11")
+		add("nodes", "no file names the servers", "specify each one, such as --data "+d.textsForClusterKind().nodePrefix+"1=10.77.0.11")
 	case voters < 3:
-		add("nodes", fmt.Sprintf("%d hosts have no quorum if one fails", voters), d.wording().quorumRemedy)
+		add("nodes", fmt.Sprintf("%d hosts have no quorum if one fails", voters), d.textsForClusterKind().quorumRemedy)
 	}
 	for i, a := range d.addresses {
 		if a.device == "" {
@@ -213,15 +213,15 @@ func (d *configDraft) clusterName() string {
 	return d.cluster
 }
 
-// wording holds the texts that differ between a database cluster and a service.
-type wording struct{ nodePrefix, clusterExample, preferenceEffect, quorumRemedy string }
+// clusterKindTexts holds the texts that differ between a database cluster and a service.
+type clusterKindTexts struct{ nodePrefix, clusterExample, preferenceEffect, quorumRemedy string }
 
-func (d *configDraft) wording() wording {
+func (d *configDraft) textsForClusterKind() clusterKindTexts {
 	if d.service != nil {
-		return wording{"lb", "edge", "it decides among healthy standby nodes", "pass --witness NAME=ADDRESS for any third host, such as a database host. " +
+		return clusterKindTexts{"lb", "edge", "it decides among healthy standby nodes", "pass --witness NAME=ADDRESS for any third host, such as a database host. " +
 			"With an external etcd, delete the " + Placeholder + " node and set store.endpoints instead. " +
 			"If you have only two machines and accept a duplicate VIP during a partition, keep keepalived"}
 	}
-	return wording{"db", "shop", "it decides among equally good candidates; Baton does not fail back automatically",
+	return clusterKindTexts{"db", "shop", "it decides among equally good candidates; Baton does not fail back automatically",
 		"add a third: --data NAME=ADDRESS, or --witness NAME=ADDRESS for a host without a database server, such as the old manager's host"}
 }

@@ -31,11 +31,11 @@ type failoverTool struct {
 
 func supportedTools() []failoverTool {
 	return []failoverTool{
-		{"orchestrator", isOrchestrator, readOrchestrator},
-		{"replication-manager", isReplicationManager, readReplicationManager},
-		{"mha", isMHA, readMHA},
-		{"mysync", isMySync, readMySync},
-		{"keepalived", isKeepalived, readKeepalived}, // keepalived must be last: it needs the nodes from the other tools' files.
+		{"orchestrator", isOrchestratorConfig, readOrchestrator},
+		{"replication-manager", isReplicationManagerConfig, readReplicationManager},
+		{"mha", isMHAConfig, readMHA},
+		{"mysync", isMySyncConfig, readMySync},
+		{"keepalived", isKeepalivedConfig, readKeepalived}, // keepalived must be last: it needs the nodes from the other tools' files.
 	}
 }
 
@@ -90,8 +90,8 @@ type Result struct {
 	Hints []string
 }
 
-// Read imports the configuration files of other failover managers.
-func Read(o Options) (Result, error) {
+// ImportFiles imports the configuration files of other failover managers.
+func ImportFiles(o Options) (Result, error) {
 	byTool, err := readFilesByTool(o)
 	if err != nil {
 		return Result{}, err

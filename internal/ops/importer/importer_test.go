@@ -25,7 +25,7 @@ func writeFiles(t *testing.T, files ...string) string {
 }
 
 func importFile(path string) (Result, error) {
-	return Read(Options{Files: []string{path}, FlagValues: generate.Options{Flavor: "mysql"}, ServerUnitOf: func(string) string { return "" }})
+	return ImportFiles(Options{Files: []string{path}, FlagValues: generate.Options{Flavor: "mysql"}, ServerUnitOf: func(string) string { return "" }})
 }
 
 func mustRead(t *testing.T, files ...string) Result {
@@ -51,7 +51,7 @@ ip=10.77.0.13
 `
 
 // The result must not depend on the encoding or formatting of a file.
-func TestRead_NormalizesEncodings(t *testing.T) {
+func TestImportFiles_NormalizesEncodings(t *testing.T) {
 	want := string(mustRead(t, "app1.cnf", mhaFile).Text)
 	if strings.Contains(want, Placeholder) {
 		t.Fatalf("the configuration contains a placeholder:\n%s", want)
@@ -77,7 +77,7 @@ func TestRead_NormalizesEncodings(t *testing.T) {
 }
 
 // This test covers every VIP syntax in the keepalived manual.
-func TestKeepalived_ManyIncludesAreNotALoop(t *testing.T) {
+func TestKeepalived_ManyIncludesAreNotMistakenForIncludeLoop(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", strings.Repeat("include part.conf\n", maxIncludeDepth+1)+"include last.conf\n",
 		"part.conf", "global_defs { }\n", "last.conf", "vrrp_instance A {\n interface eth0\n virtual_ipaddress {\n 10.77.0.50\n }\n}\n")
 	if !strings.Contains(string(made.Text), "10.77.0.50") {
@@ -117,7 +117,7 @@ vrrp_instance "VI 1" { # a comment ! and more
 	}
 }
 
-func TestRead_ReportsSyntaxErrorsWithLine(t *testing.T) {
+func TestImportFiles_ReportsSyntaxErrorsWithLine(t *testing.T) {
 	for want, files := range map[string][]string{
 		"orc.json:3: invalid JSON":                                 {"orc.json", "{\n\"RaftEnabled\": true\n\"Debug\": 1}"},
 		"ends too early":                                           {"orc.json", "{\n\"RaftEnabled\": true,"},
@@ -140,7 +140,7 @@ func TestRead_ReportsSyntaxErrorsWithLine(t *testing.T) {
 }
 
 // An invalid value is reported together with the missing values.
-func TestRead_ReportsAllMissingAndInvalidValues(t *testing.T) {
+func TestImportFiles_ReportsAllMissingAndInvalidValues(t *testing.T) {
 	made := mustRead(t, "mysync.yaml", "zookeeper: {namespace: /shop}\nhostname: db1\nmysql: {port: $MYSQL_PORT}\nsemi_sync: true\n")
 	got := made.Missing.String()
 	for _, want := range []string{"pass --data db1=ADDRESS", "1 hosts have no quorum", `mysql.port: "$MYSQL_PORT" is not a port`} {
@@ -155,7 +155,7 @@ func emptyLookup(string) string { return "" }
 // Rules match settings by patterns, which can easily be too broad or too narrow.
 func TestImportRules_CoverDocumentedSettings(t *testing.T) {
 	for tool, tt := range map[string]struct {
-		rules []rule
+		rules []importRule
 		names string
 	}{
 		"orchestrator": {orchestratorRules(emptyLookup), `Debug EnableSyslog ListenAddress ListenSocket AgentsServerPort MySQLTopologyUser
@@ -170,7 +170,7 @@ func TestImportRules_CoverDocumentedSettings(t *testing.T) {
 			remote_workdir master_binlog_dir log_level manager_workdir manager_log check_repl_delay check_repl_filter latest_priority
 			multi_tier_slave ping_interval ping_type ignore_fail skip_init_ssh_check skip_reset_slave port
 			client_bindir client_libdir use_gtid_auto_pos ssh_connection_timeout`},
-		"replication-manager": {repmanRules(emptyLookup), `title db-servers-hosts db-servers-connect-timeout
+		"replication-manager": {replicationManagerRules(emptyLookup), `title db-servers-hosts db-servers-connect-timeout
 			replication-multi-master force-slave-heartbeat check-replication-state failover-limit failover-at-sync autorejoin-semisync
 			autorejoin-mysqldump switchover-wait-trx maxscale-port haproxy-write-port shardproxy graphite-metrics http-port api-port
 			arbitration-external-secret backup-restic scheduler-jobs-ssh prov-db-memory log-file monitoring-ticker alert-script verbose`},
@@ -198,7 +198,7 @@ func TestOrchestrator_KeepsConsulKey(t *testing.T) {
 	}
 }
 
-func TestRead_RedactsPasswords(t *testing.T) {
+func TestImportFiles_RedactsPasswords(t *testing.T) {
 	made := mustRead(t, "config.toml", `db-servers-hosts = "10.77.0.11,10.77.0.12,10.77.0.13"
 db-servers-credential = "root:hunter2"
 replication-credential = "repl:hunter2"

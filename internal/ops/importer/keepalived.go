@@ -15,7 +15,7 @@ import (
 
 var keepalivedBlock = regexp.MustCompile(`(?m)^\s*((vrrp_instance|vrrp_sync_group|vrrp_script|global_defs|virtual_server)\b|include\s+\S+\.conf\s*$)`)
 
-func isKeepalived(text string) bool { return keepalivedBlock.MatchString(text) }
+func isKeepalivedConfig(text string) bool { return keepalivedBlock.MatchString(text) }
 
 // readKeepalived imports the keepalived files of the hosts of a database cluster or a service.
 func readKeepalived(d *configDraft, files []inputFile) error {
@@ -42,8 +42,8 @@ func readKeepalived(d *configDraft, files []inputFile) error {
 			if d.service != nil {
 				k.importServiceStatement(s)
 			} else {
-				k.importTopLevel(s)
-				d.suggestServiceImport(s)
+				k.importTopLevelStatement(s)
+				d.suggestServiceFlag(s)
 			}
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
@@ -53,7 +53,7 @@ func readKeepalived(d *configDraft, files []inputFile) error {
 	}
 	d.importPriorities(hosts)
 	if d.service != nil {
-		d.requireServiceDecisions()
+		d.addServiceQuestionsForOperator()
 	}
 	d.requireOneInterfacePerVIP()
 	d.settings = withoutRepeatedSettings(d.settings)
@@ -106,7 +106,7 @@ func (s keepalivedStatement) toSetting(block string) Setting {
 	return one
 }
 
-func (k *keepalivedImporter) importTopLevel(s keepalivedStatement) {
+func (k *keepalivedImporter) importTopLevelStatement(s keepalivedStatement) {
 	switch s.words[0] {
 	case "global_defs":
 		for _, one := range s.body {
@@ -115,7 +115,7 @@ func (k *keepalivedImporter) importTopLevel(s keepalivedStatement) {
 	case "vrrp_instance":
 		k.importInstance(s)
 	case "vrrp_sync_group":
-		if members := groupMembers(s); len(members) > 0 && !slices.ContainsFunc(members, k.includesInstance) {
+		if members := syncGroupMembers(s); len(members) > 0 && !slices.ContainsFunc(members, k.instanceFollowsPrimary) {
 			k.recordSetting(Setting{File: s.file, Line: s.line, Name: strings.Join(s.words, " "), Outcome: NoEquivalent,
 				Why: "none of its instances follows the primary, so its scripts are not imported"})
 			return
@@ -155,16 +155,16 @@ const unselectedInstanceAdvice = "--vrrp-instance does not select it: import it 
 // importInstance imports a vrrp_instance block.
 func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 	isReader := slices.Contains(k.readerInstances, s.arguments())
-	if !isReader && !k.includesInstance(s.arguments()) {
+	if !isReader && !k.instanceFollowsPrimary(s.arguments()) {
 		k.recordSetting(Setting{File: s.file, Line: s.line, Name: strings.Join(s.words, " "), Outcome: NoEquivalent,
 			Why: unselectedInstanceAdvice + ". If its VIP is for readers, pass --reader-instance " + s.arguments()})
 		return
 	}
-	k.host.node = cmp.Or(k.host.node, k.dataNodeNamed(k.host.configID), k.sourceNode(s))
+	k.host.node = cmp.Or(k.host.node, k.dataNodeNamed(k.host.configID), k.nodeWithSourceIP(s))
 	for _, one := range s.body {
 		switch keyword := one.words[0]; {
 		case keyword == "virtual_ipaddress", keyword == "virtual_ipaddress_excluded":
-			k.importAddresses(s, one, "stop keepalived before Baton becomes active, or keep it with `baton config keepalived`")
+			k.importVIPs(s, one, "stop keepalived before Baton becomes active, or keep it with `baton config keepalived`")
 		case isReader && (keyword == "priority" || strings.HasPrefix(keyword, "notify")):
 			setting := one.toSetting(strings.Join(s.words, " "))
 			setting.Outcome, setting.Why = NoEquivalent, "Baton assigns a reader VIP to any healthy replica, and runs no script for it"
@@ -175,37 +175,37 @@ func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 	}
 }
 
-// sourceNode returns the node that has the VRRP instance's unicast_src_ip or mcast_src_ip, or nil
+// nodeWithSourceIP returns the node that has the VRRP instance's unicast_src_ip or mcast_src_ip, or nil
 // if the instance sets neither.
-func (k *keepalivedImporter) sourceNode(instance keepalivedStatement) (self *node) {
+func (k *keepalivedImporter) nodeWithSourceIP(instance keepalivedStatement) (self *node) {
 	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
-		if ip := parseIP(instance.value(name)); ip.IsValid() {
-			self = k.nodeForIP(ip.String())
+		if ip := parseIP(instance.childArguments(name)); ip.IsValid() {
+			self = k.findOrAddNodeByIP(ip.String())
 		}
 	}
 	return self
 }
 
-// nodeForIP returns the node with the given IP address, and creates the node if necessary. A new
+// findOrAddNodeByIP returns the node with the given IP address, and creates the node if necessary. A new
 // node gets no host name, because keepalived does not pass host names to its scripts.
-func (k *keepalivedImporter) nodeForIP(ip string) *node {
+func (k *keepalivedImporter) findOrAddNodeByIP(ip string) *node {
 	known := len(k.nodes)
-	n := k.nodeForHost(ip)
+	n := k.findOrAddNodeByHost(ip)
 	if len(k.nodes) > known {
 		n.host = ""
 	}
 	return n
 }
 
-// importAddresses imports lines in the syntax of `ip addr add`: ADDRESS[/LENGTH] [dev NAME] [label
+// importVIPs imports lines in the syntax of `ip addr add`: ADDRESS[/LENGTH] [dev NAME] [label
 // NAME] …
-func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, advice string) {
-	_, hasVirtualMAC := instance.child("use_vmac")
+func (k *keepalivedImporter) importVIPs(instance, s keepalivedStatement, advice string) {
+	_, hasVirtualMAC := instance.findChild("use_vmac")
 	for _, line := range s.body {
 		one := line.toSetting(strings.Join(instance.words, " "))
 		one.Name, one.Value = strings.Join(instance.words, " ")+"."+s.words[0], strings.Join(line.words, " ")
 		text, _, _ := strings.Cut(line.words[0], "/")
-		a := address{ip: parseIP(text), device: instance.value("interface")}
+		a := virtualIP{ip: parseIP(text), device: instance.childArguments("interface")}
 		for i, word := range line.words[:len(line.words)-1] {
 			if word == "dev" {
 				a.device = line.words[i+1]
@@ -223,10 +223,10 @@ func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, ad
 			continue
 		}
 		if slices.Contains(k.readerInstances, instance.arguments()) {
-			k.addListEntry("readers.addresses", a.text())
+			k.addListEntry("readers.addresses", a.renderYAML())
 			one.markImported("readers.addresses", a.ip.String())
 		} else {
-			k.addAddress(a)
+			k.addVIP(a)
 			one.markImported("addresses", a.ip.String())
 		}
 		one.Why = advice
@@ -242,7 +242,7 @@ func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement,
 	case name == "unicast_peer":
 		for _, peer := range s.body {
 			if parseIP(peer.words[0]).IsValid() {
-				k.nodeForIP(peer.words[0])
+				k.findOrAddNodeByIP(peer.words[0])
 			}
 		}
 		one.markImported("nodes", "")
@@ -289,7 +289,7 @@ func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, ki
 			}
 		}
 	}
-	h.script, h.router = s.words[1], virtualRouterOf(block)
+	h.script, h.router = s.words[1], virtualRouterKey(block)
 	// Reuse an existing hook for the same script. The keyword "notify" is the exception: its script
 	// receives the instance as an argument, so each instance needs its own hook.
 	i := slices.IndexFunc(k.hooks, func(other hook) bool {
@@ -318,15 +318,15 @@ func (k *keepalivedImporter) unusedHookName(name, instance string) string {
 	if !isTaken(name) {
 		return name
 	}
-	unused := name + "-" + deriveName(instance)
+	unused := name + "-" + deriveValidName(instance)
 	for i := 2; isTaken(unused) || !namePattern.MatchString(unused); i++ {
 		unused = name + "-" + strconv.Itoa(i)
 	}
 	return unused
 }
 
-func keepalivedInstanceRules() []rule {
-	return []rule{
+func keepalivedInstanceRules() []importRule {
+	return []importRule{
 		{names: "interface dont_track_primary", outcome: BuiltIn, why: "the interface is configured for each address"},
 		{names: "state nopreempt preempt*", outcome: BuiltIn, why: "Baton does not fail back automatically; prefer: on a node decides among equal candidates"},
 		{names: "virtual_router_id advert_int authentication *garp* version *checksum* mcast* unicast* vmac* native_ipv6 accept no_accept debug strict_mode lower_prio* higher_prio* kernel_rx* skip_check*",
@@ -340,8 +340,8 @@ func keepalivedInstanceRules() []rule {
 	}
 }
 
-func keepalivedTopLevelRules() []rule {
-	return []rule{
+func keepalivedTopLevelRules() []importRule {
+	return []importRule{
 		{names: "vrrp_script vrrp_track_process vrrp_track_file track_file", outcome: BuiltIn,
 			why: "Baton runs its own health checks; for a custom statement, use server.business"},
 		{names: "virtual_server* ", outcome: NoEquivalent, why: "keepalived can continue to balance the load, without managing the addresses"},

@@ -20,10 +20,10 @@ var definitionKeywords = map[string]string{"track_script": "vrrp_script", "track
 // isScriptOrProcessTracked reports whether a vrrp_script or vrrp_track_process block is used by one
 // of the service's VRRP instances or sync groups.
 func (k *serviceImporter) isScriptOrProcessTracked(definition keepalivedStatement) bool {
-	groups := slices.DeleteFunc(k.host.blocks("vrrp_sync_group"), func(group keepalivedStatement) bool {
-		return !slices.ContainsFunc(groupMembers(group), k.includesInstance)
+	groups := slices.DeleteFunc(k.host.statementsWithKeyword("vrrp_sync_group"), func(group keepalivedStatement) bool {
+		return !slices.ContainsFunc(syncGroupMembers(group), k.instanceFollowsPrimary)
 	})
-	for _, block := range append(groups, k.selectedInstances(k.host)...) {
+	for _, block := range append(groups, k.instancesFollowingPrimary(k.host)...) {
 		for _, s := range block.body {
 			if definitionKeywords[s.words[0]] == definition.words[0] &&
 				slices.ContainsFunc(trackBlockEntries(s), func(e keepalivedStatement) bool { return e.words[0] == definition.arguments() }) {
@@ -34,15 +34,15 @@ func (k *serviceImporter) isScriptOrProcessTracked(definition keepalivedStatemen
 	return false
 }
 
-// trackWeight is how a tracked script, process or interface changes the VRRP priority.
-type trackWeight struct {
+// vrrpPriorityWeight is how a tracked script, process or interface changes the VRRP priority.
+type vrrpPriorityWeight struct {
 	value      int
 	isReversed bool
 }
 
 // withOptions returns the VRRP priority weight after applying the keepalived options "weight N
 // [reverse|noreverse]" from the given words.
-func (w trackWeight) withOptions(words []string) trackWeight {
+func (w vrrpPriorityWeight) withOptions(words []string) vrrpPriorityWeight {
 	for i, word := range words {
 		switch word {
 		case "weight":
@@ -56,20 +56,20 @@ func (w trackWeight) withOptions(words []string) trackWeight {
 	return w
 }
 
-// describeChange returns a note for the operator: Baton ignores this keepalived weight, and moves
+// describeIgnoredWeight returns a note for the operator: Baton ignores this keepalived weight, and moves
 // the VIPs whenever the given event occurs. It returns "" if the weight is 0.
-func (w trackWeight) describeChange(event string) string {
+func (w vrrpPriorityWeight) describeIgnoredWeight(event string) string {
 	if w.value == 0 {
 		return ""
 	}
 	return fmt.Sprintf("weight %d is dropped: %s moves the VIPs to a healthy standby node, whatever the priorities are", w.value, event)
 }
 
-// importTrackEntry imports one entry of keepalived's track_script or track_process, together with
+// importTrackedScriptOrProcess imports one entry of keepalived's track_script or track_process, together with
 // the block that defines that script or process.
-func (k *serviceImporter) importTrackEntry(settingName, keyword string, tracked keepalivedStatement) {
+func (k *serviceImporter) importTrackedScriptOrProcess(settingName, keyword string, tracked keepalivedStatement) {
 	one := Setting{File: tracked.file, Line: tracked.line, Name: settingName, Value: strings.Join(tracked.words, " "), Outcome: NoEquivalent}
-	definitions := k.host.blocks(definitionKeywords[keyword])
+	definitions := k.host.statementsWithKeyword(definitionKeywords[keyword])
 	i := slices.IndexFunc(definitions, func(s keepalivedStatement) bool { return s.arguments() == tracked.words[0] })
 	if i < 0 {
 		one.Why = fmt.Sprintf("no %s is named %s: correct the name, or add a health check", definitionKeywords[keyword], tracked.words[0])
@@ -77,15 +77,15 @@ func (k *serviceImporter) importTrackEntry(settingName, keyword string, tracked 
 		return
 	}
 
-	t := checkTranslator{serviceImporter: k, block: definitions[i]}
+	t := healthCheckTranslator{serviceImporter: k, block: definitions[i]}
 	t.check.source = strings.Join(t.block.words, " ")
 	if keyword == "track_script" {
 		t.translateScript()
 	} else {
 		t.translateProcess()
 	}
-	ownWeight, _ := t.block.child("weight")
-	weight := trackWeight{}.withOptions(ownWeight.words).withOptions(tracked.words[1:])
+	ownWeight, _ := t.block.findChild("weight")
+	weight := vrrpPriorityWeight{}.withOptions(ownWeight.words).withOptions(tracked.words[1:])
 	if weight.isReversed {
 		t.disable("reverse makes a success count as a failure: write a check that fails instead")
 	}
@@ -95,7 +95,7 @@ func (k *serviceImporter) importTrackEntry(settingName, keyword string, tracked 
 		one.Why = tracked.words[0] + " is written as a comment, because " + check.disabledReason
 	} else {
 		one.markImported("service.checks", check.Name)
-		one.Why = joinNotes(append(t.notes, weight.describeChange("a failed check"))...)
+		one.Why = joinNotes(append(t.notes, weight.describeIgnoredWeight("a failed check"))...)
 	}
 	k.recordSetting(one)
 }
@@ -118,8 +118,8 @@ func (k *serviceImporter) addCheck(c serviceCheck, name string) serviceCheck {
 	return known
 }
 
-// checkTranslator translates a vrrp_script or vrrp_track_process block to a health check.
-type checkTranslator struct {
+// healthCheckTranslator translates a vrrp_script or vrrp_track_process block to a health check.
+type healthCheckTranslator struct {
 	*serviceImporter
 	block keepalivedStatement
 
@@ -129,7 +129,7 @@ type checkTranslator struct {
 
 // disable marks the health check as disabled, so that it is written only as a comment. If it is
 // called more than once, the first reason is kept.
-func (t *checkTranslator) disable(reason string) {
+func (t *healthCheckTranslator) disable(reason string) {
 	t.check.disabledReason = cmp.Or(t.check.disabledReason, reason)
 }
 
@@ -138,13 +138,13 @@ func (t *checkTranslator) disable(reason string) {
 var devTCPPattern = regexp.MustCompile(`^\s*<\s*/dev/tcp/([\w.:-]+)/(\d+)\s*$`)
 
 // translateScript translates a vrrp_script block, with keepalived's defaults.
-func (t *checkTranslator) translateScript() {
+func (t *healthCheckTranslator) translateScript() {
 	t.reportUnknownKeywords("script", "interval", "timeout", "fall", "rise", "weight", "user", "init_fail")
 	t.check.Every = t.readSeconds("interval", time.Second)
 	t.check.Timeout = t.readSeconds("timeout", t.check.Every)
 	t.check.Fall, t.check.Rise = t.readPositiveInt("fall"), t.readPositiveInt("rise")
 
-	script, _ := t.block.child("script")
+	script, _ := t.block.findChild("script")
 	line := script.arguments()
 	if m := devTCPPattern.FindStringSubmatch(line); m != nil {
 		t.check.TCP = net.JoinHostPort(m[1], m[2])
@@ -159,7 +159,7 @@ func (t *checkTranslator) translateScript() {
 	}
 }
 
-func (t *checkTranslator) translateCommand(line string) {
+func (t *healthCheckTranslator) translateCommand(line string) {
 	words, needsShell := splitCommandLine(line)
 	if len(words) == 0 {
 		t.disable("it has no script")
@@ -169,10 +169,10 @@ func (t *checkTranslator) translateCommand(line string) {
 		words = []string{"bash", "-c", line}
 		t.notes = append(t.notes, "the script has shell syntax, so bash runs it")
 	}
-	ownUser, _ := t.block.child("user")
+	ownUser, _ := t.block.findChild("user")
 	user := t.host.scriptUser(ownUser.words[1:])
-	t.check.Command = append(runAsUserPrefix(user), words...)
-	t.notes = append(t.notes, describeUser(user))
+	t.check.Command = append(commandPrefixToRunAsUser(user), words...)
+	t.notes = append(t.notes, describeScriptUser(user))
 
 	switch effects := inspectScript(line); {
 	case strings.Contains(line, "${_"):
@@ -190,11 +190,11 @@ func (t *checkTranslator) translateCommand(line string) {
 const maxProcessName = 15
 
 // translateProcess translates a vrrp_track_process block to a pgrep command.
-func (t *checkTranslator) translateProcess() {
+func (t *healthCheckTranslator) translateProcess() {
 	t.reportUnknownKeywords("process", "param_match", "weight", "quorum", "quorum_max", "fork_delay", "terminate_delay", "delay", "full_command")
-	process, _ := t.block.child("process")
-	_, isFullCommand := t.block.child("full_command")
-	match, matchesParameters := t.block.child("param_match")
+	process, _ := t.block.findChild("process")
+	_, isFullCommand := t.block.findChild("full_command")
+	match, matchesParameters := t.block.findChild("param_match")
 	pattern := regexp.QuoteMeta(process.arguments())
 	switch {
 	case len(process.words) == 1:
@@ -208,7 +208,7 @@ func (t *checkTranslator) translateProcess() {
 		}
 		t.check.Command = []string{"pgrep", "-f", "^([^ ]*/)?" + pattern + end}
 	}
-	if _, hasMaximum := t.block.child("quorum_max"); hasMaximum || t.readPositiveInt("quorum") > 1 {
+	if _, hasMaximum := t.block.findChild("quorum_max"); hasMaximum || t.readPositiveInt("quorum") > 1 {
 		t.disable("it counts processes (quorum): write a command that counts them")
 	}
 
@@ -220,7 +220,7 @@ func (t *checkTranslator) translateProcess() {
 
 // readSeconds reads the value of a keyword in the keepalived block as a duration in seconds. It
 // returns fallback if the value is absent, zero or invalid.
-func (t *checkTranslator) readSeconds(keyword string, fallback time.Duration) time.Duration {
+func (t *healthCheckTranslator) readSeconds(keyword string, fallback time.Duration) time.Duration {
 	if d := time.Duration(t.readNumber(keyword) * float64(time.Second)); d > 0 {
 		return d
 	}
@@ -229,15 +229,15 @@ func (t *checkTranslator) readSeconds(keyword string, fallback time.Duration) ti
 
 // readPositiveInt reads the value of a keyword in the keepalived block, such as fall or rise, as an
 // integer with a minimum of 1.
-func (t *checkTranslator) readPositiveInt(keyword string) int {
+func (t *healthCheckTranslator) readPositiveInt(keyword string) int {
 	return max(int(t.readNumber(keyword)), 1)
 }
 
 // readNumber reads the value of a keyword in the keepalived block as a number. It returns 0 if the
 // value is absent or invalid, and adds an invalid value to the import report.
-func (t *checkTranslator) readNumber(keyword string) float64 {
+func (t *healthCheckTranslator) readNumber(keyword string) float64 {
 	const limit = 1e6
-	s, isSet := t.block.child(keyword)
+	s, isSet := t.block.findChild(keyword)
 	n, err := strconv.ParseFloat(s.arguments(), 64)
 	if err == nil && n >= 0 && n <= limit {
 		return n
@@ -252,7 +252,7 @@ func (t *checkTranslator) readNumber(keyword string) float64 {
 
 // reportUnknownKeywords adds the unrecognized statements of the keepalived block to the import
 // report. They are usually typing errors.
-func (t *checkTranslator) reportUnknownKeywords(known ...string) {
+func (t *healthCheckTranslator) reportUnknownKeywords(known ...string) {
 	for _, s := range t.block.body {
 		if !slices.Contains(known, s.words[0]) {
 			t.applyRules(nil, s.toSetting(t.check.source))

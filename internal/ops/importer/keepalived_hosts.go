@@ -59,15 +59,15 @@ func (d *configDraft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost
 	return hosts, nil
 }
 
-// blocks returns the top-level statements that have the given keyword.
-func (h *keepalivedHost) blocks(keyword string) []keepalivedStatement {
+// statementsWithKeyword returns the top-level statements that have the given keyword.
+func (h *keepalivedHost) statementsWithKeyword(keyword string) []keepalivedStatement {
 	return slices.DeleteFunc(slices.Clone(h.statements), func(s keepalivedStatement) bool { return s.words[0] != keyword })
 }
 
-// globalDef returns the arguments of a statement in global_defs.
-func (h *keepalivedHost) globalDef(keyword string) (words []string) {
-	for _, block := range h.blocks("global_defs") {
-		if s, ok := block.child(keyword); ok {
+// globalDefArguments returns the arguments of a statement in global_defs.
+func (h *keepalivedHost) globalDefArguments(keyword string) (words []string) {
+	for _, block := range h.statementsWithKeyword("global_defs") {
+		if s, ok := block.findChild(keyword); ok {
 			words = s.words[1:]
 		}
 	}
@@ -76,25 +76,25 @@ func (h *keepalivedHost) globalDef(keyword string) (words []string) {
 
 // syncGroupOf returns "group NAME" for an instance in a sync group, and "" otherwise.
 func (h *keepalivedHost) syncGroupOf(instance string) string {
-	for _, group := range h.blocks("vrrp_sync_group") {
-		if slices.Contains(groupMembers(group), instance) {
+	for _, group := range h.statementsWithKeyword("vrrp_sync_group") {
+		if slices.Contains(syncGroupMembers(group), instance) {
 			return "group " + group.arguments()
 		}
 	}
 	return ""
 }
 
-func groupMembers(syncGroup keepalivedStatement) (names []string) {
-	group, _ := syncGroup.child("group")
+func syncGroupMembers(syncGroup keepalivedStatement) (names []string) {
+	group, _ := syncGroup.findChild("group")
 	for _, line := range group.body {
 		names = append(names, line.words...)
 	}
 	return names
 }
 
-// selectedInstances returns the host's instances whose VIPs follow the primary role.
-func (d *configDraft) selectedInstances(h *keepalivedHost) []keepalivedStatement {
-	return slices.DeleteFunc(h.blocks("vrrp_instance"), func(s keepalivedStatement) bool { return !d.includesInstance(s.arguments()) })
+// instancesFollowingPrimary returns the host's instances whose VIPs follow the primary role.
+func (d *configDraft) instancesFollowingPrimary(h *keepalivedHost) []keepalivedStatement {
+	return slices.DeleteFunc(h.statementsWithKeyword("vrrp_instance"), func(s keepalivedStatement) bool { return !d.instanceFollowsPrimary(s.arguments()) })
 }
 
 func (d *configDraft) dataNodes() []*node {
@@ -104,23 +104,23 @@ func (d *configDraft) dataNodes() []*node {
 // dataNodeNamed returns the data node that text names by its name or address, or nil.
 func (d *configDraft) dataNodeNamed(text string) *node {
 	for _, n := range d.dataNodes() {
-		if n.name != "" && n.name == deriveName(text) || n.ip.IsValid() && n.ip == parseIP(text) {
+		if n.name != "" && n.name == deriveValidName(text) || n.ip.IsValid() && n.ip == parseIP(text) {
 			return n
 		}
 	}
 	return nil
 }
 
-// identifyHosts determines which node each keepalived file belongs to, if the file sets no source
+// matchFilesToNodes determines which node each keepalived file belongs to, if the file sets no source
 // address. It tries in this order:
 //   - the only node that is not listed in unicast_peer
 //   - a node whose name appears in the file or in its path
 //   - the only node that has no file yet
-func (d *configDraft) identifyHosts(hosts []*keepalivedHost) {
+func (d *configDraft) matchFilesToNodes(hosts []*keepalivedHost) {
 	for _, h := range hosts {
 		candidates := d.dataNodes()
-		for _, instance := range d.selectedInstances(h) {
-			peers, _ := instance.child("unicast_peer")
+		for _, instance := range d.instancesFollowingPrimary(h) {
+			peers, _ := instance.findChild("unicast_peer")
 			for _, peer := range peers.body {
 				candidates = slices.DeleteFunc(candidates, func(n *node) bool { return n.ip == parseIP(peer.words[0]) })
 			}
@@ -128,9 +128,9 @@ func (d *configDraft) identifyHosts(hosts []*keepalivedHost) {
 		if h.node == nil && len(candidates) == 1 && len(d.dataNodes()) > 1 {
 			h.node = candidates[0]
 		}
-		names := slices.Concat([]string{h.configID, baseName(h.path), filepath.Base(filepath.Dir(h.path))}, h.globalDef("router_id"))
+		names := slices.Concat([]string{h.configID, baseName(h.path), filepath.Base(filepath.Dir(h.path))}, h.globalDefArguments("router_id"))
 		if h.configID != "" {
-			names = append([]string{h.configID}, h.globalDef("router_id")...) // The file describes several hosts, so its path cannot identify one.
+			names = append([]string{h.configID}, h.globalDefArguments("router_id")...) // The file describes several hosts, so its path cannot identify one.
 		}
 		for _, name := range names {
 			h.node = cmp.Or(h.node, d.dataNodeNamed(name))
@@ -154,16 +154,16 @@ const defaultVRRPPriority = "100"
 
 // importPriorities sets each node's preference to the priority of its first instance.
 func (d *configDraft) importPriorities(hosts []*keepalivedHost) {
-	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return len(d.selectedInstances(h)) == 0 })
-	d.identifyHosts(hosts)
+	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return len(d.instancesFollowingPrimary(h)) == 0 })
+	d.matchFilesToNodes(hosts)
 	isComplete := len(d.nodesWithoutConfigFile(hosts)) == 0
 	// In a database cluster, two known priorities are enough, because it often has additional
 	// replicas that do not run keepalived.
 	isComparable := isComplete || d.service == nil && len(d.dataNodes())-len(d.nodesWithoutConfigFile(hosts)) > 1
-	terms := d.wording()
+	terms := d.textsForClusterKind()
 	for _, h := range hosts {
-		for _, instance := range d.selectedInstances(h) {
-			s, _ := instance.child("priority")
+		for _, instance := range d.instancesFollowingPrimary(h) {
+			s, _ := instance.findChild("priority")
 			one := Setting{File: cmp.Or(s.file, instance.file), Line: cmp.Or(s.line, instance.line), Name: strings.Join(instance.words, " ") + ".priority",
 				Value: cmp.Or(s.arguments(), defaultVRRPPriority), Outcome: NoEquivalent}
 			priority, err := strconv.Atoi(one.Value)
@@ -177,7 +177,7 @@ func (d *configDraft) importPriorities(hosts []*keepalivedHost) {
 					terms.nodePrefix, one.Value)
 			case h.node.preference != 0 && h.node.preference != priority:
 				one.Why = fmt.Sprintf("a node has one preference for all VIPs, and this node already has prefer: %d", h.node.preference)
-			case !isComparable && !strings.EqualFold(instance.value("state"), "MASTER"):
+			case !isComparable && !strings.EqualFold(instance.childArguments("state"), "MASTER"):
 				one.Why = "the priority of another node is not known: pass the file of every host, or set prefer: on each node"
 			default:
 				h.node.preference = priority

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// includesInstance reports whether the VIPs of a keepalived instance follow the primary role.
-func (d *configDraft) includesInstance(name string) bool {
+// instanceFollowsPrimary reports whether the VIPs of a keepalived instance follow the primary role.
+func (d *configDraft) instanceFollowsPrimary(name string) bool {
 	return len(d.instances) == 0 && !slices.Contains(d.readerInstances, name) || slices.Contains(d.instances, name)
 }
 
@@ -20,7 +20,7 @@ func (d *configDraft) includesInstance(name string) bool {
 func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 	movesWith := map[string]string{} // maps each instance to its sync group, or to its own name
 	for _, h := range hosts {
-		for _, instance := range h.blocks("vrrp_instance") {
+		for _, instance := range h.statementsWithKeyword("vrrp_instance") {
 			name := instance.arguments()
 			movesWith[name] = cmp.Or(h.syncGroupOf(name), movesWith[name], name)
 		}
@@ -44,7 +44,7 @@ func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 		d.requireOperatorDecision("addresses", fmt.Sprintf("keepalived moves the instances %s independently, but all VIPs of a cluster move together", all),
 			fmt.Sprintf("to move them together, pass --vrrp-instance %s. To keep them apart, import each one as its own cluster, "+
 				"such as --vrrp-instance %s, and see docs/multiple-clusters.md", strings.Join(names, ","), names[0]))
-	case slices.ContainsFunc(hosts, func(h *keepalivedHost) bool { return d.hasConflictingPreferences(h, hosts) }):
+	case slices.ContainsFunc(hosts, func(h *keepalivedHost) bool { return d.hasConflictingPriorities(h, hosts) }):
 		d.isWriterInstanceUnknown = true
 		d.requireOperatorDecision("addresses", fmt.Sprintf("the instances %s prefer different hosts, so not all of their VIPs may belong on the primary", all),
 			"name the instances of the writers with --vrrp-instance, and those of the readers with --reader-instance")
@@ -52,25 +52,25 @@ func (d *configDraft) checkInstanceSelection(hosts []*keepalivedHost) error {
 	return nil
 }
 
-// hasConflictingPreferences reports whether host h has two independent VRRP instances whose
+// hasConflictingPriorities reports whether host h has two independent VRRP instances whose
 // priorities rank h differently among the hosts.
-func (d *configDraft) hasConflictingPreferences(h *keepalivedHost, hosts []*keepalivedHost) bool {
+func (d *configDraft) hasConflictingPriorities(h *keepalivedHost, hosts []*keepalivedHost) bool {
 	ranks := map[string]string{} // keyed by sync group, or by instance if it is in no group
-	for _, instance := range d.selectedInstances(h) {
+	for _, instance := range d.instancesFollowingPrimary(h) {
 		unit := cmp.Or(h.syncGroupOf(instance.arguments()), instance.arguments())
-		ranks[unit] = cmp.Or(ranks[unit], describeRank(h, instance, hosts))
+		ranks[unit] = cmp.Or(ranks[unit], priorityRankKey(h, instance, hosts))
 	}
 	return len(slices.Compact(slices.Sorted(maps.Values(ranks)))) > 1
 }
 
-// describeRank returns a key that describes how a VRRP instance ranks host h among the hosts. Two
+// priorityRankKey returns a key that describes how a VRRP instance ranks host h among the hosts. Two
 // instances have the same key if they give h the same rank. If the other hosts' files are known,
 // the key compares h's priority with theirs.
-func describeRank(h *keepalivedHost, instance keepalivedStatement, hosts []*keepalivedHost) string {
+func priorityRankKey(h *keepalivedHost, instance keepalivedStatement, hosts []*keepalivedHost) string {
 	var comparisons []int
 	for _, other := range hosts {
-		for _, peer := range other.blocks("vrrp_instance") {
-			if other != h && virtualRouterOf(peer) == virtualRouterOf(instance) {
+		for _, peer := range other.statementsWithKeyword("vrrp_instance") {
+			if other != h && virtualRouterKey(peer) == virtualRouterKey(instance) {
 				comparisons = append(comparisons, cmp.Compare(priorityOf(instance), priorityOf(peer)))
 			}
 		}
@@ -78,18 +78,18 @@ func describeRank(h *keepalivedHost, instance keepalivedStatement, hosts []*keep
 	if len(comparisons) > 0 {
 		return fmt.Sprint(comparisons)
 	}
-	return fmt.Sprint(priorityOf(instance), strings.EqualFold(instance.value("state"), "MASTER"))
+	return fmt.Sprint(priorityOf(instance), strings.EqualFold(instance.childArguments("state"), "MASTER"))
 }
 
-// virtualRouterOf returns a key that identifies the same VRRP instance or sync group on all hosts.
+// virtualRouterKey returns a key that identifies the same VRRP instance or sync group on all hosts.
 // It prefers virtual_router_id to the name, because the hosts may use different names for an
 // instance.
-func virtualRouterOf(block keepalivedStatement) string {
-	return cmp.Or(block.value("virtual_router_id"), block.arguments())
+func virtualRouterKey(block keepalivedStatement) string {
+	return cmp.Or(block.childArguments("virtual_router_id"), block.arguments())
 }
 
 // priorityOf returns the priority of an instance, or 0 if it is not a number.
 func priorityOf(instance keepalivedStatement) int {
-	priority, _ := strconv.Atoi(cmp.Or(instance.value("priority"), defaultVRRPPriority))
+	priority, _ := strconv.Atoi(cmp.Or(instance.childArguments("priority"), defaultVRRPPriority))
 	return priority
 }

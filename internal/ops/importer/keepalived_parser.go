@@ -20,8 +20,8 @@ type keepalivedStatement struct {
 
 func (s keepalivedStatement) arguments() string { return strings.Join(s.words[1:], " ") }
 
-// child returns the last statement in the block that has the given keyword.
-func (s keepalivedStatement) child(keyword string) (keepalivedStatement, bool) {
+// findChild returns the last statement in the block that has the given keyword.
+func (s keepalivedStatement) findChild(keyword string) (keepalivedStatement, bool) {
 	for _, one := range slices.Backward(s.body) {
 		if one.words[0] == keyword {
 			return one, true
@@ -30,10 +30,10 @@ func (s keepalivedStatement) child(keyword string) (keepalivedStatement, bool) {
 	return keepalivedStatement{words: []string{keyword}}, false
 }
 
-// value returns the arguments of the statement with the given keyword in this keepalived block, or
+// childArguments returns the arguments of the statement with the given keyword in this keepalived block, or
 // "" if there is no such statement.
-func (s keepalivedStatement) value(keyword string) string {
-	one, _ := s.child(keyword)
+func (s keepalivedStatement) childArguments(keyword string) string {
+	one, _ := s.findChild(keyword)
 	return one.arguments()
 }
 
@@ -101,7 +101,7 @@ func (r *keepalivedParser) expandVariables(line string) string {
 }
 
 // parseBlock parses statements up to the closing brace of the current block.
-func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inner bool) (rest []keepalivedToken, all []keepalivedStatement, err error) {
+func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, isNested bool) (rest []keepalivedToken, all []keepalivedStatement, err error) {
 	var current keepalivedStatement
 	endStatement := func() error {
 		if len(current.words) == 0 {
@@ -142,7 +142,7 @@ func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inn
 				return nil, nil, err
 			}
 		case "}":
-			if err := endStatement(); err != nil || inner {
+			if err := endStatement(); err != nil || isNested {
 				return tokens, all, err
 			}
 			return append([]keepalivedToken{t}, tokens...), all, nil
@@ -153,7 +153,7 @@ func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inn
 			current.words = append(current.words, keepalivedEscapePattern.ReplaceAllString(unquote(t.text), "$1"))
 		}
 	}
-	if inner {
+	if isNested {
 		return nil, nil, fmt.Errorf("%s: a block that begins with { is not closed", f.path)
 	}
 	return nil, all, endStatement()

@@ -45,28 +45,28 @@ func splitCommandLine(line string) (words []string, needsShell bool) {
 // words, or else script_user from global_defs. It returns "" if neither names a user.
 func (h *keepalivedHost) scriptUser(words []string) string {
 	if len(words) == 0 {
-		words = h.globalDef("script_user")
+		words = h.globalDefArguments("script_user")
 	}
 	return strings.Join(words[:min(len(words), 2)], ":")
 }
 
-// runAsUserPrefix returns the `chroot --userspec` prefix that runs a command as the given user, or
+// commandPrefixToRunAsUser returns the `chroot --userspec` prefix that runs a command as the given user, or
 // nil for root. It uses chroot because runuser and sudo log every run, and setpriv does not look up
 // the user's group.
-func runAsUserPrefix(user string) []string {
+func commandPrefixToRunAsUser(user string) []string {
 	if user == "" || user == "root" || user == "root:root" {
 		return nil
 	}
 	return []string{"chroot", "--userspec=" + user, "/"}
 }
 
-// describeUser returns a note for the operator about which user runs an imported script. It returns
+// describeScriptUser returns a note for the operator about which user runs an imported script. It returns
 // "" if the script is explicitly configured to run as root.
-func describeUser(user string) string {
+func describeScriptUser(user string) string {
 	switch {
 	case user == "":
 		return "it runs as root, even if the user keepalived_script exists"
-	case runAsUserPrefix(user) != nil:
+	case commandPrefixToRunAsUser(user) != nil:
 		return "chroot --userspec runs it as " + user
 	}
 	return ""

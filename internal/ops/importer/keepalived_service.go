@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// requireServiceDecisions adds questions for the operator about service settings that are missing
+// addServiceQuestionsForOperator adds questions for the operator about service settings that are missing
 // from the keepalived files, differ between them, or would not work in Baton.
-func (d *configDraft) requireServiceDecisions() {
+func (d *configDraft) addServiceQuestionsForOperator() {
 	if len(d.service.ports) == 0 {
 		d.requireOperatorDecision("service.ports", "keepalived does not know the TCP ports of the service", "pass them, such as --service 80,443")
 	}
@@ -37,13 +37,13 @@ func (k *serviceImporter) importServiceStatement(s keepalivedStatement) {
 	one.Name = strings.Join(s.words, " ")
 	switch s.words[0] {
 	case "vrrp_instance":
-		if k.includesInstance(s.arguments()) {
+		if k.instanceFollowsPrimary(s.arguments()) {
 			k.importServiceBlock(s, "--instance")
 			return
 		}
 		one.Outcome, one.Why = NoEquivalent, unselectedInstanceAdvice
 	case "vrrp_sync_group":
-		if slices.ContainsFunc(groupMembers(s), k.includesInstance) {
+		if slices.ContainsFunc(syncGroupMembers(s), k.instanceFollowsPrimary) {
 			k.importServiceBlock(s, "--group")
 			return
 		}
@@ -58,7 +58,7 @@ func (k *serviceImporter) importServiceStatement(s keepalivedStatement) {
 	case "virtual_server", "virtual_server_group":
 		one.Outcome, one.Why = NoEquivalent, "IPVS opens no listening socket, so Baton cannot watch or fence this port: leave it out of --service"
 	default:
-		k.importTopLevel(s)
+		k.importTopLevelStatement(s)
 		return
 	}
 	one.Value = ""
@@ -69,17 +69,17 @@ const trackFileAdvice = "to move the VIPs by hand, use `baton switchover` or `ba
 
 // importServiceBlock imports a vrrp_instance or a vrrp_sync_group.
 func (k *serviceImporter) importServiceBlock(block keepalivedStatement, kind string) {
-	if self := k.sourceNode(block); self != nil && k.host.node == nil {
+	if self := k.nodeWithSourceIP(block); self != nil && k.host.node == nil {
 		k.host.node = self
 	}
 	for _, s := range block.body {
 		one := s.toSetting(strings.Join(block.words, " "))
 		switch keyword := s.words[0]; keyword {
 		case "virtual_ipaddress", "virtual_ipaddress_excluded":
-			k.importAddresses(block, s, "docs/migration.md describes how to take it over from keepalived without an outage")
+			k.importVIPs(block, s, "docs/migration.md describes how to take it over from keepalived without an outage")
 		case "track_script", "track_process":
 			for _, tracked := range trackBlockEntries(s) {
-				k.importTrackEntry(one.Name, keyword, tracked)
+				k.importTrackedScriptOrProcess(one.Name, keyword, tracked)
 			}
 		case "track_interface":
 			for _, tracked := range trackBlockEntries(s) {
@@ -97,14 +97,14 @@ func (k *serviceImporter) importServiceBlock(block keepalivedStatement, kind str
 			k.importInstanceSetting(block, s, kind)
 		}
 	}
-	if _, staysOnBackup := block.child("nopreempt"); kind == "--instance" && !staysOnBackup {
+	if _, staysOnBackup := block.findChild("nopreempt"); kind == "--instance" && !staysOnBackup {
 		k.recordSetting(Setting{File: block.file, Line: block.line, Name: strings.Join(block.words, " "), Outcome: NoEquivalent,
 			Why: "keepalived moves the VIPs back to the host with the higher priority when it recovers (preemption). Baton does not: use `baton switchover`"})
 	}
 }
 
-func keepalivedServiceRules() []rule {
-	return []rule{
+func keepalivedServiceRules() []importRule {
+	return []importRule{
 		{names: "nopreempt", outcome: BuiltIn, why: "Baton never fails back automatically. Unlike keepalived with a weight, it still moves the VIPs when a health check fails"},
 		{names: "preempt*", outcome: NoEquivalent, why: "Baton never fails back automatically: use `baton switchover`"},
 		{names: "state", outcome: BuiltIn, why: "the node that has the VIPs becomes the first active node"},
@@ -126,12 +126,12 @@ func trackBlockEntries(s keepalivedStatement) []keepalivedStatement {
 // importTrackedInterface imports one line of track_interface.
 func (k *serviceImporter) importTrackedInterface(name string, tracked keepalivedStatement) {
 	one := Setting{File: tracked.file, Line: tracked.line, Name: name, Value: strings.Join(tracked.words, " ")}
-	if w := (trackWeight{}).withOptions(tracked.words); w.isReversed {
+	if w := (vrrpPriorityWeight{}).withOptions(tracked.words); w.isReversed {
 		one.Outcome, one.Why = NoEquivalent, "Baton cannot prefer a node whose interface is down (reverse)"
 	} else {
 		k.addListEntry("detection.track", "{interface: "+generate.QuoteYAML(tracked.words[0])+"}")
 		one.markImported("detection.track", tracked.words[0])
-		one.Why = w.describeChange("the loss of its carrier")
+		one.Why = w.describeIgnoredWeight("the loss of its carrier")
 	}
 	k.recordSetting(one)
 }
@@ -144,13 +144,13 @@ func (k *serviceImporter) importServiceNotifyScript(block, s keepalivedStatement
 		return
 	}
 	effects, user := inspectScript(s.words[1]), k.host.scriptUser(s.words[2:])
-	if prefix := runAsUserPrefix(user); prefix != nil {
+	if prefix := commandPrefixToRunAsUser(user); prefix != nil {
 		s.words = []string{s.words[0], strings.Join(prefix, " ") + " " + s.words[1]}
 	}
 	h := k.importNotifyScript(block, s, kind, one)
 	reported := &k.settings[len(k.settings)-1]
 	if reported.Outcome == Imported {
-		reported.Why = joinNotes("it runs after a failover or switchover, but not when a node starts or enters the FAULT state", describeUser(user))
+		reported.Why = joinNotes("it runs after a failover or switchover, but not when a node starts or enters the FAULT state", describeScriptUser(user))
 	}
 	switch {
 	case effects.startsService || effects.stopsService || effects.stopsKeepalived:
@@ -168,13 +168,13 @@ func joinNotes(notes ...string) string {
 
 var proxyNamePattern = regexp.MustCompile(`(?i)nginx|haproxy|proxysql|maxscale|httpd|apache|envoy|traefik`)
 
-// suggestServiceImport adds a hint to use --service if the operator imports a database cluster, but
+// suggestServiceFlag adds a hint to use --service if the operator imports a database cluster, but
 // a keepalived check monitors a proxy.
-func (d *configDraft) suggestServiceImport(s keepalivedStatement) {
+func (d *configDraft) suggestServiceFlag(s keepalivedStatement) {
 	if s.words[0] != "vrrp_script" && s.words[0] != "vrrp_track_process" || len(d.hints) > 0 {
 		return
 	}
-	if proxy := proxyNamePattern.FindString(s.arguments() + " " + s.value("script") + " " + s.value("process")); proxy != "" {
+	if proxy := proxyNamePattern.FindString(s.arguments() + " " + s.childArguments("script") + " " + s.childArguments("process")); proxy != "" {
 		d.hints = append(d.hints, fmt.Sprintf("%s:%d checks %s, but this configuration is for a database cluster. "+
 			"To fail over %[3]s itself, pass --service with its TCP ports, such as --service 80,443", s.file, s.line, strings.ToLower(proxy)))
 	}

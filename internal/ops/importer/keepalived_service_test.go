@@ -42,7 +42,7 @@ func importAndDescribe(t *testing.T, o Options, files ...string) (Result, string
 			o.Files = append(o.Files, path)
 		}
 	}
-	result, err := Read(o)
+	result, err := ImportFiles(o)
 	if err != nil {
 		t.Fatal(err)
 	}

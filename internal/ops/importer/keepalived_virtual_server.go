@@ -22,7 +22,7 @@ func (k *keepalivedImporter) importVirtualServer(block keepalivedStatement) {
 	for _, s := range servers {
 		one := Setting{File: s.file, Line: s.line, Name: name + ".real_server", Value: s.arguments(), Outcome: NoEquivalent}
 		ip, port := parseIP(s.words[1]), lastWordAsPort(s)
-		isDatabase := port == k.serverPort() || lastWordAsPort(block) == k.serverPort() || databaseNamePattern.MatchString(s.value("notify_down"))
+		isDatabase := port == k.defaultServerPort() || lastWordAsPort(block) == k.defaultServerPort() || databaseNamePattern.MatchString(s.childArguments("notify_down"))
 		switch {
 		case !ip.IsValid() || ip.IsLoopback() || len(block.words) > 1 && ip == parseIP(block.words[1]):
 			one.Why = "it is not the address of one host: pass the server with --data"
@@ -31,14 +31,14 @@ func (k *keepalivedImporter) importVirtualServer(block keepalivedStatement) {
 		case !hasDataFlags && !isDatabase:
 			one.Why = "the port is not the database's: if this is a database server, pass it with --data"
 		default:
-			n := k.nodeForIP(ip.String())
+			n := k.findOrAddNodeByIP(ip.String())
 			if isDatabase && n.port == 0 {
 				n.port = port
 			}
 			// If there is only one real_server and it has a notify_down script, the host monitors
 			// its own server and gives up the VIP when that server fails. That server is therefore
 			// this host.
-			if _, hasScript := s.child("notify_down"); hasScript && len(servers) == 1 && k.host.node == nil {
+			if _, hasScript := s.findChild("notify_down"); hasScript && len(servers) == 1 && k.host.node == nil {
 				k.host.node = n
 			}
 			one.markImported("nodes", "")

@@ -11,7 +11,7 @@ import (
 
 var mhaSectionPattern = regexp.MustCompile(`(?im)^\s*\[\s*server(\s+default|[^\s\]]+)\s*\]`)
 
-func isMHA(text string) bool { return mhaSectionPattern.MatchString(text) }
+func isMHAConfig(text string) bool { return mhaSectionPattern.MatchString(text) }
 
 // iniSection is a section of an INI file.
 type iniSection struct {
@@ -86,7 +86,7 @@ func readMHA(d *configDraft, files []inputFile) error {
 		}
 		own = append(own, found...)
 		if d.cluster == "" {
-			d.cluster = deriveName(baseName(f.path))
+			d.cluster = deriveValidName(baseName(f.path))
 		}
 	}
 
@@ -144,9 +144,9 @@ func (d *configDraft) importMHAServer(s iniSection) {
 	}
 
 	host := get("hostname")
-	n := d.nodeForHost(host)
+	n := d.findOrAddNodeByHost(host)
 	if _, err := strconv.ParseUint(get("port"), 10, 16); err == nil && host != "" {
-		d.nodeForServer(net.JoinHostPort(host, get("port")))
+		d.findOrAddNodeByHostPort(net.JoinHostPort(host, get("port")))
 	}
 	n.ssh = map[string]string{}
 	if ip := get("ip"); ip != "" {
@@ -200,14 +200,14 @@ func (d *configDraft) mhaSSHFlags() (words []string) {
 	return words
 }
 
-func mhaServerRules() []rule {
-	return []rule{
+func mhaServerRules() []importRule {
+	return []importRule{
 		{names: "*_script repl_* user password ssh_user ssh_options master_pid_file", outcome: NoEquivalent, why: "Baton uses one value for all nodes, taken from [server default]"},
 	}
 }
 
-func mhaRules() []rule {
-	return []rule{
+func mhaRules() []importRule {
+	return []importRule{
 		{names: "repl_user", action: func(_ *configDraft, s *Setting) { s.markImported("server.replication.user", s.Value) }},
 		{names: "repl_password", action: func(_ *configDraft, s *Setting) { s.markImported("server.replication.password_file", "repl.password") }},
 		{names: "port", action: importDefaultPort},
@@ -229,20 +229,20 @@ func mhaRules() []rule {
 	}
 }
 
-func (d *configDraft) importMHAScript(s Setting, common func(string) string) {
+func (d *configDraft) importMHAScript(s Setting, defaultValue func(string) string) {
 	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), sourceSetting: s.Name, runsOn: "new", timeout: time.Minute}
 	var words []string
 	switch s.Name {
 	case "master_ip_failover_script", "master_ip_online_change_script":
 		h.phaseEntry = "before: [promoting, steady]"
 		s.Why = "it runs on the new primary's host. If it moves a VIP, let Baton do that instead: --address ADDRESS@INTERFACE"
-		if common("password") != "" {
-			words = []string{"--user", common("user"), "--password-file", "/etc/baton/mha.password"}
-			if common("user") == "" {
+		if defaultValue("password") != "" {
+			words = []string{"--user", defaultValue("user"), "--password-file", "/etc/baton/mha.password"}
+			if defaultValue("user") == "" {
 				words[1] = "root"
 			}
 			if s.Value != "" {
-				d.importSecret("hooks", "mha.password", "password", common("password"))
+				d.importSecret("hooks", "mha.password", "password", defaultValue("password"))
 			}
 		}
 	case "report_script":
@@ -266,11 +266,11 @@ func (d *configDraft) importMHAScript(s Setting, common func(string) string) {
 		return
 	}
 	for _, name := range []string{"ssh_user", "ssh_port", "ssh_options"} {
-		if value := common(name); value != "" && s.Name != "report_script" {
+		if value := defaultValue(name); value != "" && s.Name != "report_script" {
 			words = append(words, "--"+strings.ReplaceAll(name, "_", "-"), value)
 		}
 	}
-	if file := common("master_pid_file"); file != "" && s.Name == "shutdown_script" {
+	if file := defaultValue("master_pid_file"); file != "" && s.Name == "shutdown_script" {
 		words = append(words, "--pid-file", file)
 	}
 	if s.Name == "master_ip_online_change_script" {

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-func isMySync(text string) bool {
+func isMySyncConfig(text string) bool {
 	return regexp.MustCompile(`(?m)^(zookeeper|semi_sync|failover_delay|resetupfile|emergefile|dcs_wait_timeout)\s*:`).MatchString(text) &&
 		regexp.MustCompile(`(?m)^mysql\s*:`).MatchString(text)
 }
@@ -31,13 +31,13 @@ func readMySync(d *configDraft, files []inputFile) error {
 		d.importYAMLMapping(f, "", doc.Content[0])
 	}
 	if !slices.ContainsFunc(d.settings, func(s Setting) bool { return s.Name == "failover" }) {
-		d.reportDefaultManualFailover(files[0], "failover")
+		d.reportMissingAutoFailoverSetting(files[0], "failover")
 	}
 	return nil
 }
 
 // importYAMLMapping applies the rules to every key of a mapping, recursively.
-func (d *configDraft) importYAMLMapping(f inputFile, above string, n *yaml.Node) {
+func (d *configDraft) importYAMLMapping(f inputFile, keyPrefix string, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
 		for value.Kind == yaml.AliasNode {
@@ -47,10 +47,10 @@ func (d *configDraft) importYAMLMapping(f inputFile, above string, n *yaml.Node)
 			value = &yaml.Node{Value: "{{ … }}"} // The YAML parser reads a template variable {{ … }} as nested mappings.
 		}
 		if value.Kind == yaml.MappingNode {
-			d.importYAMLMapping(f, above+name.Value+".", value)
+			d.importYAMLMapping(f, keyPrefix+name.Value+".", value)
 			continue
 		}
-		s := Setting{File: f.path, Line: name.Line, Name: above + name.Value, Value: value.Value}
+		s := Setting{File: f.path, Line: name.Line, Name: keyPrefix + name.Value, Value: value.Value}
 		for _, one := range value.Content {
 			s.list = append(s.list, one.Value)
 		}
@@ -61,14 +61,14 @@ func (d *configDraft) importYAMLMapping(f inputFile, above string, n *yaml.Node)
 	}
 }
 
-// copyToConfigKey returns a rule action that copies the setting's value to a configuration key.
-func copyToConfigKey(key string) func(*configDraft, *Setting) {
+// newCopyToKeyAction returns a rule action that copies the setting's value to a configuration key.
+func newCopyToKeyAction(key string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
 		switch {
 		case s.Value == "":
 			s.Outcome, s.Why = BuiltIn, "it is empty"
 		case variablePattern.MatchString(s.Value):
-			d.rejectValueOfKey(s, key, "a literal value")
+			d.rejectValueAndSetPlaceholder(s, key, "a literal value")
 		default:
 			d.setKey(s, key, s.Value)
 		}
@@ -88,13 +88,13 @@ func importSemiSync(d *configDraft, s *Setting) {
 
 func importMySyncFailover(d *configDraft, s *Setting) {
 	if isOn, ok := d.parseBoolean(s, "automation"); ok && !isOn {
-		d.reportAutomaticFailover(s, "automatic failover was off")
+		d.reportChangeToAutomaticFailover(s, "automatic failover was off")
 	}
 }
 
-func mySyncRules() []rule {
-	return []rule{
-		{names: "hostname", action: func(d *configDraft, s *Setting) { d.nodeForHost(s.Value); s.markImported("nodes", "") }},
+func mySyncRules() []importRule {
+	return []importRule{
+		{names: "hostname", action: func(d *configDraft, s *Setting) { d.findOrAddNodeByHost(s.Value); s.markImported("nodes", "") }},
 		{names: "mysql.port", action: importDefaultPort},
 		{names: "mysql.replication_user", action: func(d *configDraft, s *Setting) {
 			d.setReplicationAccount(s.Value, "")
@@ -104,31 +104,31 @@ func mySyncRules() []rule {
 			d.setReplicationAccount("", s.Value)
 			s.markImported("server.replication.password_file", "repl.password")
 		}},
-		{names: "mysql.data_dir", action: copyToConfigKey("server.datadir")},
+		{names: "mysql.data_dir", action: newCopyToKeyAction("server.datadir")},
 		{names: "semi_sync", action: importSemiSync},
-		{names: "rpl_semi_sync_master_wait_for_slave_count", action: copyToConfigKey("durability.acks")},
-		{names: "failover_cooldown", action: importCoolDown(0)},
+		{names: "rpl_semi_sync_master_wait_for_slave_count", action: newCopyToKeyAction("durability.acks")},
+		{names: "failover_cooldown", action: newCoolDownImportAction(0)},
 		{names: "loglevel", action: func(d *configDraft, s *Setting) {
 			if !variablePattern.MatchString(s.Value) {
 				s.Value = strings.ToLower(s.Value)
 			}
-			copyToConfigKey("log.level")(d, s)
+			newCopyToKeyAction("log.level")(d, s)
 		}},
 		{names: "critical_disk_usage", action: func(d *configDraft, s *Setting) {
 			s.Value, _, _ = strings.Cut(s.Value, ".")
 			s.Why = "operators are notified; the primary stays writable"
-			copyToConfigKey("health.disk.above")(d, s)
+			newCopyToKeyAction("health.disk.above")(d, s)
 		}},
 		{names: "zookeeper.namespace", action: func(d *configDraft, s *Setting) {
 			if d.cluster == "" {
-				d.cluster = deriveName(path.Base(s.Value))
+				d.cluster = deriveValidName(path.Base(s.Value))
 			}
 			s.markImported("cluster", d.cluster)
 		}},
 		{names: "failover", outcome: BuiltIn, why: "Baton fails over automatically", action: importMySyncFailover},
-		{names: "replication_channel", action: reportNamedChannel},
+		{names: "replication_channel", action: reportNamedReplicationChannel},
 
-		{names: "mysql.user", outcome: BuiltIn, why: adminAccountAdvice, action: noteAdminUser},
+		{names: "mysql.user", outcome: BuiltIn, why: adminAccountAdvice, action: recordAdminUser},
 		{names: "mysql.password", outcome: BuiltIn, why: adminAccountAdvice},
 		{names: "mysql.*ssl_ca", outcome: NoEquivalent, why: "see server.replication.tls and server.replication.ca"},
 		{names: "mysql.external* external_*", outcome: NoEquivalent, why: "Baton manages one cluster; an external replication channel is not moved to a new primary"},

@@ -16,7 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-func isOrchestrator(text string) bool {
+func isOrchestratorConfig(text string) bool {
 	text = strings.TrimSpace(stripJSONComments(text))
 	return strings.HasPrefix(text, "{") && regexp.MustCompile(
 		`(?i)"(MySQL(Topology|Orchestrator)\w+|Recover\w+|\w+Processes|InstancePollSeconds|Raft\w+)"\s*:`).MatchString(text)
@@ -103,7 +103,7 @@ func readOrchestrator(d *configDraft, files []inputFile) error {
 		last.IsDefault = (last.Outcome == BuiltIn || last.Outcome == NoEquivalent) && !last.isPolicyChange && hasOrchestratorDefault(s)
 	}
 	if !slices.ContainsFunc(all, func(s Setting) bool { return strings.EqualFold(s.Name, "RecoverMasterClusterFilters") }) {
-		d.reportDefaultManualFailover(files[0], "RecoverMasterClusterFilters")
+		d.reportMissingAutoFailoverSetting(files[0], "RecoverMasterClusterFilters")
 	}
 	return nil
 }
@@ -216,8 +216,8 @@ func kebabCase(name string) string {
 	return strings.ToLower(camelBoundaryPattern.ReplaceAllString(name, "$1-$2"))
 }
 
-// importPromotionFilters imports the patterns for hosts that must never be promoted.
-func importPromotionFilters(d *configDraft, s *Setting) {
+// importNeverPromoteFilters imports the patterns for hosts that must never be promoted.
+func importNeverPromoteFilters(d *configDraft, s *Setting) {
 	if len(s.list) == 0 {
 		s.Outcome, s.Why = BuiltIn, "it is empty"
 		return
@@ -233,10 +233,10 @@ func importPromotionFilters(d *configDraft, s *Setting) {
 	s.markImported("nodes[].never", "")
 }
 
-// importRecoveryFilters checks whether RecoverMasterClusterFilters enabled automatic failover for
+// checkAutoRecoveryFilters checks whether RecoverMasterClusterFilters enabled automatic failover for
 // this cluster, and reports a policy change if no filter matches the cluster name. The result is
 // uncertain: a filter may also match the primary's host name, which the files do not contain.
-func importRecoveryFilters(d *configDraft, s *Setting) {
+func checkAutoRecoveryFilters(d *configDraft, s *Setting) {
 	matchesCluster := func(filter string) bool {
 		if alias, ok := strings.CutPrefix(filter, "alias="); ok {
 			return alias == d.clusterName()
@@ -245,17 +245,17 @@ func importRecoveryFilters(d *configDraft, s *Setting) {
 		return filter == "*" || filter == ".+" || matches && filter != ""
 	}
 	if len(s.list) == 0 {
-		d.reportAutomaticFailover(s, "it is empty, so automatic failover was off")
+		d.reportChangeToAutomaticFailover(s, "it is empty, so automatic failover was off")
 	} else if !slices.ContainsFunc(s.list, matchesCluster) {
-		d.reportAutomaticFailover(s, "no filter matches the cluster's name, so automatic failover may have been off")
+		d.reportChangeToAutomaticFailover(s, "no filter matches the cluster's name, so automatic failover may have been off")
 	}
 }
 
-// policyChangeIfSet returns a rule action for a failover restriction that Baton cannot import. The
+// newPolicyChangeAction returns a rule action for a failover restriction that Baton cannot import. The
 // action reports a policy change if the setting is enabled.
-func policyChangeIfSet(change, advice string) func(*configDraft, *Setting) {
+func newPolicyChangeAction(change, advice string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
-		if s.Outcome, s.Why = BuiltIn, "it is disabled or empty"; !isOff(s.Value) {
+		if s.Outcome, s.Why = BuiltIn, "it is disabled or empty"; !isFalseOrEmpty(s.Value) {
 			d.reportPolicyChange(s, "automation", change, advice)
 		}
 	}
@@ -325,7 +325,7 @@ func importSitePattern(d *configDraft, s *Setting) {
 
 func importDiscoverySeeds(d *configDraft, s *Setting) {
 	for _, server := range s.list {
-		d.nodeForServer(server)
+		d.findOrAddNodeByHostPort(server)
 	}
 	s.markImported("nodes", "")
 }
@@ -335,29 +335,29 @@ func importDefaultPort(d *configDraft, s *Setting) {
 	case s.Value == "" || s.Value == "3306":
 		s.markImported("server.port", s.Value)
 	case err != nil:
-		d.rejectValueOfKey(s, "server.port", "a port")
+		d.rejectValueAndSetPlaceholder(s, "server.port", "a port")
 	default:
 		d.setKey(s, "server.port", s.Value)
 	}
 }
 
-func importCoolDown(unit time.Duration) func(*configDraft, *Setting) {
+func newCoolDownImportAction(unit time.Duration) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) { d.importDuration(s, "automation.cool_down", unit) }
 }
 
-func orchestratorRules(get func(string) string) []rule {
-	return []rule{
+func orchestratorRules(get func(string) string) []importRule {
+	return []importRule{
 		{names: "DiscoverySeeds", action: importDiscoverySeeds},
 		{names: "DefaultInstancePort", action: importDefaultPort},
-		{names: "RecoveryPeriodBlockSeconds", action: importCoolDown(time.Second)},
+		{names: "RecoveryPeriodBlockSeconds", action: newCoolDownImportAction(time.Second)},
 		{names: "RecoveryPeriodBlockMinutes", outcome: BuiltIn, action: func(d *configDraft, s *Setting) {
-			if isOff(get("RecoveryPeriodBlockSeconds")) {
-				importCoolDown(time.Minute)(d, s)
+			if isFalseOrEmpty(get("RecoveryPeriodBlockSeconds")) {
+				newCoolDownImportAction(time.Minute)(d, s)
 			} else {
 				s.Why = "overridden by RecoveryPeriodBlockSeconds"
 			}
 		}},
-		{names: "PromotionIgnoreHostnameFilters", action: importPromotionFilters},
+		{names: "PromotionIgnoreHostnameFilters", action: importNeverPromoteFilters},
 		{names: "DataCenterPattern", action: importSitePattern},
 		{names: "ConsulAddress", action: func(d *configDraft, s *Setting) { importConsulKey(d, s, get) }},
 		{names: "ConsulScheme ConsulAclToken", outcome: BuiltIn, why: "it has no effect without ConsulAddress", action: func(_ *configDraft, s *Setting) {
@@ -367,13 +367,13 @@ func orchestratorRules(get func(string) string) []rule {
 			}
 		}},
 		{names: "KVClusterMasterPrefix", outcome: BuiltIn, why: "it is part of the key for ConsulAddress"},
-		{names: "RecoverMasterClusterFilters", outcome: BuiltIn, why: "Baton fails over automatically", action: importRecoveryFilters},
-		{names: "RecoveryIgnoreHostnameFilters", action: policyChangeIfSet("orchestrator ignored failures of the matching hosts, but Baton replaces any failed primary",
+		{names: "RecoverMasterClusterFilters", outcome: BuiltIn, why: "Baton fails over automatically", action: checkAutoRecoveryFilters},
+		{names: "RecoveryIgnoreHostnameFilters", action: newPolicyChangeAction("orchestrator ignored failures of the matching hosts, but Baton replaces any failed primary",
 			"Set never: true on a node that must not become primary")},
 		{names: "PreventCrossDataCenterMasterFailover", action: importCrossDataCenterBan},
-		{names: "PreventCrossRegionMasterFailover", action: policyChangeIfSet("failovers stayed within a region, but Baton may promote any node",
+		{names: "PreventCrossRegionMasterFailover", action: newPolicyChangeAction("failovers stayed within a region, but Baton may promote any node",
 			"To keep the restriction, give the nodes sites and list the remote ones in automation.manual_sites")},
-		{names: "FailMasterPromotionOnLagMinutes", action: policyChangeIfSet("a lagging replica was not promoted, but Baton promotes it after it has applied its backlog",
+		{names: "FailMasterPromotionOnLagMinutes", action: newPolicyChangeAction("a lagging replica was not promoted, but Baton promotes it after it has applied its backlog",
 			"Set never: true on a node that must not become primary")},
 		{names: "ProcessesShellCommand", outcome: BuiltIn, why: "the hooks specify the shell if it is not bash"},
 

@@ -27,5 +27,5 @@ func hasOrchestratorDefault(s Setting) bool {
 			return s.Value == value || s.Value == ""
 		}
 	}
-	return isOff(s.Value) || s.Value == "{}"
+	return isFalseOrEmpty(s.Value) || s.Value == "{}"
 }

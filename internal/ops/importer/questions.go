@@ -29,25 +29,25 @@ func (d *configDraft) reportPolicyChange(s *Setting, key, change, advice string)
 	}
 }
 
-// reportAutomaticFailover records a policy change: Baton fails over automatically, but the old tool
+// reportChangeToAutomaticFailover records a policy change: Baton fails over automatically, but the old tool
 // may not have done so. cause describes the value of the old setting.
-func (d *configDraft) reportAutomaticFailover(s *Setting, cause string) {
+func (d *configDraft) reportChangeToAutomaticFailover(s *Setting, cause string) {
 	d.reportPolicyChange(s, "automation", cause+", but Baton fails over automatically",
 		"To keep failovers manual, run `baton pause` as soon as Baton is active")
 }
 
-// reportDefaultManualFailover reports a policy change for a file that lacks the setting that
+// reportMissingAutoFailoverSetting reports a policy change for a file that lacks the setting that
 // enables automatic failover. Without that setting, the old tool's failovers were manual.
-func (d *configDraft) reportDefaultManualFailover(f inputFile, name string) {
+func (d *configDraft) reportMissingAutoFailoverSetting(f inputFile, name string) {
 	s := Setting{File: f.path, Name: name}
-	d.reportAutomaticFailover(&s, "it is not set, so automatic failover was off")
+	d.reportChangeToAutomaticFailover(&s, "it is not set, so automatic failover was off")
 	d.recordSetting(s)
 }
 
-// reportNamedChannel is the rule action for the setting that names the old tool's replication
+// reportNamedReplicationChannel is the rule action for the setting that names the old tool's replication
 // channel. It reports a policy change if a name is set, because Baton uses only the default
 // channel.
-func reportNamedChannel(d *configDraft, s *Setting) {
+func reportNamedReplicationChannel(d *configDraft, s *Setting) {
 	if s.Value == "" {
 		s.Outcome, s.Why = BuiltIn, "Baton also uses the default channel"
 		return
@@ -63,8 +63,8 @@ func (d *configDraft) rejectValue(s *Setting, key, expected string) {
 	d.requireOperatorDecision(key, fmt.Sprintf("%s: %s: %s", s.Location(), s.Name, s.Why), "put the real value into a copy of the file, and import that")
 }
 
-// rejectValueOfKey is like rejectValue, and also marks the key as missing in the configuration.
-func (d *configDraft) rejectValueOfKey(s *Setting, key, expected string) {
+// rejectValueAndSetPlaceholder is like rejectValue, and also marks the key as missing in the configuration.
+func (d *configDraft) rejectValueAndSetPlaceholder(s *Setting, key, expected string) {
 	d.rejectValue(s, key, expected)
 	d.keys[key] = Placeholder
 }
@@ -75,7 +75,7 @@ func (d *configDraft) parseBoolean(s *Setting, key string) (value, ok bool) {
 	if n, err := strconv.ParseUint(s.Value, 10, 32); err == nil {
 		return n > 0, true
 	}
-	if value = slices.Contains([]string{"true", "yes", "on"}, strings.ToLower(s.Value)); value || isOff(s.Value) {
+	if value = slices.Contains([]string{"true", "yes", "on"}, strings.ToLower(s.Value)); value || isFalseOrEmpty(s.Value) {
 		return value, true
 	}
 	d.rejectValue(s, key, "true or false")

@@ -61,7 +61,7 @@ const (
 	mySyncBase    = "zookeeper: {namespace: /shop}\nmysql: {user: admin}\n"
 )
 
-func TestFlavor_IsNeverGuessed(t *testing.T) {
+func TestImport_NeverGuessesMySQLOrMariaDB(t *testing.T) {
 	withUnit := func(unit string) func(*Options) {
 		return func(o *Options) { o.FlagValues.Flavor, o.FlagValues.ServerUnit = "", unit }
 	}
@@ -74,7 +74,7 @@ func TestFlavor_IsNeverGuessed(t *testing.T) {
 	})
 }
 
-func TestPolicyChange_NeedsConfirmation(t *testing.T) {
+func TestImport_RequiresConfirmationOfFailoverPolicyChange(t *testing.T) {
 	data, accept := withDataNodes("", ""), func(o *Options) { o.AcceptChanges = true }
 	const crossSite = recoverAll + `"PreventCrossDataCenterMasterFailover": true`
 	runDatabaseCases(t, map[string]databaseCase{
@@ -96,7 +96,7 @@ func TestPolicyChange_NeedsConfirmation(t *testing.T) {
 	})
 }
 
-func TestUnreadableValue_IsAQuestion(t *testing.T) {
+func TestImport_AsksOperatorAboutUnreadableValue(t *testing.T) {
 	data := withDataNodes("", "")
 	mySync := func(text string) []string { return []string{"m.yaml", mySyncBase + "failover: true\n" + text} }
 	runDatabaseCases(t, map[string]databaseCase{

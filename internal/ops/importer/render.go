@@ -28,8 +28,8 @@ func (d *configDraft) renderConfig(files []string) []byte {
 	fmt.Fprintf(&b, configHeader, strings.Join(names, ", "))
 
 	d.setCommonKeys()
-	blocks := map[string]string{"nodes": d.nodesText(), "addresses": d.addressesText(), "hooks": d.hooksText(),
-		"service.checks": d.service.checksText()}
+	blocks := map[string]string{"nodes": d.renderNodesYAML(), "addresses": d.renderAddressesYAML(), "hooks": d.renderHooksYAML(),
+		"service.checks": d.service.renderChecksYAML()}
 	for list, entries := range d.lists {
 		blocks[list] = "\n" + strings.Join(yamlListLines(entries), "")
 	}
@@ -104,7 +104,7 @@ func (d *configDraft) setCommonKeys() {
 	}
 
 	if d.service != nil {
-		set("service.ports", d.service.portsText())
+		set("service.ports", d.service.renderPortsYAML())
 	} else {
 		d.setServerKeys(set)
 	}
@@ -153,7 +153,7 @@ func ipOrPlaceholder(a netip.Addr) string {
 	return generate.QuoteYAML(a.String())
 }
 
-func (d *configDraft) nodesText() string {
+func (d *configDraft) renderNodesYAML() string {
 	var b strings.Builder
 	b.WriteString("\n")
 	if d.generatedNames {
@@ -173,7 +173,7 @@ func (d *configDraft) nodesText() string {
 		if n.neverPromote {
 			b.WriteString(", never: true")
 		}
-		if n.port != 0 && n.port != d.serverPort() {
+		if n.port != 0 && n.port != d.defaultServerPort() {
 			fmt.Fprintf(&b, ", server: {port: %d}", n.port)
 		}
 		b.WriteString("}\n")
@@ -184,20 +184,20 @@ func (d *configDraft) nodesText() string {
 	return b.String()
 }
 
-func (d *configDraft) addressesText() string {
+func (d *configDraft) renderAddressesYAML() string {
 	if len(d.addresses) == 0 {
 		return ""
 	}
 	var b strings.Builder
 	b.WriteString("\n")
 	for _, a := range d.addresses {
-		b.WriteString("  - " + a.text() + "\n")
+		b.WriteString("  - " + a.renderYAML() + "\n")
 	}
 	return b.String()
 }
 
-// text renders a VIP as a YAML flow mapping.
-func (a address) text() string {
+// renderYAML renders a VIP as a YAML flow mapping.
+func (a virtualIP) renderYAML() string {
 	text := fmt.Sprintf("{address: %s, interface: %s", ipOrPlaceholder(a.ip), generate.QuoteYAML(cmp.Or(a.device, Placeholder)))
 	if a.mac != "" {
 		text += ", mac: " + generate.QuoteYAML(a.mac)
@@ -208,9 +208,9 @@ func (a address) text() string {
 	return text + "}"
 }
 
-// hooksText renders the imported scripts as hooks. A disabled hook is rendered as a comment with
+// renderHooksYAML renders the imported scripts as hooks. A disabled hook is rendered as a comment with
 // the reason.
-func (d *configDraft) hooksText() string {
+func (d *configDraft) renderHooksYAML() string {
 	if len(d.hooks) == 0 {
 		return ""
 	}

@@ -31,9 +31,9 @@ func (d *configDraft) adoptReplicationAccount() {
 	}
 }
 
-// noteAdminUser is the rule action for the account with which the old tool managed the servers. The
+// recordAdminUser is the rule action for the account with which the old tool managed the servers. The
 // value is USER or USER:PASSWORD.
-func noteAdminUser(d *configDraft, s *Setting) { d.adminUser, _, _ = strings.Cut(s.Value, ":") }
+func recordAdminUser(d *configDraft, s *Setting) { d.adminUser, _, _ = strings.Cut(s.Value, ":") }
 
 // adminAccountAdvice is the note in the import report about the account with which the old tool
 // managed the servers.

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-func isReplicationManager(text string) bool {
+func isReplicationManagerConfig(text string) bool {
 	return regexp.MustCompile(`(?im)^\s*((db-servers-[\w-]+|replication-credential|rpluser|prefmaster|failover-[\w-]+|monitoring-[\w-]+|` +
 		`autorejoin[\w-]*|include)\s*=|\[(default|(saved|overwrite)-.+)\])`).
 		MatchString(text)
@@ -35,7 +35,7 @@ func readReplicationManager(d *configDraft, files []inputFile) error {
 	if err != nil {
 		return err
 	}
-	rules := repmanRules(func(key string) string { return all[key].Value })
+	rules := replicationManagerRules(func(key string) string { return all[key].Value })
 	for _, s := range all.inFileOrder() {
 		originalName := s.Name
 		s.Name = cmp.Or(repmanLegacyNames[s.Name], s.Name)
@@ -43,7 +43,7 @@ func readReplicationManager(d *configDraft, files []inputFile) error {
 		d.settings[len(d.settings)-1].Name = originalName
 	}
 	if _, isSet := all["failover-mode"]; !isSet {
-		d.reportDefaultManualFailover(files[0], "failover-mode")
+		d.reportMissingAutoFailoverSetting(files[0], "failover-mode")
 	}
 	return nil
 }
@@ -52,12 +52,12 @@ func readReplicationManager(d *configDraft, files []inputFile) error {
 // That is the case with failover-mode = automatic, or with the older setting interactive = false.
 func importFailoverMode(d *configDraft, s *Setting) {
 	if s.Value != "automatic" && s.Value != "false" {
-		d.reportAutomaticFailover(s, "automatic failover was off")
+		d.reportChangeToAutomaticFailover(s, "automatic failover was off")
 	}
 }
 
-// forEachCSV calls f for each non-empty element of a comma-separated list.
-func forEachCSV(text string, f func(string)) {
+// forEachCommaSeparated calls f for each non-empty element of a comma-separated list.
+func forEachCommaSeparated(text string, f func(string)) {
 	for _, part := range strings.Split(text, ",") {
 		if part = strings.TrimSpace(part); part != "" {
 			f(part)
@@ -65,21 +65,21 @@ func forEachCSV(text string, f func(string)) {
 	}
 }
 
-func importRepmanScript(event, when string) func(*configDraft, *Setting) {
+func newScriptImportAction(event, phaseEntry string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
 		if s.Value == "" {
 			s.Outcome, s.Why = BuiltIn, "no script is configured"
 			return
 		}
-		h := hook{name: strings.TrimSuffix(event, "-script"), sourceSetting: event, phaseEntry: when, runsOn: "new", timeout: time.Minute}
+		h := hook{name: strings.TrimSuffix(event, "-script"), sourceSetting: event, phaseEntry: phaseEntry, runsOn: "new", timeout: time.Minute}
 		d.addScriptHook(h, "replication-manager", event, s.Value)
 		s.markImported("hooks", h.name)
 		s.Why = "it runs on the new primary's host, where the program must be installed"
 	}
 }
 
-// importProxySQL returns a rule action that adds a ProxySQL endpoint.
-func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
+// newProxySQLImportAction returns a rule action that adds a ProxySQL endpoint.
+func newProxySQLImportAction(get func(string) string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
 		s.Outcome, s.Why = BuiltIn, "it is disabled"
 		if isOn, _ := d.parseBoolean(s, "endpoints"); !isOn {
@@ -87,7 +87,7 @@ func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
 		}
 		// Use replication-manager's defaults for settings that are missing from the files.
 		var admins []string
-		forEachCSV(cmp.Or(get("proxysql-servers"), "127.0.0.1"), func(server string) {
+		forEachCommaSeparated(cmp.Or(get("proxysql-servers"), "127.0.0.1"), func(server string) {
 			host, _ := splitPort(server)
 			admins = append(admins, net.JoinHostPort(host, cmp.Or(get("proxysql-admin-port"), "6032")))
 		})
@@ -104,19 +104,19 @@ func importProxySQL(get func(string) string) func(*configDraft, *Setting) {
 	}
 }
 
-func repmanRules(get func(string) string) []rule {
-	return []rule{
+func replicationManagerRules(get func(string) string) []importRule {
+	return []importRule{
 		{names: "db-servers-hosts", action: func(d *configDraft, s *Setting) {
-			forEachCSV(s.Value, func(server string) { d.nodeForServer(server) })
+			forEachCommaSeparated(s.Value, func(server string) { d.findOrAddNodeByHostPort(server) })
 			s.markImported("nodes", "")
 		}},
 		{names: "db-servers-prefered-master", action: func(d *configDraft, s *Setting) {
 			prefer := 10
-			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).preference = prefer; prefer-- })
+			forEachCommaSeparated(s.Value, func(server string) { d.findOrAddNodeByHostPort(server).preference = prefer; prefer-- })
 			s.markImported("nodes[].prefer", "")
 		}},
 		{names: "db-servers-ignored-hosts", action: func(d *configDraft, s *Setting) {
-			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).neverPromote = true })
+			forEachCommaSeparated(s.Value, func(server string) { d.findOrAddNodeByHostPort(server).neverPromote = true })
 			s.markImported("nodes[].never", "")
 		}},
 		{names: "replication-credential", action: func(d *configDraft, s *Setting) {
@@ -125,9 +125,9 @@ func repmanRules(get func(string) string) []rule {
 			s.markImported("server.replication.user", user)
 			s.Why = "the password is written to repl.password"
 		}},
-		{names: "failover-pre-script", action: importRepmanScript("failover-pre-script", "before: [promoting]")},
-		{names: "failover-post-script", action: importRepmanScript("failover-post-script", "before: [steady]")},
-		{names: "failover-time-limit", action: importCoolDown(time.Second)},
+		{names: "failover-pre-script", action: newScriptImportAction("failover-pre-script", "before: [promoting]")},
+		{names: "failover-post-script", action: newScriptImportAction("failover-post-script", "before: [steady]")},
+		{names: "failover-time-limit", action: newCoolDownImportAction(time.Second)},
 		{names: "switchover-wait-kill", action: func(d *configDraft, s *Setting) { d.importDuration(s, "timing.drain", time.Millisecond) }},
 		{names: "autorejoin-flashback", action: func(d *configDraft, s *Setting) {
 			s.Outcome, s.Why = BuiltIn, "unacknowledged transactions are rewound if the server supports it: rejoin.unacknowledged"
@@ -141,10 +141,10 @@ func repmanRules(get func(string) string) []rule {
 			s.Why = ""
 			d.setKey(s, "rejoin.unacknowledged", "rewind")
 		}},
-		{names: "proxysql", action: importProxySQL(get)},
+		{names: "proxysql", action: newProxySQLImportAction(get)},
 		{names: "mail-to", action: func(d *configDraft, s *Setting) {
 			var to []string
-			forEachCSV(s.Value, func(one string) { to = append(to, one) })
+			forEachCommaSeparated(s.Value, func(one string) { to = append(to, one) })
 			d.addMailTarget(get("mail-smtp-addr"), get("mail-from"), to)
 			s.markImported("notify.targets", "mail")
 		}},
@@ -152,11 +152,11 @@ func repmanRules(get func(string) string) []rule {
 		{names: "mail-*", outcome: NoEquivalent, why: "see user, password_file and security at notify.targets"},
 		{names: "proxysql-*", outcome: BuiltIn, why: "it is part of the proxysql endpoint, if there is one"},
 
-		{names: "db-servers-credential", outcome: BuiltIn, why: adminAccountAdvice, action: noteAdminUser},
+		{names: "db-servers-credential", outcome: BuiltIn, why: adminAccountAdvice, action: recordAdminUser},
 		{names: "db-servers-tls* replication-use-ssl", outcome: NoEquivalent, why: "see server.replication.tls"},
 		{names: "db-servers-backup-hosts replication-delayed-*", outcome: NoEquivalent, why: "set never: true on that node"},
 		{names: "failover-mode", outcome: BuiltIn, why: "Baton fails over automatically", action: importFailoverMode},
-		{names: "replication-source-name replication-master-connection", action: reportNamedChannel},
+		{names: "replication-source-name replication-master-connection", action: reportNamedReplicationChannel},
 		{names: "failover-limit", outcome: NoEquivalent, why: "automation.max_per_hour limits the failovers per hour"},
 		{names: "failover-falsepositive* failcount* failover-reset-time arbitration-*", outcome: BuiltIn,
 			why: "a failover needs a quorum of the nodes, and does not start while a replica still receives from the primary"},

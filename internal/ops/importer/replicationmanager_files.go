@@ -83,7 +83,7 @@ func (d *configDraft) readClusterSettings(files []inputFile) (tomlSection, error
 	} else if len(candidates) > 1 && !isSingleCluster {
 		return nil, fmt.Errorf("the files contain %d clusters: pass --cluster with one of %s", len(candidates), strings.Join(candidates, ", "))
 	}
-	d.cluster = cmp.Or(d.cluster, deriveName(name))
+	d.cluster = cmp.Or(d.cluster, deriveValidName(name))
 	for _, other := range names {
 		if other != name {
 			d.recordSetting(Setting{File: files[0].path, Name: "[" + other + "]", Outcome: NoEquivalent, Why: "it is another cluster: import it separately, with --cluster " + other})
@@ -99,25 +99,25 @@ func (d *configDraft) readClusterSettings(files []inputFile) (tomlSection, error
 		all[key] = sections.section(name)[key]
 	}
 	for _, saved := range []string{"overwrite-" + name, "saved-" + name, "saved-" + defaultSection} {
-		d.addSavedSettings(all, sections.section(saved))
+		d.mergeSettingsSavedByWebUI(all, sections.section(saved))
 	}
 	return all, nil
 }
 
 // isSelectedCluster reports whether --cluster names the cluster of a section.
 func (d *configDraft) isSelectedCluster(section string) bool {
-	return d.flagValues.Cluster != "" && (strings.EqualFold(section, d.flagValues.Cluster) || deriveName(section) == d.flagValues.Cluster)
+	return d.flagValues.Cluster != "" && (strings.EqualFold(section, d.flagValues.Cluster) || deriveValidName(section) == d.flagValues.Cluster)
 }
 
-// addSavedSettings adds to effective the settings that were saved from replication-manager's web
+// mergeSettingsSavedByWebUI adds to effective the settings that were saved from replication-manager's web
 // UI, unless effective already has them. Those duplicates are only reported, because the version of
 // replication-manager determines which of two different values applies.
-func (d *configDraft) addSavedSettings(all, saved tomlSection) {
+func (d *configDraft) mergeSettingsSavedByWebUI(effective, saved tomlSection) {
 	for _, s := range saved.inFileOrder() {
 		key := cmp.Or(repmanLegacyNames[s.Name], s.Name)
-		switch used, isSet := all[key]; {
+		switch used, isSet := effective[key]; {
 		case !isSet:
-			all[key] = s
+			effective[key] = s
 			continue
 		case used.Value == s.Value:
 			s.Outcome, s.Why = BuiltIn, "it equals "+used.Location()

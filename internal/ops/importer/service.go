@@ -51,7 +51,7 @@ func (s *serviceDraft) unusedCheckName(text string) string {
 	return name
 }
 
-func (s *serviceDraft) portsText() string {
+func (s *serviceDraft) renderPortsYAML() string {
 	if len(s.ports) == 0 {
 		return "[" + Placeholder + "]"
 	}
@@ -62,8 +62,8 @@ func (s *serviceDraft) portsText() string {
 	return "[" + strings.Join(texts, ", ") + "]"
 }
 
-// checksText renders the checks. A disabled check is rendered as a comment with the reason.
-func (s *serviceDraft) checksText() string {
+// renderChecksYAML renders the checks. A disabled check is rendered as a comment with the reason.
+func (s *serviceDraft) renderChecksYAML() string {
 	if s == nil || len(s.checks) == 0 {
 		return ""
 	}
@@ -78,13 +78,13 @@ func (s *serviceDraft) checksText() string {
 			mark = "  # "
 			fmt.Fprintf(&b, "  # Off: %s.\n", c.disabledReason)
 		}
-		fmt.Fprintf(&b, "%s- {name: %s, %s}\n", mark, generate.QuoteYAML(c.Name), c.keysText())
+		fmt.Fprintf(&b, "%s- {name: %s, %s}\n", mark, generate.QuoteYAML(c.Name), c.renderKeysYAML())
 	}
 	return b.String()
 }
 
-// keysText renders the keys of a check that are set, except its name.
-func (c serviceCheck) keysText() string {
+// renderKeysYAML renders the keys of a check that are set, except its name.
+func (c serviceCheck) renderKeysYAML() string {
 	var keys []string
 	add := func(key, value string, isSet bool) {
 		if isSet {

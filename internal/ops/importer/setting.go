@@ -38,8 +38,8 @@ const (
 	Unknown      Outcome = "unknown"  // no rule matches the setting
 )
 
-// rule specifies how the settings with matching names are imported.
-type rule struct {
+// importRule specifies how the settings with matching names are imported.
+type importRule struct {
 	names   string // path.Match patterns, separated by spaces
 	outcome Outcome
 	why     string
@@ -49,14 +49,14 @@ type rule struct {
 }
 
 // applyRules applies the first rule that matches the setting and records the outcome.
-func (d *configDraft) applyRules(rules []rule, s Setting) {
+func (d *configDraft) applyRules(rules []importRule, s Setting) {
 	s.Outcome, s.Why = Unknown, "baton import does not know this setting"
 	if r, ok := findRule(rules, s.Name); ok {
 		s.Outcome, s.Why = r.outcome, r.why
 		switch {
 		case r.action != nil:
 			r.action(d, &s)
-		case s.Outcome == NoEquivalent && isOff(s.Value):
+		case s.Outcome == NoEquivalent && isFalseOrEmpty(s.Value):
 			s.Outcome, s.Why = BuiltIn, "it is disabled or empty"
 		}
 	}
@@ -64,7 +64,7 @@ func (d *configDraft) applyRules(rules []rule, s Setting) {
 }
 
 // findRule returns the first rule that matches the name of a setting.
-func findRule(rules []rule, name string) (rule, bool) {
+func findRule(rules []importRule, name string) (importRule, bool) {
 	for _, r := range rules {
 		for pattern := range strings.FieldsSeq(r.names) {
 			if fits, _ := path.Match(strings.ToLower(pattern), strings.ToLower(name)); fits {
@@ -72,7 +72,7 @@ func findRule(rules []rule, name string) (rule, bool) {
 			}
 		}
 	}
-	return rule{}, false
+	return importRule{}, false
 }
 
 // recordSetting adds a setting to the report, with secret values redacted.
@@ -95,7 +95,7 @@ func (s *Setting) markImported(key, value string) {
 	}
 }
 
-// isOff reports whether text is empty, or one of the values that the imported tools accept as false.
-func isOff(text string) bool {
+// isFalseOrEmpty reports whether text is empty, or one of the values that the imported tools accept as false.
+func isFalseOrEmpty(text string) bool {
 	return slices.Contains([]string{"", "0", "false", "off", "no"}, strings.ToLower(text))
 }
