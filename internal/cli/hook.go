@@ -66,15 +66,15 @@ ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & i
 
 func newMHAHookCommand(e *Env) *cobra.Command {
 	var hosts []string
-	var m legacyhook.MHA
+	var m legacyhook.MHAOptions
 	var passwordFile string
 	cmd := &cobra.Command{
 		Use: "mha PARAMETER SCRIPT", Short: "Run an MHA script",
-		Long: `PARAMETER is one of ` + strings.Join(legacyhook.MHAScripts(), ", ") + `.
+		Long: `PARAMETER is one of ` + strings.Join(legacyhook.MHAScriptNames(), ", ") + `.
 The script gets --command=…, --orig_master_host=…, --new_master_host=… and the others. With
 --password-file it also gets the credentials, which other users on this host can see while it runs.`,
 		Example: "  baton hook mha master_ip_failover_script /usr/local/bin/master_ip_failover",
-		Args:    newHookArgsValidator(legacyhook.MHAScripts(), 1),
+		Args:    newHookArgsValidator(legacyhook.MHAScriptNames(), 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.runOtherToolScripts(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.ScriptCall, error) {
 				if passwordFile != "" {
@@ -114,7 +114,7 @@ func acceptsTCPConnections(address string) bool {
 }
 
 func newKeepalivedHookCommand(e *Env) *cobra.Command {
-	var k legacyhook.Keepalived
+	var k legacyhook.KeepalivedOptions
 	keywords := []string{"notify", "notify_master", "notify_backup"}
 	cmd := &cobra.Command{
 		Use: "keepalived KEYWORD SCRIPT", Short: "Run a keepalived notify script",

@@ -59,11 +59,11 @@ func (e Event) server(name cluster.NodeName) Server {
 func (e Event) changesPrimary() bool { return e.From != "" && e.From != e.To }
 
 // joinOtherServers formats every server except the excluded one, and joins the results with commas.
-func (e Event) joinOtherServers(but cluster.NodeName, text func(Server) string) string {
+func (e Event) joinOtherServers(excluded cluster.NodeName, format func(Server) string) string {
 	var all []string
 	for _, s := range e.Servers {
-		if s.Node != but {
-			all = append(all, text(s))
+		if s.Node != excluded {
+			all = append(all, format(s))
 		}
 	}
 	return strings.Join(all, ",")
@@ -102,15 +102,15 @@ func ReplicationManagerScriptCalls(e Event, script string) []ScriptCall {
 	return []ScriptCall{{Args: []string{script, from.Host, to.Host, from.port(), to.port(), "", "", kind}}}
 }
 
-// Keepalived holds the instance, group and priority that are passed to keepalived scripts.
-type Keepalived struct {
+// KeepalivedOptions holds the instance, group and priority that are passed to keepalived scripts.
+type KeepalivedOptions struct {
 	Instance, Group string
 	Priority        string
 }
 
 // ScriptCalls returns the invocations of notify, notify_master or notify_backup on the node that
 // gains the primary role and on the node that loses it.
-func (k Keepalived) ScriptCalls(e Event, keyword, script string) []ScriptCall {
+func (k KeepalivedOptions) ScriptCalls(e Event, keyword, script string) []ScriptCall {
 	state := ""
 	switch {
 	case e.From == e.To:

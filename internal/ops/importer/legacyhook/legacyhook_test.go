@@ -21,7 +21,7 @@ func newEvent(phase cluster.Phase, planned bool) Event {
 
 // The arguments of MHA scripts before a promotion depend on whether the old host is reachable over
 // ssh.
-func TestMHA_StopCommandDependsOnSSH(t *testing.T) {
+func TestMHAOptions_StopCommandDependsOnSSHReachability(t *testing.T) {
 	orig := []string{"--orig_master_host=db1", "--orig_master_ip=10.77.0.11", "--orig_master_port=3306"}
 	for name, tt := range map[string]struct {
 		parameter string
@@ -34,7 +34,7 @@ func TestMHA_StopCommandDependsOnSSH(t *testing.T) {
 			[]string{"--command=stopssh", "--ssh_user=root", "--host=db1", "--ip=10.77.0.11", "--port=3306"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := MHA{SSHUser: "root", IsReachable: func(address string) bool { return tt.ssh && address == "10.77.0.11:22" }}
+			m := MHAOptions{SSHUser: "root", IsReachable: func(address string) bool { return tt.ssh && address == "10.77.0.11:22" }}
 			calls := m.ScriptCalls(newEvent(cluster.PhasePromoting, false), tt.parameter, "/x --y")
 			if len(calls) != 1 {
 				t.Fatalf("%d calls", len(calls))
@@ -52,7 +52,7 @@ func TestScripts_NotCalledIfPrimaryIsUnchanged(t *testing.T) {
 		e.From = from
 		calls := slices.Concat(
 			OrchestratorScriptCalls(e, "db2", "PostFailoverProcesses", "bash", []string{"x"}),
-			MHA{}.ScriptCalls(e, "report_script", "x"),
+			MHAOptions{}.ScriptCalls(e, "report_script", "x"),
 			ReplicationManagerScriptCalls(e, "x"))
 		if len(calls) > 0 {
 			t.Errorf("from %q: %v", from, calls)

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// MHA holds the values that are passed to MHA scripts in addition to the hosts.
-type MHA struct {
+// MHAOptions holds the values that are passed to MHA scripts in addition to the hosts.
+type MHAOptions struct {
 	SSHUser, SSHOptions string
 	// SSHPort is the port of the nodes that SSHPorts does not list.
 	SSHPort int
@@ -27,15 +27,15 @@ type MHA struct {
 	IsReachable func(address string) bool
 }
 
-// MHAScripts returns the names of the supported MHA script parameters.
-func MHAScripts() []string {
+// MHAScriptNames returns the names of the supported MHA script parameters.
+func MHAScriptNames() []string {
 	return []string{"master_ip_failover_script", "master_ip_online_change_script", "report_script", "shutdown_script"}
 }
 
 // ScriptCalls returns the invocations of an MHA script for an event. master_ip_failover_script,
 // report_script and shutdown_script run for failovers, and master_ip_online_change_script runs for
 // switchovers.
-func (m MHA) ScriptCalls(e Event, parameter, script string) []ScriptCall {
+func (m MHAOptions) ScriptCalls(e Event, parameter, script string) []ScriptCall {
 	// The end of a switchover's "handoff" phase needs a call only if the switchover was rolled
 	// back. The script is then called with --command=start for the old primary, to undo the earlier
 	// --command=stop.
@@ -58,13 +58,13 @@ func (m MHA) ScriptCalls(e Event, parameter, script string) []ScriptCall {
 			break
 		}
 		args = append([]string{"--command=start", "--ssh_user=" + m.SSHUser}, append(orig, next...)...)
-		args = append(args, m.accountArgs("new")...)
+		args = append(args, m.credentialArgs("new")...)
 	case "master_ip_online_change_script":
 		args = []string{"--command=start"}
 		if stops {
 			args = []string{"--command=stop"}
 		}
-		args = append(append(append(args, orig...), m.accountArgs("orig")...), append(next, m.accountArgs("new")...)...)
+		args = append(append(append(args, orig...), m.credentialArgs("orig")...), append(next, m.credentialArgs("new")...)...)
 		args = append(args, "--orig_master_ssh_user="+m.SSHUser, "--new_master_ssh_user="+m.SSHUser, "--orig_master_is_new_slave")
 	case "shutdown_script":
 		args = append(m.stopOldMasterArgs(from), "--host="+from.Host, "--ip="+from.IP.String(), "--port="+from.port())
@@ -93,7 +93,7 @@ func (m MHA) ScriptCalls(e Event, parameter, script string) []ScriptCall {
 
 // stopOldMasterArgs returns the arguments with which MHA asks a script to stop the old master, over ssh if
 // the host is reachable.
-func (m MHA) stopOldMasterArgs(old Server) []string {
+func (m MHAOptions) stopOldMasterArgs(old Server) []string {
 	if _, ip, port := m.sshTarget(old); m.IsReachable(net.JoinHostPort(ip, strconv.Itoa(port))) {
 		return []string{"--command=stopssh", "--ssh_user=" + m.SSHUser}
 	}
@@ -102,7 +102,7 @@ func (m MHA) stopOldMasterArgs(old Server) []string {
 
 // sshTarget returns the host name, IP address and port for ssh connections to a server's host. If
 // the node has ssh_host but no ssh_ip, ip is the value of ssh_host.
-func (m MHA) sshTarget(s Server) (host, ip string, port int) {
+func (m MHAOptions) sshTarget(s Server) (host, ip string, port int) {
 	node := string(s.Node)
 	return cmp.Or(m.SSHHosts[node], s.Host), cmp.Or(m.SSHIPs[node], m.SSHHosts[node], s.IP.String()), cmp.Or(m.SSHPorts[node], m.SSHPort, 22)
 }
@@ -110,7 +110,7 @@ func (m MHA) sshTarget(s Server) (host, ip string, port int) {
 // sshArgs returns the script arguments for a server's ssh address and port. Like MHA, it omits an
 // argument that has the default value, because scripts may reject arguments that they do not
 // expect.
-func (m MHA) sshArgs(s Server, prefix string) (args []string) {
+func (m MHAOptions) sshArgs(s Server, prefix string) (args []string) {
 	host, ip, port := m.sshTarget(s)
 	if host != s.Host || ip != s.IP.String() {
 		args = append(args, "--"+prefix+"ssh_host="+host, "--"+prefix+"ssh_ip="+ip)
@@ -121,9 +121,9 @@ func (m MHA) sshArgs(s Server, prefix string) (args []string) {
 	return args
 }
 
-func (m MHA) accountArgs(of string) []string {
+func (m MHAOptions) credentialArgs(prefix string) []string {
 	if m.User == "" {
 		return nil
 	}
-	return []string{"--" + of + "_master_user=" + m.User, "--" + of + "_master_password=" + m.Password}
+	return []string{"--" + prefix + "_master_user=" + m.User, "--" + prefix + "_master_password=" + m.Password}
 }

@@ -52,7 +52,7 @@ type hookVariable struct {
 	value        string
 }
 
-func orchestratorVariables(e Event, host string, done bool) []hookVariable {
+func orchestratorVariables(e Event, host string, isPostHook bool) []hookVariable {
 	from, to := e.server(e.From), e.server(e.To)
 	command, description := "", "The master "+from.Host+" does not serve any more"
 	if e.Planned {
@@ -78,7 +78,7 @@ func orchestratorVariables(e Event, host string, done bool) []hookVariable {
 		{"autoIntermediateMasterRecovery", "AUTO_INTERMEDIATE_MASTER_RECOVERY", "false"},
 		{"orchestratorHost", "ORCHESTRATOR_HOST", host},
 		{"recoveryUID", "RECOVERY_UID", fmt.Sprintf("%s-%d", e.Cluster, e.Epoch)},
-		{"isSuccessful", "IS_SUCCESSFUL", strconv.FormatBool(done)},
+		{"isSuccessful", "IS_SUCCESSFUL", strconv.FormatBool(isPostHook)},
 		{"lostReplicas lostSlaves", "LOST_REPLICAS", ""},
 		{"countLostReplicas", "", "0"},
 		{"replicaHosts slaveHosts", "REPLICA_HOSTS", e.joinOtherServers(e.From, Server.hostPort)},
