@@ -81,7 +81,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	}
 
 	own := join.KeyPair{Cert: []byte(request.Cert), Key: []byte(request.Key)}
-	bundle, found := join.BuildNodeFileBundle(c, n, own)
+	bundle, found := join.BuildBundle(c, n, own)
 	if bad := found.Errors(); len(bad) > 0 {
 		return result, newAPIError(http.StatusBadRequest, "", "%s cannot be a node of this cluster: %s", name, formatFindings(bad))
 	}
@@ -139,14 +139,14 @@ func (m *Manager) admittingAgentAddresses(c *config.Config, role cluster.Role) [
 
 // withSoftwareVersions adds the versions of this agent and of the primary's server to b, the data
 // that is sent to a joining host. That host compares them with its own versions.
-func (m *Manager) withSoftwareVersions(b join.Bundle) join.Bundle {
+func (m *Manager) withSoftwareVersions(b join.FileBundle) join.FileBundle {
 	snap, _ := m.opts.Snapshot()
 	b.Build, b.Primary = m.opts.Build, snap.Facts[snap.Record.Primary].Value.Server.Version
 	return b
 }
 
 // joinWarnings returns what the operator should know before a new node joins.
-func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.Node, b join.Bundle, found config.Findings) []string {
+func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.Node, b join.FileBundle, found config.Findings) []string {
 	s := c.ProtocolSettings()
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
 	all := []string{decide.DescribeFaultTolerance(s)}
@@ -161,7 +161,7 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	for _, file := range b.MissingFiles {
 		all = append(all, fmt.Sprintf("copy %s to the same path on %s: the file is outside the configuration directory", file, n.Name))
 	}
-	return slices.Concat(all, b.Notes, join.ManualSteps(c, n))
+	return slices.Concat(all, b.Notes, join.ManualStepsForNewNode(c, n))
 }
 
 // describeNewFindings describes the configuration problems that appear only when the new node is added. It

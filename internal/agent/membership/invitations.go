@@ -94,7 +94,7 @@ func (m *Manager) claimInvitation(ctx context.Context, q join.Request) (join.Inv
 	}
 	for _, i := range all {
 		switch {
-		case !i.HasSecret(q.Secret):
+		case !i.MatchesSecret(q.Secret):
 			continue
 		case q.Host == "" || i.Host != "" && i.Host != q.Host:
 			return i, fmt.Errorf("another host has used the invitation of %s: if that was not you, the invitation has leaked; invite %s again with `baton node add`", i.Node.Name, i.Node.Name)

@@ -43,12 +43,12 @@ func invitedNode(i join.Invitation) config.Node {
 		Never: i.Node.NeverPromote}
 }
 
-func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.Bundle, error) {
+func (m *Manager) buildJoinBundle(i join.Invitation, secret string) (join.FileBundle, error) {
 	own, err := i.DecryptKeyPair(secret)
 	if err != nil {
-		return join.Bundle{}, err
+		return join.FileBundle{}, err
 	}
-	b, found := join.BuildNodeFileBundle(m.opts.ActiveConfig(), invitedNode(i), own)
+	b, found := join.BuildBundle(m.opts.ActiveConfig(), invitedNode(i), own)
 	return m.withSoftwareVersions(b), found.Err()
 }
 

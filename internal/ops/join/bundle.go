@@ -21,11 +21,11 @@ const (
 	maxBundleBytes = 512 << 10
 )
 
-// BuildNodeFileBundle returns the files that a new node needs, and any problems with them. If
+// BuildBundle returns the files that a new node needs, and any problems with them. If
 // keyPair has no certificate, the bundle is incomplete and is useful only for checking that the
 // node can be added.
-func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
-	refuse := func(err error) (Bundle, config.Findings) {
+func BuildBundle(c *config.Config, n config.Node, keyPair KeyPair) (b FileBundle, found config.Findings) {
+	refuse := func(err error) (FileBundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
 	others := slices.DeleteFunc(c.AllNodes(), func(o config.Node) bool { return o.Name == n.Name })
@@ -33,7 +33,7 @@ func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle
 	if err != nil {
 		return refuse(err)
 	}
-	b = Bundle{Cluster: c.Cluster, Node: n.Name, Notes: notes}
+	b = FileBundle{Cluster: c.Cluster, Node: n.Name, Notes: notes}
 	file, err := filepath.Abs(c.File)
 	if err != nil {
 		return refuse(err)
@@ -56,7 +56,7 @@ func BuildNodeFileBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle
 		key, path string
 		mode      fs.FileMode
 		content   []byte
-	}{{"tls.cert", next.TLS.Cert, 0o644, own.Cert}, {"tls.key", next.TLS.Key, 0o600, own.Key}} {
+	}{{"tls.cert", next.TLS.Cert, 0o644, keyPair.Cert}, {"tls.key", next.TLS.Key, 0o600, keyPair.Key}} {
 		name, err := filepath.Rel(dir, f.path)
 		if err != nil || !filepath.IsLocal(name) {
 			found = append(found, config.Finding{Key: f.key, Problem: f.path + " is outside of " + dir,
@@ -114,7 +114,7 @@ func validateNodeConfig(c *config.Config, dir string, text []byte) (*config.Conf
 
 // collectConfigDirFiles returns the files in the configuration directory, except those that are
 // specific to this node. It includes a private key only if the configuration refers to it.
-func collectConfigDirFiles(dir string, named, own []string) (all []File, err error) {
+func collectConfigDirFiles(dir string, referenced, nodeSpecific []string) (all []File, err error) {
 	sum := 0
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		name := d.Name()
@@ -126,7 +126,7 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 		case d.IsDir() && (strings.HasPrefix(name, ".") || hasConfigFile(path)):
 			return filepath.SkipDir
 		case d.IsDir(), strings.HasPrefix(name, "."), strings.HasSuffix(name, "~"), strings.Contains(name, ".dpkg-"),
-			strings.Contains(name, ".rpm"), name == generate.OptionFileName, slices.Contains(own, path):
+			strings.Contains(name, ".rpm"), name == generate.OptionFileName, slices.Contains(nodeSpecific, path):
 			return nil
 		}
 		info, err := os.Stat(path) // follow symbolic links
@@ -136,7 +136,7 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 		if err != nil {
 			return err
 		}
-		isNamed := slices.Contains(named, path)
+		isNamed := slices.Contains(referenced, path)
 		if info.Size() > maxFileBytes && !isNamed {
 			return nil // skip a large file that the configuration does not refer to
 		}
@@ -170,9 +170,9 @@ func hasConfigFile(dir string) bool {
 	return err == nil
 }
 
-// ManualSteps returns the steps for a new node that no agent can perform, such as firewall and
+// ManualStepsForNewNode returns the steps for a new node that no agent can perform, such as firewall and
 // endpoint changes. The operator must perform them.
-func ManualSteps(c *config.Config, n config.Node) []string {
+func ManualStepsForNewNode(c *config.Config, n config.Node) []string {
 	var notes []string
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	ports := fmt.Sprintf("%d and %d", c.Store.PeerPort, c.PeerLink.Port)

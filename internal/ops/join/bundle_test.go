@@ -85,7 +85,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 	}
 
 	db4 := configNode("db4", "10.0.0.14", cluster.DataRole)
-	b, found := join.BuildNodeFileBundle(loadConfig(t, dir), db4, join.KeyPair(pair))
+	b, found := join.BuildBundle(loadConfig(t, dir), db4, join.KeyPair(pair))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 
 func TestBuildBundle_WitnessGetsOnlyProbePassword(t *testing.T) {
 	all, _ := initCluster(t)
-	b, found := join.BuildNodeFileBundle(loadConfig(t, filepath.Join(all, "db1")), configNode("w2", "10.0.0.14", cluster.WitnessRole), join.KeyPair{})
+	b, found := join.BuildBundle(loadConfig(t, filepath.Join(all, "db1")), configNode("w2", "10.0.0.14", cluster.WitnessRole), join.KeyPair{})
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -133,8 +133,8 @@ func TestBuildBundle_WitnessGetsOnlyProbePassword(t *testing.T) {
 
 func TestBuildBundle_ReportsErrorsAndMissingFiles(t *testing.T) {
 	all, _ := initCluster(t)
-	files := func(from string, n config.Node) (join.Bundle, string) {
-		b, found := join.BuildNodeFileBundle(loadConfig(t, filepath.Join(all, from)), n, join.KeyPair{})
+	files := func(from string, n config.Node) (join.FileBundle, string) {
+		b, found := join.BuildBundle(loadConfig(t, filepath.Join(all, from)), n, join.KeyPair{})
 		var errText []string
 		for _, f := range found.Errors() {
 			errText = append(errText, f.String())
@@ -182,7 +182,7 @@ func TestBuildBundle_OmitsFilesOfOtherClusters(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(dir, "db1", "billing"), os.DirFS(filepath.Join(dir, "db2"))); err != nil {
 		t.Fatal(err)
 	}
-	b, found := join.BuildNodeFileBundle(loadConfig(t, filepath.Join(dir, "db1")), configNode("db4", "10.0.0.14", cluster.DataRole), join.KeyPair{})
+	b, found := join.BuildBundle(loadConfig(t, filepath.Join(dir, "db1")), configNode("db4", "10.0.0.14", cluster.DataRole), join.KeyPair{})
 	if found.Err() != nil || len(b.Files) == 0 {
 		t.Fatalf("no files: %v", found)
 	}
@@ -201,7 +201,7 @@ func TestBuildBundle_UsesTheNewNodesListenAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, dir, "baton.yaml", string(text)+"http: {listen: [\"10.0.0.11:7482\"]}\n", 0o644)
-	b, found := join.BuildNodeFileBundle(loadConfig(t, dir), configNode("db4", "10.0.0.14", cluster.DataRole), join.KeyPair{})
+	b, found := join.BuildBundle(loadConfig(t, dir), configNode("db4", "10.0.0.14", cluster.DataRole), join.KeyPair{})
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -36,13 +36,13 @@ const schemaVersion = 1
 // DefaultPort is the default port for connections between agents. An invitation token omits it.
 const DefaultPort = 7481
 
-// Fingerprint is the SHA-256 hash of the public key of a cluster's CA.
-type Fingerprint [sha256.Size]byte
+// CAFingerprint is the SHA-256 hash of the public key of a cluster's CA.
+type CAFingerprint [sha256.Size]byte
 
 // InvitationToken is the token that the operator copies to the new host.
 type InvitationToken struct {
 	Secret        string
-	CAFingerprint Fingerprint      // the agents' certificates must be signed by this CA
+	CAFingerprint CAFingerprint    // the agents' certificates must be signed by this CA
 	Agents        []netip.AddrPort // addresses of the agents that can admit the host
 }
 
@@ -158,8 +158,8 @@ func (i Invitation) IsExpired(now time.Time) bool {
 	return err != nil || !now.Before(end)
 }
 
-// HasSecret reports whether secret is the secret of this invitation.
-func (i Invitation) HasSecret(secret string) bool {
+// MatchesSecret reports whether secret is the secret of this invitation.
+func (i Invitation) MatchesSecret(secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hashSecret(secret))) == 1
 }
 
@@ -208,8 +208,8 @@ type File struct {
 	Content []byte      `json:"content"`
 }
 
-// Bundle holds the files and metadata that a new host receives.
-type Bundle struct {
+// FileBundle holds the files and metadata that a new host receives.
+type FileBundle struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
 	Node    cluster.NodeName `json:"node"`
@@ -226,13 +226,13 @@ type Bundle struct {
 }
 
 // Encode returns the bundle as JSON, for writing to a file.
-func (b Bundle) Encode() ([]byte, error) {
+func (b FileBundle) Encode() ([]byte, error) {
 	b.Schema = schemaVersion
 	return json.MarshalIndent(b, "", "  ")
 }
 
-// ParseNodeFileBundle parses the output of Encode.
-func ParseNodeFileBundle(text []byte) (b Bundle, err error) {
+// ParseBundle parses the output of Encode.
+func ParseBundle(text []byte) (b FileBundle, err error) {
 	err = json.Unmarshal(text, &b)
 	switch {
 	case err != nil:

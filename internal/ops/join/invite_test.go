@@ -62,7 +62,7 @@ func TestInvitation_DecryptionRequiresSecret(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	other := join.NewSecret()
-	if _, err := made.DecryptKeyPair(other); err == nil || made.HasSecret(other) || !made.HasSecret(secret) {
+	if _, err := made.DecryptKeyPair(other); err == nil || made.MatchesSecret(other) || !made.MatchesSecret(secret) {
 		t.Errorf("another secret matches or decrypts the invitation: %v", err)
 	}
 	stolen := made
@@ -75,19 +75,19 @@ func TestInvitation_DecryptionRequiresSecret(t *testing.T) {
 	}
 }
 
-func TestNodeFileBundle_EncodingRoundTrip(t *testing.T) {
-	b := join.Bundle{Schema: 1, Cluster: "shop", Node: "db4", Token: "w", MissingFiles: []string{"/etc/ssl/x"},
+func TestFileBundle_SurvivesEncodeAndParse(t *testing.T) {
+	b := join.FileBundle{Schema: 1, Cluster: "shop", Node: "db4", Token: "w", MissingFiles: []string{"/etc/ssl/x"},
 		Files: []join.File{{Path: "baton.yaml", Content: []byte("node: db4\n")}, {Path: "p", Mode: 0o600, Content: []byte("s")}}}
 	text, err := b.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := join.ParseNodeFileBundle(text); err != nil || !reflect.DeepEqual(got, b) {
+	if got, err := join.ParseBundle(text); err != nil || !reflect.DeepEqual(got, b) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for typed, want := range map[string]string{"node: db4\n": "not created by", "{}": "another version",
 		`{"schema":1,"node":"db4"}`: "no configuration"} {
-		if _, err := join.ParseNodeFileBundle([]byte(typed)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := join.ParseBundle([]byte(typed)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", typed, err, want)
 		}
 	}

@@ -41,7 +41,7 @@ type JoinOptions struct {
 type joiningHost struct {
 	JoinOptions
 	invitation         join.InvitationToken
-	bundle             join.Bundle
+	bundle             join.FileBundle
 	hostID             string // identifies this host to the cluster
 	replacesFormerNode bool   // the files of a former node are moved aside
 }
@@ -107,7 +107,7 @@ func computeHostID() string {
 func (j *joiningHost) loadNodeFiles(ctx context.Context) error {
 	text := strings.TrimSpace(j.Invitation)
 	if content, err := os.ReadFile(text); err == nil {
-		if j.bundle, err = join.ParseNodeFileBundle(content); err != nil {
+		if j.bundle, err = join.ParseBundle(content); err != nil {
 			return fmt.Errorf("read %s: %w", text, err)
 		}
 		j.invitation, err = join.ParseToken(j.bundle.Token)
@@ -165,7 +165,7 @@ func (u *clusterUnreachableError) Error() string {
 func (u *clusterUnreachableError) Unwrap() []error { return u.errs }
 
 // unpackJoinBundle writes the files that the cluster sent for the new node into an empty directory.
-func unpackJoinBundle(b join.Bundle, dir string) error {
+func unpackJoinBundle(b join.FileBundle, dir string) error {
 	for _, f := range b.Files {
 		if !filepath.IsLocal(f.Path) {
 			return fmt.Errorf("the invitation contains the invalid file name %q", f.Path)

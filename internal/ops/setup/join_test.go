@@ -79,7 +79,7 @@ func (h *testHost) prepareJoin(w join.InvitationToken, change func(*JoinOptions)
 		change(&o)
 	}
 	h.plan.joiningHost = &joiningHost{JoinOptions: o, invitation: w, hostID: "h1",
-		bundle: join.Bundle{Cluster: "shop", Node: "db1", Primary: h.server.QueryValue(h.t, "SELECT VERSION()")}}
+		bundle: join.FileBundle{Cluster: "shop", Node: "db1", Primary: h.server.QueryValue(h.t, "SELECT VERSION()")}}
 }
 
 func TestJoin_AdmitsHostBeforeStartingAgent(t *testing.T) {
