@@ -96,7 +96,7 @@ func newActiveModeChecker(c *config.Config) func(context.Context) []string {
 	active.Mode = cluster.ModeActive
 	return func(ctx context.Context) []string {
 		var all []string
-		for _, f := range preflight.CheckStart(ctx, &active).Errors() {
+		for _, f := range preflight.CheckAgentStartup(ctx, &active).Errors() {
 			all = append(all, f.String())
 		}
 		return all
@@ -115,7 +115,7 @@ func newLogHandler(l config.Log, level slog.Leveler) slog.Handler {
 // error, it logs the warnings. Otherwise it logs nothing, because the calling command reports all
 // findings.
 func runStartupChecks(ctx context.Context, c *config.Config) config.Findings {
-	found := preflight.CheckStart(ctx, c)
+	found := preflight.CheckAgentStartup(ctx, c)
 	if len(found.Errors()) == 0 {
 		log := slog.New(newLogHandler(c.Log, c.Log.SlogLevel()))
 		_, fileFindings := config.Load(c.File)

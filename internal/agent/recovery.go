@@ -56,7 +56,7 @@ func (a recoveryAgentAdapter) CheckRestart(ctx context.Context, next *config.Con
 	if a.Successor == nil {
 		return errors.New("the agent does not know the path of its own executable")
 	}
-	return errors.Join(a.Successor.Check(ctx), preflight.CheckStart(ctx, next).Err())
+	return errors.Join(a.Successor.Check(ctx), preflight.CheckAgentStartup(ctx, next).Err())
 }
 
 func (a recoveryAgentAdapter) RestartInPlace() {

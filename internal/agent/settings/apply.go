@@ -39,7 +39,7 @@ func (a *Applier) ApplyMissedSettings(ctx context.Context) {
 	}
 	wanted, changes, found := now.PreviewSharedSettings(next)
 	if wanted != nil {
-		found = append(found, preflight.CheckStart(ctx, wanted)...)
+		found = append(found, preflight.CheckAgentStartup(ctx, wanted)...)
 	}
 	if len(found.Errors()) > 0 {
 		return // Applier.Run reports the validation errors later
@@ -160,7 +160,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		a.waitingVersion = next.Version
 		return restartTurnPollInterval
 	}
-	if err := preflight.CheckStart(ctx, wanted).Err(); err != nil {
+	if err := preflight.CheckAgentStartup(ctx, wanted).Err(); err != nil {
 		return failed(err) // the restarted agent would fail its startup checks
 	}
 	if endsSessions, err := a.opts.Agent.RestartEndsBGPSessions(ctx); next.HandOver && endsSessions && err == nil {

@@ -56,7 +56,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 	if next != nil {
 		// Run the agent's startup checks too, so that the agent can start again with the new
 		// settings.
-		found = append(found, preflight.CheckStart(ctx, next)...)
+		found = append(found, preflight.CheckAgentStartup(ctx, next)...)
 		found = append(found, preflight.CheckServiceChange(ctx, now, next)...)
 		v.Redirects = now.KeysSendingSecretsToNewHosts(next)
 	}

@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// greetingRecorder captures a server's greeting (the initial handshake packet), which contains the
+// serverGreetingRecorder captures a server's greeting (the initial handshake packet), which contains the
 // server version. This is the only way to read the version of a server that is too old to have
 // Baton's accounts.
-type greetingRecorder struct {
+type serverGreetingRecorder struct {
 	mu     sync.Mutex
 	packet []byte
 }
 
-func (g *greetingRecorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (g *serverGreetingRecorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (g *greetingRecorder) dial(ctx context.Context, network, address string) (n
 }
 
 // version returns the server version from the greeting, or "" if there was no greeting.
-func (g *greetingRecorder) version() string {
+func (g *serverGreetingRecorder) version() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	const header, protocol = 4, 10
@@ -38,7 +38,7 @@ func (g *greetingRecorder) version() string {
 // recordingConn is a connection that saves the first packet that it reads.
 type recordingConn struct {
 	net.Conn
-	recorder *greetingRecorder
+	recorder *serverGreetingRecorder
 }
 
 func (h *recordingConn) Read(b []byte) (int, error) {

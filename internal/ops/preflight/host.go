@@ -25,8 +25,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// Host inspects the local host, in the network namespace of the calling thread.
-type Host struct {
+// HostInspector inspects the local host, in the network namespace of the calling thread.
+type HostInspector struct {
 	Config *config.Config
 	// MeasureStalls enables a measurement of scheduling stalls. A starting agent skips the
 	// measurement because it takes too long.
@@ -42,7 +42,7 @@ const (
 )
 
 // Inspect collects information about this host. It implements config.HostInspector.
-func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
+func (h HostInspector) Inspect(ctx context.Context) (config.HostInfo, error) {
 	seen := config.HostInfo{Now: time.Now()}
 	var err error
 	if seen.Interfaces, err = listInterfaces(); err != nil {
@@ -50,11 +50,11 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	}
 	seen.OtherClusters, seen.HeldClaims = installed.List().Without(h.Config.Cluster).Configs(), h.Config.SavedResourceClaims()
 	seen.ClockSynchronised, err = isClockSynchronised()
-	seen.ClockStatusError = oneLine(err) // Not fatal: sandboxes forbid adjtimex, and no decision uses the result.
+	seen.ClockStatusError = errorAsOneLine(err) // Not fatal: sandboxes forbid adjtimex, and no decision uses the result.
 	seen.ClockSource, seen.IsVirtualMachine = h.clockSource(), h.isVirtualMachine()
 	if h.Config.Realtime {
 		g := realtime.CheckPermissions()
-		seen.RealtimeError = oneLine(errors.Join(g.Scheduling, g.Memory))
+		seen.RealtimeError = errorAsOneLine(errors.Join(g.Scheduling, g.Memory))
 	}
 	if h.MeasureStalls && h.Config.Timing.Lease < stallSensitiveLease {
 		seen.LongestSchedulingStall = realtime.MeasureLongestStall(stallMeasurementTime)
@@ -64,15 +64,15 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	}
 	h.addKernelInfo(ctx, &seen)
 	seen.SocketUnits = ActiveSocketUnits(ctx, h.Config.ServerConfigOf(h.Config.Node))
-	seen.NftablesRulesetFlushers = h.findNftablesFlushSources()
-	seen.RecloneProblems = recloneProblems(h.Config.ServerConfigOf(h.Config.Node))
-	seen.Mismatches, err = vipMismatches(h.Config)
+	seen.NftablesRulesetFlushers = h.findFilesThatFlushNftables()
+	seen.RecloneProblems = missingReclonePrerequisites(h.Config.ServerConfigOf(h.Config.Node))
+	seen.Mismatches, err = findVIPsNotMatchingHost(h.Config)
 	return seen, err
 }
 
-// recloneProblems returns what this host lacks for a reclone. It returns nil if server.stop is not
+// missingReclonePrerequisites returns what this host lacks for a reclone. It returns nil if server.stop is not
 // configured.
-func recloneProblems(s config.Server) (problems []string) {
+func missingReclonePrerequisites(s config.Server) (problems []string) {
 	if len(s.Stop) == 0 {
 		return nil
 	}
@@ -93,8 +93,8 @@ func recloneProblems(s config.Server) (problems []string) {
 	return problems
 }
 
-// oneLine returns the text of joined errors on one line, or "" for nil.
-func oneLine(err error) string {
+// errorAsOneLine returns the text of joined errors on one line, or "" for nil.
+func errorAsOneLine(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -135,7 +135,7 @@ func isClockSynchronised() (bool, error) {
 	return state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0, nil
 }
 
-func (h Host) clockSource() string {
+func (h HostInspector) clockSource() string {
 	b, err := os.ReadFile(h.pathUnderRoot("/sys/devices/system/clocksource/clocksource0/current_clocksource"))
 	if err != nil {
 		return "" // the clock source is unknown
@@ -143,10 +143,10 @@ func (h Host) clockSource() string {
 	return strings.TrimSpace(string(b))
 }
 
-func (h Host) pathUnderRoot(p string) string { return filepath.Join("/", h.root, p) }
+func (h HostInspector) pathUnderRoot(p string) string { return filepath.Join("/", h.root, p) }
 
-// fencedTrafficScope returns the database ports and the node addresses that the firewall gate applies to.
-func fencedTrafficScope(c *config.Config) fence.TrafficScope {
+// firewallTrafficScope returns the database ports and the node addresses that the firewall gate applies to.
+func firewallTrafficScope(c *config.Config) fence.TrafficScope {
 	own := c.ServerConfigOf(c.Node)
 	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.LocalNode().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
@@ -161,9 +161,9 @@ func fencedTrafficScope(c *config.Config) fence.TrafficScope {
 	return s
 }
 
-// vipMismatches checks the configured VIPs against this host's network. It returns the
+// findVIPsNotMatchingHost checks the configured VIPs against this host's network. It returns the
 // configuration key and the problem for each setting that package vip rejects.
-func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
+func findVIPsNotMatchingHost(c *config.Config) ([]config.HostMismatch, error) {
 	var all []config.HostMismatch
 	for _, of := range []struct {
 		block, group string
@@ -222,10 +222,10 @@ var (
 		"/etc/systemd/system/nftables.service", "/etc/systemd/system/nftables.service.d/*.conf"}
 )
 
-// findNftablesFlushSources returns the files on this host that would remove all nftables tables,
+// findFilesThatFlushNftables returns the files on this host that would remove all nftables tables,
 // including Baton's. These are rule files that flush the ruleset when loaded, and enabled systemd
 // units that flush it when stopped or reloaded.
-func (h Host) findNftablesFlushSources() []string {
+func (h HostInspector) findFilesThatFlushNftables() []string {
 	enabled, _ := filepath.Glob(h.pathUnderRoot("/etc/systemd/system/*.wants/nftables.service")) // the patterns are valid constants
 	var found []string
 	scan := func(patterns []string) {

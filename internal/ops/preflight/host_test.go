@@ -139,12 +139,12 @@ func TestCheck_ReportsVIPsThatDoNotMatchHost(t *testing.T) {
 	for name, check := range map[string]func() config.Findings{
 		// No server is queried, because the connection would come from this network namespace.
 		"check": func() config.Findings {
-			return config.Check(t.Context(), cfg, Host{Config: cfg}.Inspect,
+			return config.Check(t.Context(), cfg, HostInspector{Config: cfg}.Inspect,
 				func(context.Context, config.Node) (config.ServerInfo, error) {
 					return config.ServerInfo{}, errors.New("the test does not query servers")
 				})
 		},
-		"start": func() config.Findings { return CheckStart(t.Context(), cfg) },
+		"start": func() config.Findings { return CheckAgentStartup(t.Context(), cfg) },
 	} {
 		var got []string
 		runInTestNamespace(t, func() error {
@@ -161,12 +161,12 @@ func TestCheck_ReportsVIPsThatDoNotMatchHost(t *testing.T) {
 	}
 }
 
-func TestCheckStart_RejectsConfigOfAnotherHost(t *testing.T) {
+func TestCheckAgentStartup_RejectsConfigOfAnotherHost(t *testing.T) {
 	cfg := parseTestConfig(t, "")
 	cfg.Node = "db2"
 	runInTestNamespace(t, func() error {
 		const want = "10.77.0.12 is not an address of this host, which has 10.77.0.11, 10.77.0.60; if this host is db1, set node: db1"
-		if found := CheckStart(t.Context(), cfg).Errors().String(); !strings.Contains(found, want) {
+		if found := CheckAgentStartup(t.Context(), cfg).Errors().String(); !strings.Contains(found, want) {
 			t.Errorf("%q is not in %s", want, found)
 		}
 		return nil
@@ -175,13 +175,13 @@ func TestCheckStart_RejectsConfigOfAnotherHost(t *testing.T) {
 
 // The host inspection tests the firewall gate in the kernel and must leave no nftables table or VIP
 // behind.
-func TestHostInspect_LeavesNoState(t *testing.T) {
+func TestHostInspect_LeavesHostUnchanged(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skipf("SKIPPED, NOTHING WAS TESTED: needs nft: %v", err)
 	}
 	cfg := parseTestConfig(t, "addresses:\n  - {address: 10.77.0.50, interface: eth0}\n")
 	runInTestNamespace(t, func() error {
-		seen, err := Host{Config: cfg}.Inspect(t.Context())
+		seen, err := HostInspector{Config: cfg}.Inspect(t.Context())
 		if err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func TestHostInspect_LeavesNoState(t *testing.T) {
 func TestHostInspect_WitnessSkipsFirewallCheck(t *testing.T) {
 	cfg := parseTestConfig(t, "addresses:\n  - {address: 192.168.7.50, interface: eth0}\n")
 	cfg.Node = "w1"
-	seen, err := Host{Config: cfg}.Inspect(t.Context())
+	seen, err := HostInspector{Config: cfg}.Inspect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,7 +255,7 @@ func TestHostInspect_FindsFilesThatFlushNftablesRuleset(t *testing.T) {
 			}
 
 			var got []string
-			for _, f := range (Host{root: root}).findNftablesFlushSources() {
+			for _, f := range (HostInspector{root: root}).findFilesThatFlushNftables() {
 				got = append(got, strings.TrimPrefix(f, root+"/"))
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {
@@ -265,7 +265,7 @@ func TestHostInspect_FindsFilesThatFlushNftablesRuleset(t *testing.T) {
 	}
 }
 
-func TestRecloneProblems_ListsMissingPrerequisites(t *testing.T) {
+func TestMissingReclonePrerequisites_ListsMissingPrerequisites(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -282,14 +282,14 @@ func TestRecloneProblems_ListsMissingPrerequisites(t *testing.T) {
 		"datadir is not a directory": {config.Server{Flavor: flavor.MySQL, Stop: stop, Start: start, DataDir: file},
 			[]string{"not a directory"}},
 	} {
-		got := recloneProblems(tt.server)
+		got := missingReclonePrerequisites(tt.server)
 		if len(got) != len(tt.want) || len(got) > 0 && !strings.Contains(got[0], tt.want[0]) {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}
 
 	t.Setenv("PATH", dir)
-	if got := recloneProblems(config.Server{Flavor: flavor.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
+	if got := missingReclonePrerequisites(config.Server{Flavor: flavor.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
 		!strings.Contains(got[0], "mariadb-backup") {
 		t.Errorf("without mariadb-backup: %q", got)
 	}

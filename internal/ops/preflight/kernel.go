@@ -22,7 +22,7 @@ func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gat
 	if c.IsWitness() || c.IsService() && len(c.WriterVIPsOf(c.Node)) == 0 {
 		return k, nil
 	}
-	k.Fallbacks, gateErr = fence.CheckFirewallGateSupport(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: fencedTrafficScope(c)})
+	k.Fallbacks, gateErr = fence.CheckFirewallGateSupport(ctx, fence.GateConfig{Cluster: c.Cluster, TrafficScope: firewallTrafficScope(c)})
 	if gateErr != nil {
 		k.Fallbacks = []cluster.KernelFallback{cluster.FallbackNoGate}
 	}
@@ -36,12 +36,12 @@ func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gat
 }
 
 // addKernelInfo adds the kernel's version and features to the description of a data node.
-func (h Host) addKernelInfo(ctx context.Context, seen *config.HostInfo) {
+func (h HostInspector) addKernelInfo(ctx context.Context, seen *config.HostInfo) {
 	var err error
 	if seen.Kernel, err = InspectKernel(ctx, h.Config); errors.Is(err, fence.ErrMissingKernelFeature) {
-		seen.MissingGateFeature = oneLine(err)
+		seen.MissingGateFeature = errorAsOneLine(err)
 	} else {
-		seen.FirewallGateError = oneLine(err)
+		seen.FirewallGateError = errorAsOneLine(err)
 	}
 	// Some sandboxes report a fixed, old kernel version. A kernel that supports pidfds is new
 	// enough, whatever version it reports.
@@ -50,7 +50,7 @@ func (h Host) addKernelInfo(ctx context.Context, seen *config.HostInfo) {
 
 // isVirtualMachine reports whether the CPU or the kernel reports a hypervisor. On ARM, only the
 // firmware's vendor and product names show it.
-func (h Host) isVirtualMachine() bool {
+func (h HostInspector) isVirtualMachine() bool {
 	read := func(file string) string {
 		b, _ := os.ReadFile(h.pathUnderRoot(file)) // A missing file counts as no sign of a hypervisor.
 		return string(b)

@@ -14,22 +14,22 @@ import (
 
 const userSchemasCondition = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
-// addKeylessTables adds the local server's tables without a primary key or an equivalent unique key
+// addTablesWithoutKey adds the local server's tables without a primary key or an equivalent unique key
 // to the ServerInfo.
-func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.ServerInfo) {
+func (s ServerInspector) addTablesWithoutKey(ctx context.Context, seen *config.ServerInfo) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	var err error
 	// Ignore an access-denied error here, because another check reports the rejected login.
-	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErAccessDenied {
+	if seen.KeylessTables, err = s.listTablesWithoutKey(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErAccessDenied {
 		seen.KeylessTablesError = err.Error()
 	}
 }
 
-// keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
+// listTablesWithoutKey lists the tables that have neither a primary key nor a unique key on NOT NULL
 // columns. It reads row counts only for these tables, because reading a row count makes the server
 // open the table.
-func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableRowEstimate, error) {
+func (s ServerInspector) listTablesWithoutKey(ctx context.Context, flavorName string) ([]config.TableRowEstimate, error) {
 	server := s.cfg.ServerConfigOf(s.cfg.Node)
 	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
 	if err != nil {

@@ -33,7 +33,7 @@ func loadMySQLConfig(t *testing.T, s *dbtest.Server) *config.Config {
 	return mustLoad(t, file)
 }
 
-func TestCheckStart_ReportsMisconfiguredMySQL(t *testing.T) {
+func TestCheckAgentStartup_ReportsMisconfiguredMySQL(t *testing.T) {
 	t.Parallel()
 	const (
 		option               = "in its option file and restart it"
@@ -105,7 +105,7 @@ func TestCheckStart_ReportsMisconfiguredMySQL(t *testing.T) {
 }
 
 // For an unsupported server, that is the only finding.
-func TestCheckStart_RejectsUnsupportedServers(t *testing.T) {
+func TestCheckAgentStartup_RejectsUnsupportedServers(t *testing.T) {
 	t.Parallel()
 	const group = "2c7d3b3e-0000-4000-8000-000000000001"
 	for name, tt := range map[string]struct {
@@ -155,7 +155,7 @@ func TestCheckStart_RejectsUnsupportedServers(t *testing.T) {
 
 // The flavor that the server reports is authoritative. If the file disagrees, that is the only
 // error for the server.
-func TestCheckStart_RejectsWrongServerFlavor(t *testing.T) {
+func TestCheckAgentStartup_RejectsWrongServerFlavor(t *testing.T) {
 	t.Parallel()
 	mysql := startConfiguredServer(t, dbtest.Options{Flavor: flavor.MySQL})
 	found := checkAtStart(t, mustLoad(t, writeTestConfig(t, mysql, [3]int{mysql.Port, closedPort, closedPort}, "")))

@@ -43,7 +43,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 		if n.Role == cluster.DataRole && !cfg.IsService() {
 			wg.Go(func() {
 				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].IsLocal {
-					servers.addKeylessTables(ctx, &seen[i])
+					servers.addTablesWithoutKey(ctx, &seen[i])
 				}
 			})
 		}
@@ -54,7 +54,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	wg.Go(func() { store = checkStore(ctx, cfg) })
 	wg.Go(func() { timing = checkRoundTrips(ctx, cfg) })
 	wg.Wait()
-	return append(config.Check(ctx, cfg, Host{Config: cfg, MeasureStalls: true}.Inspect,
+	return append(config.Check(ctx, cfg, HostInspector{Config: cfg, MeasureStalls: true}.Inspect,
 		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
 			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
 			return seen[i], failed[i]
@@ -77,8 +77,8 @@ func findUnreadableFile(cfg *config.Config) string {
 	return ""
 }
 
-// CheckStart reports the problems of this host and its server that matter to a starting agent.
-func CheckStart(ctx context.Context, cfg *config.Config) config.Findings {
-	return config.CheckAtStartup(ctx, cfg, Host{Config: cfg}.Inspect,
+// CheckAgentStartup reports the problems of this host and its server that matter to a starting agent.
+func CheckAgentStartup(ctx context.Context, cfg *config.Config) config.Findings {
+	return config.CheckAtStartup(ctx, cfg, HostInspector{Config: cfg}.Inspect,
 		newServerInspector(cfg, startupCheckTimeout).Inspect)
 }

@@ -397,10 +397,10 @@ func TestCheck_ReportsRemoteServerThatDeniesReplication(t *testing.T) {
 // busy machine.
 func checkAtStart(t *testing.T, cfg *config.Config) config.Findings {
 	t.Helper()
-	return config.CheckAtStartup(t.Context(), cfg, Host{Config: cfg}.Inspect, newServerInspector(cfg, time.Minute).Inspect)
+	return config.CheckAtStartup(t.Context(), cfg, HostInspector{Config: cfg}.Inspect, newServerInspector(cfg, time.Minute).Inspect)
 }
 
-func TestCheckStart_RejectsSocketOfWrongServer(t *testing.T) {
+func TestCheckAgentStartup_RejectsSocketOfWrongServer(t *testing.T) {
 	t.Parallel()
 	s := startConfiguredServer(t, dbtest.Options{})
 	file := writeTestConfig(t, s, [3]int{closedPort, closedPort, closedPort}, "  version: \"10.1\"\n")
@@ -422,7 +422,7 @@ func TestCheckStart_RejectsSocketOfWrongServer(t *testing.T) {
 
 // After a reboot, the server may start later than the agent. And the agent must run to handle a
 // frozen server.
-func TestCheckStart_ToleratesUnreachableServer(t *testing.T) {
+func TestCheckAgentStartup_ToleratesUnreachableServer(t *testing.T) {
 	t.Parallel()
 	for name, disable := range map[string]func(*dbtest.Server, *testing.T){
 		"it is down":   func(s *dbtest.Server, t *testing.T) { s.Kill(t) },
@@ -445,7 +445,7 @@ func TestCheckStart_ToleratesUnreachableServer(t *testing.T) {
 			s := startConfiguredServer(t, dbtest.Options{})
 			disable(s, t)
 			cfg := mustLoad(t, writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, ""))
-			found := CheckStart(t.Context(), cfg)
+			found := CheckAgentStartup(t.Context(), cfg)
 			if err := found.Err(); err != nil {
 				t.Errorf("the agent cannot start: %v", err)
 			}
@@ -462,7 +462,7 @@ func TestCheckStart_ToleratesUnreachableServer(t *testing.T) {
 }
 
 // In observe mode, the agent must start so that it can report the problems.
-func TestCheckStart_OnlyWarnsInObserveMode(t *testing.T) {
+func TestCheckAgentStartup_OnlyWarnsInObserveMode(t *testing.T) {
 	t.Parallel()
 	s := startConfiguredServer(t, dbtest.Options{Args: []string{"--skip-log-bin", "--read-only=OFF"}})
 	cfg := mustLoad(t, writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, "mode: observe\n"))

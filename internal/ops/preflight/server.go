@@ -30,9 +30,9 @@ type ServerInspector struct {
 	timeout   time.Duration
 }
 
-func newServerInspector(cfg *config.Config, patience time.Duration) ServerInspector {
+func newServerInspector(cfg *config.Config, timeout time.Duration) ServerInspector {
 	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the password files
-	return ServerInspector{cfg: cfg, passwords: passwords, timeout: patience}
+	return ServerInspector{cfg: cfg, passwords: passwords, timeout: timeout}
 }
 
 // Inspect collects information about the server of n. It implements config.ServerInspector.
@@ -60,22 +60,22 @@ func (s ServerInspector) Inspect(ctx context.Context, n config.Node) (config.Ser
 	if err != nil || seen.Unsupported != nil || seen.Flavor != server.Flavor {
 		return seen, err // an unreachable, unsupported or wrong-flavor server allows no more checks
 	}
-	return s.inspectLocal(ctx, seen, server, agent)
+	return s.addLocalServerInfo(ctx, seen, server, agent)
 }
 
 // inspectAsRoot inspects a server that rejected the agent's login. It reports the login error once
 // and checks everything else as root, so that the operator sees all problems together.
-func (s ServerInspector) inspectAsRoot(ctx context.Context, server config.Server, why error) (config.ServerInfo, error) {
+func (s ServerInspector) inspectAsRoot(ctx context.Context, server config.Server, loginErr error) (config.ServerInfo, error) {
 	root := db.Account{User: "root"} // root logs in over the socket, like the mysql client
 	seen, err := readServerInfo(ctx, "unix", server.Socket, root)
 	if os.Geteuid() != 0 || err != nil {
-		return config.ServerInfo{}, why
+		return config.ServerInfo{}, loginErr
 	}
 	if seen.Unsupported != nil || seen.Flavor != server.Flavor {
 		return seen, nil
 	}
-	seen, err = s.inspectLocal(ctx, seen, server, root)
-	seen.Privileges = []config.PrivilegeProblem{loginFailure(server.User, "localhost", server.PasswordFile, why)}
+	seen, err = s.addLocalServerInfo(ctx, seen, server, root)
+	seen.Privileges = []config.PrivilegeProblem{newLoginProblem(server.User, "localhost", server.PasswordFile, loginErr)}
 	return seen, err
 }
 
@@ -110,67 +110,67 @@ func IsServerReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
 	return seen.Server.ReadOnly, err
 }
 
-// inspectLocal adds the information that the driver provides about the local server.
-func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInfo, server config.Server,
-	agent db.Account) (config.ServerInfo, error) {
-	driver, err := s.openDriver(server, agent)
+// addLocalServerInfo adds the information that the driver provides about the local server.
+func (s ServerInspector) addLocalServerInfo(ctx context.Context, info config.ServerInfo, server config.Server,
+	account db.Account) (config.ServerInfo, error) {
+	driver, err := s.openDriver(server, account)
 	if err != nil {
-		return seen, err
+		return info, err
 	}
 	defer driver.Close()
 	id, err := driver.Identify(ctx)
 	if err != nil {
-		return seen, markUnreachable(err)
+		return info, wrapAsUnreachableUnlessDenied(err)
 	}
-	seen.IsLocal = true
-	seen.Version, seen.ID, seen.BinLog, seen.LogReplicaUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
-	seen.Port, seen.ExtraPort, seen.BinlogFormat, seen.StrictGTID, seen.SemiSync = id.Port, id.ExtraPort,
+	info.IsLocal = true
+	info.Version, info.ID, info.BinLog, info.LogReplicaUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
+	info.Port, info.ExtraPort, info.BinlogFormat, info.StrictGTID, info.SemiSync = id.Port, id.ExtraPort,
 		id.BinlogFormat, id.StrictGTID, id.SemiSync
-	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
+	info.NonDurableSettings, info.CommitNotSynced, info.GTIDDisabled, info.PerfSchemaDisabled, info.RelayLogRecovery = id.NonDurableSettings,
 		id.CommitNeedsBinlogRecovery, id.NoGTID, id.NoPerformanceSchema, id.RelayLogRecovery
-	seen.Startup = config.StartupOptions(id.RestartOptions)
-	if err := addReplicationFiltersAndDelay(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
-		return seen, markUnreachable(err)
+	info.Startup = config.StartupOptions(id.RestartOptions)
+	if err := addReplicationFiltersAndDelay(ctx, server, account, &info); err != nil && sqlbase.ErrorCode(err) == 0 {
+		return info, wrapAsUnreachableUnlessDenied(err)
 	} // missing privileges are reported below
-	seen.TLSError = s.certificateProblem(ctx, driver)
-	if server.ExtraPort != 0 && server.ExtraPort == seen.ExtraPort {
+	info.TLSError = s.certificateProblem(ctx, driver)
+	if server.ExtraPort != 0 && server.ExtraPort == info.ExtraPort {
 		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // the address that the agent's driver uses
-		if _, err := readServerInfoWithTLS(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}); err != nil {
-			seen.ExtraPortError = err.Error()
+		if _, err := readServerInfoWithTLS(ctx, "tcp", at, account, &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}); err != nil {
+			info.ExtraPortError = err.Error()
 		}
 	}
 
 	if clones, can := driver.(db.Cloner); can {
-		seen.ClonePluginMissing = errors.Is(clones.CheckClonePlugin(ctx), db.ErrNoClonePlugin)
+		info.ClonePluginMissing = errors.Is(clones.CheckClonePlugin(ctx), db.ErrNoClonePlugin)
 	}
 	found, err := driver.CheckAccounts(ctx)
 	for _, f := range found {
-		seen.Privileges = append(seen.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
+		info.Privileges = append(info.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
 			IsExcess: f.Excess, Remedy: f.FixSQL})
 	}
-	switch err = markUnreachable(err); {
+	switch err = wrapAsUnreachableUnlessDenied(err); {
 	case err == nil:
 	case errors.Is(err, config.ErrServerUnreachable):
-		return seen, err
+		return info, err
 	default: // the agent's login worked above, so the write probe's account failed
-		seen.Privileges = append(seen.Privileges, loginFailure(server.Writer.User, "localhost",
+		info.Privileges = append(info.Privileges, newLoginProblem(server.Writer.User, "localhost",
 			server.Writer.PasswordFile, err))
 	}
 
-	return seen, nil
+	return info, nil
 }
 
-// loginFailure returns the privilege problem for an account whose login the server rejects.
-func loginFailure(user, host, passwordFile string, why error) config.PrivilegeProblem {
+// newLoginProblem returns the privilege problem for an account whose login the server rejects.
+func newLoginProblem(user, host, passwordFile string, loginErr error) config.PrivilegeProblem {
 	remedy := "run accounts.sql of `baton init` on the primary"
 	if passwordFile != "" {
 		remedy += ", or give the account the password in " + passwordFile
 	}
-	if refused, is := errors.AsType[*db.AccountRefusedError](why); is {
-		why = refused.Err // the remedy already contains the rest of the error text
+	if refused, is := errors.AsType[*db.AccountRefusedError](loginErr); is {
+		loginErr = refused.Err // the remedy already contains the rest of the error text
 	}
 	return config.PrivilegeProblem{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
-		Remedy: fmt.Sprintf("%s: %v", remedy, why)}
+		Remedy: fmt.Sprintf("%s: %v", remedy, loginErr)}
 }
 
 // checkReplicationAccount reports the account problems that prevent the local server from
@@ -184,11 +184,11 @@ func (s ServerInspector) checkReplicationAccount(ctx context.Context, address st
 	defer pool.Close()
 	var grantee string
 	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&grantee)
-	if err = markUnreachable(err); err != nil {
+	if err = wrapAsUnreachableUnlessDenied(err); err != nil {
 		if errors.Is(err, config.ErrServerUnreachable) {
 			return nil // ignore a lost connection here; a later check reports the unreachable server
 		}
-		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.LocalNode().Address.String(), account.PasswordFile, err)}
+		return []config.PrivilegeProblem{newLoginProblem(account.User, s.cfg.LocalNode().Address.String(), account.PasswordFile, err)}
 	}
 
 	var grants int
@@ -202,12 +202,12 @@ func (s ServerInspector) checkReplicationAccount(ctx context.Context, address st
 
 // openPool creates a connection pool without connecting yet. If recorder is not nil, it captures
 // the greeting that the server sends before the login.
-func openPool(network, address string, a db.Account, recorder *greetingRecorder) (*sql.DB, error) {
+func openPool(network, address string, a db.Account, recorder *serverGreetingRecorder) (*sql.DB, error) {
 	return openPoolWithTLS(network, address, a, recorder, nil)
 }
 
 // openPoolWithTLS is like openPool, with a TLS policy.
-func openPoolWithTLS(network, address string, a db.Account, recorder *greetingRecorder, tls *dbtls.Client) (*sql.DB, error) {
+func openPoolWithTLS(network, address string, a db.Account, recorder *serverGreetingRecorder, tls *dbtls.Client) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = a.User, a.Password, network, address
 	c.InterpolateParams = true
@@ -231,7 +231,7 @@ func readServerInfo(ctx context.Context, network, address string, a db.Account) 
 
 // readServerInfoWithTLS is like readServerInfo, with a TLS policy.
 func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerInfo, error) {
-	var recorder greetingRecorder
+	var recorder serverGreetingRecorder
 	pool, err := openPoolWithTLS(network, address, a, &recorder, tls)
 	if err != nil {
 		return config.ServerInfo{}, err
@@ -239,7 +239,7 @@ func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Ac
 	defer pool.Close()
 	v, err := queryVariables(ctx, pool, flavor.IdentifyQuery)
 	if err != nil {
-		err = fmt.Errorf("query the server at %s as %s: %w", address, a.User, markUnreachable(err))
+		err = fmt.Errorf("query the server at %s as %s: %w", address, a.User, wrapAsUnreachableUnlessDenied(err))
 		if v = map[string]string{"version": recorder.version()}; v["version"] == "" {
 			return config.ServerInfo{}, err
 		}
@@ -253,7 +253,7 @@ func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Ac
 	}
 	v, err = queryVariables(ctx, pool, checkedVariablesQuery)
 	if err != nil {
-		return config.ServerInfo{}, fmt.Errorf("query the server at %s as %s: %w", address, a.User, markUnreachable(err))
+		return config.ServerInfo{}, fmt.Errorf("query the server at %s as %s: %w", address, a.User, wrapAsUnreachableUnlessDenied(err))
 	}
 	id, _ := strconv.ParseUint(v["server_id"], 10, 32) // an invalid value becomes 0, which means unknown
 	return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"],
@@ -285,10 +285,10 @@ func queryRows(ctx context.Context, pool *sql.DB, q string) ([]map[string]string
 	return sqlbase.ScanRows(rows)
 }
 
-// markUnreachable wraps err in config.ErrServerUnreachable, unless err is an "access denied" error.
+// wrapAsUnreachableUnlessDenied wraps err in config.ErrServerUnreachable, unless err is an "access denied" error.
 // Such a denial shows how the server is configured. Other errors show only that the server did not
 // respond.
-func markUnreachable(err error) error {
+func wrapAsUnreachableUnlessDenied(err error) error {
 	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.ProbeOutcomeOf(err) == db.VerdictDenied {
 		return err
 	}

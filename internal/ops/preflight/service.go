@@ -25,7 +25,7 @@ func CheckService(ctx context.Context, cfg *config.Config) config.Findings {
 	seen := config.ServiceInfo{Checks: runServiceChecks(ctx, cfg)}
 	var err error
 	if seen.Listeners, err = inspectListeners(ctx, cfg); err != nil {
-		seen.ListenersError = oneLine(err)
+		seen.ListenersError = errorAsOneLine(err)
 	}
 	return config.CheckService(cfg, seen)
 }
@@ -40,7 +40,7 @@ func CheckServiceChange(ctx context.Context, current, next *config.Config) confi
 	listenerErrors := func(cfg *config.Config) config.Findings {
 		listeners, err := inspectListeners(ctx, cfg)
 		if err != nil {
-			return config.CheckService(cfg, config.ServiceInfo{ListenersError: oneLine(err)}).Errors()
+			return config.CheckService(cfg, config.ServiceInfo{ListenersError: errorAsOneLine(err)}).Errors()
 		}
 		return config.CheckService(cfg, config.ServiceInfo{Listeners: listeners}).Errors()
 	}

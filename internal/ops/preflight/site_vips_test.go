@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestCheckStart_ChecksOnlyVIPsOfOwnSite(t *testing.T) {
+func TestCheckAgentStartup_ChecksOnlyVIPsOfOwnSite(t *testing.T) {
 	cfg := parseTestConfig(t, `sites: [a, b]
 addresses:
   - {address: 10.88.0.50, interface: eth9, site: b}
@@ -16,7 +16,7 @@ addresses:
 	cfg.Nodes[0].Site, cfg.Nodes[1].Site = "a", "b"
 	var got []string
 	runInTestNamespace(t, func() error {
-		for _, f := range CheckStart(t.Context(), cfg) {
+		for _, f := range CheckAgentStartup(t.Context(), cfg) {
 			if strings.HasPrefix(f.Key, "addresses") {
 				got = append(got, f.Key+": "+f.Problem)
 			}

@@ -63,7 +63,7 @@ func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 func (p *plan) runStartupCheck(ctx context.Context) error {
 	cfg, found := config.Load(p.Config)
 	if cfg != nil {
-		found = append(found, preflight.CheckStart(ctx, cfg)...)
+		found = append(found, preflight.CheckAgentStartup(ctx, cfg)...)
 	}
 	p.remainingFindings = found
 	if bad := found.Errors(); len(bad) > 0 {

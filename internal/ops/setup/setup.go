@@ -167,7 +167,7 @@ func (p *plan) checkAgentCanStart(ctx context.Context) config.Findings {
 		return p.serverState.predictAfterSetup(p.cfg.ServerConfigOf(p.cfg.Node).Flavor), nil
 	}
 	host := func(ctx context.Context) (config.HostInfo, error) {
-		seen, err := preflight.Host{Config: p.cfg}.Inspect(ctx)
+		seen, err := preflight.HostInspector{Config: p.cfg}.Inspect(ctx)
 		seen.OtherClusters = p.clusters.Without(p.cfg.Cluster).Configs()
 		if !p.isAgentRunning {
 			seen.HeldClaims = nil // ignore the ports and addresses that an earlier installation reserved
