@@ -96,9 +96,9 @@ type renewal struct {
 	report    Report
 }
 
-// start begins a renewal. It renews the CA certificate, and updates the file ca.crt in the
+// startRenewal begins a renewal. It renews the CA certificate, and updates the file ca.crt in the
 // directory of the CA key.
-func start(ca *x509.Certificate, o Options) (*renewal, error) {
+func startRenewal(ca *x509.Certificate, o Options) (*renewal, error) {
 	cluster := pki.ClusterNameFromCA(ca)
 	if cluster == "" {
 		return nil, foreignCAError(ca)
@@ -129,9 +129,9 @@ func (r *renewal) updateCAFile(file string) error {
 	return pki.UpdateCAFile(file, r.authority.Certificate())
 }
 
-// renew signs a new certificate for a node and adds the result to the report. Unless this is a dry
+// renewNodeCertificate signs a new certificate for a node and adds the result to the report. Unless this is a dry
 // run, it also passes the certificate to install.
-func (r *renewal) renew(result Result, old *x509.Certificate, vips []string, install func(*x509.Certificate) error) {
+func (r *renewal) renewNodeCertificate(result Result, old *x509.Certificate, vips []string, install func(*x509.Certificate) error) {
 	cert, err := r.authority.RenewNodeCert(old, result.Node, slices.Concat(vips, r.Names), r.Now, r.Lifetime)
 	if err == nil && !r.DryRun {
 		if err = install(cert); err == nil {
@@ -164,7 +164,7 @@ func RenewCluster(ctx context.Context, c *api.Client, o Options) (Report, error)
 	if err != nil {
 		return Report{}, fmt.Errorf("read the CA certificate of %s: %w", all[i].Node, err)
 	}
-	r, err := start(ca, o)
+	r, err := startRenewal(ca, o)
 	if err != nil {
 		return Report{}, err
 	}
@@ -174,7 +174,7 @@ func RenewCluster(ctx context.Context, c *api.Client, o Options) (Report, error)
 			r.report.Certificates = append(r.report.Certificates, Result{Node: string(n.Node), Error: cmp.Or(n.Error, err.Error())})
 			continue
 		}
-		r.renew(Result{Node: string(n.Node)}, old, n.MissingVIPs, func(cert *x509.Certificate) error {
+		r.renewNodeCertificate(Result{Node: string(n.Node)}, old, n.MissingVIPs, func(cert *x509.Certificate) error {
 			installed, err := c.InstallCertificate(ctx, n.Node, api.RenewedCertificate{
 				Cert: string(pki.EncodeCertificate(cert)), CA: string(pki.EncodeCertificate(r.authority.Certificate()))})
 			if err == nil && installed.Serial != pki.FormatSerialNumber(cert) {
@@ -200,7 +200,7 @@ func RenewDirectory(dir string, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	r, err := start(ca, o)
+	r, err := startRenewal(ca, o)
 	if err != nil {
 		return Report{}, err
 	}
@@ -213,7 +213,7 @@ func RenewDirectory(dir string, o Options) (Report, error) {
 	}
 	for _, f := range files {
 		if node := f.cert.Subject.CommonName; r.authority.CheckIssuedToNode(f.cert, node) == nil {
-			r.renew(Result{Node: node, File: f.path}, f.cert, nil, func(cert *x509.Certificate) error { return pki.ReplaceCertificate(f.path, cert) })
+			r.renewNodeCertificate(Result{Node: node, File: f.path}, f.cert, nil, func(cert *x509.Certificate) error { return pki.ReplaceCertificate(f.path, cert) })
 		}
 	}
 	return r.report, nil
