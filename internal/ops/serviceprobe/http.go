@@ -37,15 +37,15 @@ func probeHTTP(ctx context.Context, check config.ServiceCheck) error {
 	} else if err != nil {
 		return err
 	}
-	if err := checkStatus(status, check.Status); err != nil || check.JSON == "" {
+	if err := checkHTTPStatus(status, check.Status); err != nil || check.JSON == "" {
 		return err
 	}
 	return checkJSONField(body, check.JSON, check.Equals)
 }
 
-// checkStatus returns an error if the HTTP status differs from want. If want is 0, any 2xx status
+// checkHTTPStatus returns an error if the HTTP status differs from want. If want is 0, any 2xx status
 // passes.
-func checkStatus(status, want int) error {
+func checkHTTPStatus(status, want int) error {
 	switch {
 	case status == want, want == 0 && status/100 == 2:
 		return nil
