@@ -14,7 +14,7 @@ import (
 
 // SyncAccounts creates or updates the accounts of all currently configured nodes on the local
 // server. It also drops the accounts that Baton created for the addresses in removedNodeIPs.
-func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
+func SyncAccounts(ctx context.Context, o Options, removedNodeIPs []netip.Addr) error {
 	p := newPlan(o)
 	cfg, found := config.Load(o.Config)
 	if cfg == nil {
@@ -35,12 +35,12 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 	if p.serverState, err = a.readVersionAndVariables(ctx); err != nil {
 		return err
 	}
-	accounts, err := p.planAccounts(ctx, passwords, own, removed)
+	accounts, err := p.planAccounts(ctx, passwords, own, removedNodeIPs)
 	if err != nil {
 		return err
 	}
 	for _, user := range []string{own.Replication.User, own.Probe.User} {
-		for _, at := range removed {
+		for _, at := range removedNodeIPs {
 			if err := p.dropNodeAccount(ctx, accounts.existingAccounts, user, at); err != nil {
 				return fmt.Errorf("remove the accounts of %v: %w", at, err)
 			}
@@ -58,7 +58,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 // node logs in with an account that the operator created.
 func (p *plan) dropNodeAccount(ctx context.Context, existing []account, user string, at netip.Addr) error {
 	g := sqlbase.Grantee{Account: db.Account{User: user}, Host: at.String()}
-	if slices.ContainsFunc(loginAccounts(existing, g, p.serverState.resolvesHostNames()), func(a account) bool { return !a.managed }) {
+	if slices.ContainsFunc(accountsMatchingLogin(existing, g, p.serverState.resolvesHostNames()), func(a account) bool { return !a.managed }) {
 		return nil
 	}
 	if err := p.runWithoutBinlog(ctx, "DROP USER IF EXISTS "+g.String()); err != nil {

@@ -26,18 +26,18 @@ type adminClient struct {
 // newAdminClient returns an adminClient for the local server. It prefers the client program that
 // was installed with the server, because a tarball's programs are not on the PATH, and a client of
 // another version may be unable to log in.
-func (p *plan) newAdminClient(own config.Server) (adminClient, error) {
+func (p *plan) newAdminClient(server config.Server) (adminClient, error) {
 	programs := []string{"mariadb", "mysql"}
-	if own.Flavor == flavor.MySQL {
+	if server.Flavor == flavor.MySQL {
 		programs = []string{"mysql"}
 	}
-	candidates := append([]string{p.serverAt(own.Socket).FindInstalledProgram(programs...)}, programs...)
+	candidates := append([]string{p.serverAt(server.Socket).FindInstalledProgram(programs...)}, programs...)
 	if p.Client != "" {
 		programs, candidates = []string{p.Client}, []string{p.Client}
 	}
 	for _, program := range candidates {
 		if program != "" && runcmd.Exists(program) {
-			return adminClient{program: program, socket: own.Socket, defaultsFile: p.DefaultsFile}, nil
+			return adminClient{program: program, socket: server.Socket, defaultsFile: p.DefaultsFile}, nil
 		}
 	}
 	return adminClient{}, fmt.Errorf("the client program %s, which setup needs, is not installed on this host: install the server's client package", programs[0])

@@ -23,7 +23,7 @@ func systemctl(ctx context.Context, words ...string) (string, error) {
 // planAgentStart adds the setup steps that check the host and then enable and start the agent's
 // systemd unit. It reports a port that is in use, unless knownFindings already has a finding for
 // that port's configuration key.
-func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
+func (p *plan) planAgentStart(knownFindings config.Findings) (found config.Findings) {
 	p.addStep("check the agent's prerequisites", p.runStartupCheck)
 	if p.joiningHost != nil {
 		p.addStep("join the cluster", p.joiningHost.requestAdmission)
@@ -46,7 +46,7 @@ func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 		found = append(found, checkWritable(filepath.Join(dir, "new"))...)
 	}
 	checkPort := func(key string, at netip.AddrPort) {
-		if isPortInUse(at) && !slices.ContainsFunc(known, func(f config.Finding) bool { return f.Key == key }) {
+		if isPortInUse(at) && !slices.ContainsFunc(knownFindings, func(f config.Finding) bool { return f.Key == key }) {
 			found = append(found, errorFinding(key, "another program listens on "+at.String(),
 				"choose another port on every node; each cluster on a host needs its own"))
 		}
@@ -72,10 +72,10 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 	return nil
 }
 
-// checkLeftoverResources returns an error finding if a former agent has left network resources,
+// checkLeftoverNetworkResources returns an error finding if a former agent has left network resources,
 // such as firewall rules, on this host. These resources keep clients from reaching the local
 // server. If the host has other clusters, only the resources of this cluster count.
-func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
+func (p *plan) checkLeftoverNetworkResources(ctx context.Context) config.Findings {
 	if own, _ := p.clusters.Find(p.cfg.Cluster); own.PID != 0 {
 		return nil // this cluster's agent is running, so its resources are not leftovers
 	}

@@ -36,7 +36,7 @@ func (p *plan) checkInstallation(ctx context.Context, known config.Findings) con
 	if p.cfg.IsWitness() || p.cfg.IsService() {
 		return found
 	}
-	found = append(found, p.discoverLayout(ctx)...)
+	found = append(found, p.adaptConfigToRunningServer(ctx)...)
 	if p.server.PID == 0 {
 		return found
 	}
@@ -44,7 +44,7 @@ func (p *plan) checkInstallation(ctx context.Context, known config.Findings) con
 	cannotQuery := slices.ContainsFunc(known, func(f config.Finding) bool { return f.Kind == config.LocalServerNotQueried })
 	if len(p.layoutKeys) > 0 && (cannotQuery || slices.ContainsFunc(p.layoutKeys, func(k layoutKey) bool { return k.name == "start" })) {
 		found = append(found, warningFinding(about, "the configuration does not describe the server that this host runs, "+p.server.String(),
-			fmt.Sprintf("run `baton setup`, or add `%s` to the entry of %s under nodes:", p.layoutEntry(), p.cfg.Node)))
+			fmt.Sprintf("run `baton setup`, or add `%s` to the entry of %s under nodes:", p.formatLayoutKeysAsYAML(), p.cfg.Node)))
 	}
 	if cannotQuery && os.Geteuid() == 0 {
 		found = append(found, p.checkAdministratorLogin(ctx, own, about)...)
@@ -54,7 +54,7 @@ func (p *plan) checkInstallation(ctx context.Context, known config.Findings) con
 			found = append(found, m.finding())
 		}
 	}
-	return append(found, p.checkStopOrder(ctx, own)...)
+	return append(found, p.checkSwitchoverRunsBeforeStop(ctx, own)...)
 }
 
 // checkAdministratorLogin reports what would stop `baton setup` from creating the accounts.

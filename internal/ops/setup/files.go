@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// loadSourceConfig finds and loads the configuration of this host's node.
-func (p *plan) loadSourceConfig() config.Findings {
+// loadNodeConfig finds and loads the configuration of this host's node.
+func (p *plan) loadNodeConfig() config.Findings {
 	if p.From == "" {
 		cfg, found := config.Load(p.Config)
 		p.cfg = cfg
@@ -85,7 +85,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 			missing = append(missing, name)
 		case err != nil:
 			return err
-		case !bytes.Equal(have, want) && !p.isAdaptedCopy(name, have, want):
+		case !bytes.Equal(have, want) && !p.isSourceConfigWithLayoutKeys(name, have, want):
 			found = append(found, errorFinding(filepath.Join(to, name), "it already exists with different content",
 				"to keep the installed files, omit the directory; to replace them, stop the agent and remove them (docs/multiple-clusters.md)"))
 		}
@@ -95,7 +95,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 		found = append(found, errorFinding(p.From, err.Error(), "specify a readable directory, and run this as root"))
 	}
 	if len(missing) > 0 {
-		found = append(found, p.checkLeftoverResources(ctx)...)
+		found = append(found, p.checkLeftoverNetworkResources(ctx)...)
 		slices.Sort(missing)
 		for _, name := range missing {
 			found = append(found, checkWritable(filepath.Join(to, name))...)
@@ -113,9 +113,9 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 	return found
 }
 
-// isAdaptedCopy reports whether the installed file is baton.yaml and equals source plus the
+// isSourceConfigWithLayoutKeys reports whether the installed file is baton.yaml and equals source plus the
 // discovered server keys (see layoutKey). An earlier run of setup writes such a file.
-func (p *plan) isAdaptedCopy(name string, installed, source []byte) bool {
+func (p *plan) isSourceConfigWithLayoutKeys(name string, installed, source []byte) bool {
 	if name != "baton.yaml" {
 		return false
 	}

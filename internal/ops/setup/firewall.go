@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/ops/hostfirewall"
 )
 
-// portsOf returns the TCP ports of a node to which the other nodes connect.
-func portsOf(c *config.Config, n config.Node) []int {
+// portsNeededByOtherNodes returns the TCP ports of a node to which the other nodes connect.
+func portsNeededByOtherNodes(c *config.Config, n config.Node) []int {
 	ports := []int{int(c.PeerLinkAddress(n).Port())}
 	if !c.Store.IsExternal() {
 		ports = append(ports, int(c.StorePeerAddress(n).Port()))
@@ -58,8 +58,8 @@ func (p *plan) planFirewallRules(firewall hostfirewall.Firewall) config.Findings
 	var nodes []string
 	closedPorts, isCertain := map[int]bool{}, false
 	for _, n := range remoteNodes(p.cfg) {
-		from := sourceOf(n.Address)
-		closed := slices.DeleteFunc(portsOf(p.cfg, p.cfg.LocalNode()), func(port int) bool {
+		from := firewallSourceOf(n.Address)
+		closed := slices.DeleteFunc(portsNeededByOtherNodes(p.cfg, p.cfg.LocalNode()), func(port int) bool {
 			verdict := firewall.EvaluateConnection(from, port)
 			isCertain = isCertain || verdict == hostfirewall.Closed
 			return verdict == hostfirewall.Open
@@ -105,7 +105,7 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 	if p.cfg.IsWitness() || !p.OpenFirewall {
 		return nil
 	}
-	anyHost := hostfirewall.RemoteHost{Address: netip.IPv6Unspecified(), Interface: sourceOf(remoteNodes(p.cfg)[0].Address).Interface}
+	anyHost := hostfirewall.RemoteHost{Address: netip.IPv6Unspecified(), Interface: firewallSourceOf(remoteNodes(p.cfg)[0].Address).Interface}
 	if p.cfg.LocalNode().Address.Is4() {
 		anyHost.Address = netip.IPv4Unspecified()
 	}
@@ -118,9 +118,9 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 		"if no rule admits your clients yet, run: "+example)}
 }
 
-// sourceOf returns the firewall source for a remote address: the address, and the local interface
+// firewallSourceOf returns the firewall source for a remote address: the address, and the local interface
 // through which this host reaches it.
-func sourceOf(address netip.Addr) hostfirewall.RemoteHost {
+func firewallSourceOf(address netip.Addr) hostfirewall.RemoteHost {
 	from := hostfirewall.RemoteHost{Address: address}
 	if routes, err := netlink.RouteGet(address.AsSlice()); err == nil && len(routes) > 0 {
 		if device, err := net.InterfaceByIndex(routes[0].LinkIndex); err == nil {

@@ -209,7 +209,7 @@ func (p *plan) planFormerNodeCleanup() {
 	_, begun := os.Stat(filepath.Join(old.StateDir(), "agent.json"))
 	same := old.Cluster == p.joiningHost.bundle.Cluster && old.Node == p.joiningHost.bundle.Node
 	neverBegan := same && begun != nil
-	if !installed.IsNodeRemoved(old) && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
+	if !installed.IsNodeRemoved(old) && (!neverBegan || p.joiningHost.hasFilesOfInterruptedJoin(filepath.Dir(p.Config))) {
 		return // planFileInstall reports the conflict or continues the join
 	}
 
@@ -224,9 +224,9 @@ func (p *plan) planFormerNodeCleanup() {
 	planMove(filepath.Join(old.DataDir, old.Cluster), os.Rename)
 }
 
-// isInterruptedJoin reports whether the files in dir match those that the cluster sent, which means
+// hasFilesOfInterruptedJoin reports whether the files in dir match those that the cluster sent, which means
 // that an earlier join was interrupted.
-func (j *joiningHost) isInterruptedJoin(dir string) bool {
+func (j *joiningHost) hasFilesOfInterruptedJoin(dir string) bool {
 	return !slices.ContainsFunc(j.bundle.Files, func(f join.File) bool {
 		have, err := os.ReadFile(filepath.Join(dir, f.Path))
 		return err == nil && !bytes.Equal(have, f.Content)
@@ -248,9 +248,9 @@ func (p *plan) checkExistingData() config.Findings {
 	switch {
 	case copied && flavor.IsMySQL57(j.bundle.Primary):
 		return config.Findings{errorFinding(about, "it needs a copy of the cluster's data", flavor.NoCloneOnMySQL57+"; then join with --keep-data")}
-	case copied && cloneVersion(s.version) != cloneVersion(j.bundle.Primary) && j.bundle.Primary != "":
+	case copied && versionRequiredForClone(s.version) != versionRequiredForClone(j.bundle.Primary) && j.bundle.Primary != "":
 		return config.Findings{errorFinding(about, fmt.Sprintf("it has version %s and the primary has %s, so it cannot be cloned from the cluster",
-			s.version, j.bundle.Primary), "install version "+cloneVersion(j.bundle.Primary)+" on this host")}
+			s.version, j.bundle.Primary), "install version "+versionRequiredForClone(j.bundle.Primary)+" on this host")}
 	case copied, ofCluster, j.KeepData:
 		return nil
 	}
@@ -262,10 +262,10 @@ func (p *plan) checkExistingData() config.Findings {
 		"if the data is a copy of the cluster's, such as a backup, add --keep-data; to replace it with a copy, add --replace-data (the old data is kept until you delete it)")}
 }
 
-// cloneVersion returns the part of a server version that must be equal on both servers for a clone.
+// versionRequiredForClone returns the part of a server version that must be equal on both servers for a clone.
 // Normally this is the release series, such as 11.8 for 11.8.3-MariaDB. On MySQL 8.0 before 8.0.37,
 // it is the exact release.
-func cloneVersion(version string) string {
+func versionRequiredForClone(version string) string {
 	if strings.HasPrefix(version, "8.0.") && !flavor.IsVersionAtLeast(version, "8.0.37") {
 		release, _, _ := strings.Cut(version, "-")
 		return release

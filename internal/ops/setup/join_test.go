@@ -108,7 +108,7 @@ func TestJoin_AdmitsHostBeforeStartingAgent(t *testing.T) {
 	}
 }
 
-func TestJoin_RefusesExistingDataWithoutFlag(t *testing.T) {
+func TestJoin_RefusesExistingDataWithoutKeepOrReplaceFlag(t *testing.T) {
 	h := newTestHost(t, nil)
 	h.server.Exec(t, "SET GLOBAL read_only = OFF", "CREATE DATABASE own")
 	w := startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateReadyToStart}, nil })

@@ -27,9 +27,9 @@ type layoutKey struct {
 
 func (k layoutKey) String() string { return k.name + ": " + k.value }
 
-// discoverLayout finds this node's server among the running ones, and adapts the configuration in
+// adaptConfigToRunningServer finds this node's server among the running ones, and adapts the configuration in
 // memory to the server's socket, unit and programs. It keeps the values that the operator has chosen.
-func (p *plan) discoverLayout(ctx context.Context) config.Findings {
+func (p *plan) adaptConfigToRunningServer(ctx context.Context) config.Findings {
 	p.layoutKeys = nil
 	own := p.cfg.ServerConfigOf(p.cfg.Node)
 	server, found := p.chooseServer(ctx, own)
@@ -51,7 +51,7 @@ func (p *plan) discoverLayout(ctx context.Context) config.Findings {
 		own.Socket = server.Socket
 		set("socket", own.Socket)
 	}
-	if unit := p.unitOfServer(ctx); unit != "" && p.assumesOtherUnit(ctx, own.Start, unit) && p.assumesOtherUnit(ctx, own.Stop, unit) {
+	if unit := p.unitOfServer(ctx); unit != "" && p.namesWrongDefaultUnit(ctx, own.Start, unit) && p.namesWrongDefaultUnit(ctx, own.Stop, unit) {
 		unit = strings.TrimSuffix(unit, ".service")
 		own.Start, own.Stop = []string{"systemctl", "start", unit}, []string{"systemctl", "stop", unit}
 		set("start", "systemctl", "start", unit)
@@ -87,7 +87,7 @@ func (p *plan) chooseServer(ctx context.Context, own config.Server) (discover.Se
 	if server := p.serverAt(socket); server.PID != 0 || p.ServerSocket == "" && isSocketListening(ctx, socket) {
 		return server, nil
 	}
-	candidates := p.unclaimedServers()
+	candidates := p.serversNotUsedByOtherClusters()
 	const hint = "name this cluster's server with `baton setup --server-socket SOCKET`"
 	switch {
 	case p.ServerSocket != "":
@@ -96,7 +96,7 @@ func (p *plan) chooseServer(ctx context.Context, own config.Server) (discover.Se
 		return discover.Server{}, nil
 	case socket != config.DefaultServerSocket:
 		return refuse("server.socket", "no server listens on "+socket+"; this host runs "+describeServers(candidates), "start the server, or "+hint)
-	case len(candidates) == 1 && (!p.hasStarted() || slices.Contains(candidates[0].Ports, own.Port)):
+	case len(candidates) == 1 && (!p.hasAgentRunBefore() || slices.Contains(candidates[0].Ports, own.Port)):
 		return candidates[0], nil
 	}
 	// Select the server by its port only if the operator has configured one. The default port says
@@ -109,8 +109,8 @@ func (p *plan) chooseServer(ctx context.Context, own config.Server) (discover.Se
 		describeServers(candidates), hint)
 }
 
-// hasStarted reports whether this cluster's agent has run on this host.
-func (p *plan) hasStarted() bool {
+// hasAgentRunBefore reports whether this cluster's agent has run on this host.
+func (p *plan) hasAgentRunBefore() bool {
 	_, err := os.Stat(p.cfg.StateDir())
 	return err == nil
 }
@@ -123,8 +123,8 @@ func (p *plan) serverAt(socket string) discover.Server {
 	return discover.Server{}
 }
 
-// unclaimedServers returns the running servers that belong to no other cluster of this host.
-func (p *plan) unclaimedServers() []discover.Server {
+// serversNotUsedByOtherClusters returns the running servers that belong to no other cluster of this host.
+func (p *plan) serversNotUsedByOtherClusters() []discover.Server {
 	others := p.clusters.Without(p.cfg.Cluster).Configs()
 	return slices.DeleteFunc(slices.Clone(p.servers), func(s discover.Server) bool {
 		return slices.ContainsFunc(others, func(c *config.Config) bool {
@@ -164,12 +164,12 @@ func (p *plan) unitOfServer(ctx context.Context) string {
 	return unit
 }
 
-// assumesOtherUnit reports whether a start or stop command names a default server unit of `baton
+// namesWrongDefaultUnit reports whether a start or stop command names a default server unit of `baton
 // init` that is not the server's real unit. An alias of actualUnit counts as the real unit.
-func (p *plan) assumesOtherUnit(ctx context.Context, command []string, actual string) bool {
+func (p *plan) namesWrongDefaultUnit(ctx context.Context, command []string, actualUnit string) bool {
 	unit := config.SystemdUnitOfCommand(command)
 	template, _, _ := strings.Cut(unit, "@")
-	return generate.IsDefaultServerUnit(template) && unit != actual && p.unitProperties(ctx, unit)["Id"] != actual
+	return generate.IsDefaultServerUnit(template) && unit != actualUnit && p.unitProperties(ctx, unit)["Id"] != actualUnit
 }
 
 // withLayoutKeys returns the text of a configuration file with the discovered server keys (see
@@ -185,9 +185,9 @@ func (p *plan) withLayoutKeys(content []byte) (text string, err error) {
 	return text, nil
 }
 
-// layoutEntry returns the discovered server keys (see layoutKey) in YAML, as the operator would
+// formatLayoutKeysAsYAML returns the discovered server keys (see layoutKey) in YAML, as the operator would
 // write them in a node's entry.
-func (p *plan) layoutEntry() string {
+func (p *plan) formatLayoutKeysAsYAML() string {
 	var keys []string
 	for _, k := range p.layoutKeys {
 		keys = append(keys, k.String())
@@ -208,13 +208,13 @@ func (p *plan) planLayoutUpdate() config.Findings {
 	}
 	if err != nil {
 		return config.Findings{errorFinding(p.cfg.File, "cannot record this host's server in it: "+err.Error(),
-			fmt.Sprintf("add `%s` to the entry of %s under nodes:", p.layoutEntry(), p.cfg.Node))}
+			fmt.Sprintf("add `%s` to the entry of %s under nodes:", p.formatLayoutKeysAsYAML(), p.cfg.Node))}
 	}
 	isReplaced := p.joiningHost != nil && p.joiningHost.replacesFormerNode
 	if installed, _ := os.ReadFile(p.Config); string(installed) == text && !isReplaced {
 		return nil
 	}
-	p.addStep(fmt.Sprintf("record this host's %s in %s", p.layoutEntry(), p.Config), func(context.Context) error {
+	p.addStep(fmt.Sprintf("record this host's %s in %s", p.formatLayoutKeysAsYAML(), p.Config), func(context.Context) error {
 		file, err := filepath.EvalSymlinks(p.Config)
 		if err != nil {
 			return err

@@ -42,7 +42,7 @@ func readFile(t *testing.T, path string) string {
 
 // The server is installed as Oracle's RPMs install one: its socket and unit are not Debian's, and its
 // option file includes no directory.
-func TestLayout_IsDiscoveredAndRecorded(t *testing.T) {
+func TestSetup_DiscoversServerLayoutAndWritesItToConfig(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
@@ -95,7 +95,7 @@ func TestLayout_IsDiscoveredAndRecorded(t *testing.T) {
 	}
 }
 
-func TestChooseServer_NeedsHintForSeveralServers(t *testing.T) {
+func TestChooseServer_NeedsHintIfHostRunsSeveralServers(t *testing.T) {
 	if _, err := os.Stat(config.DefaultServerSocket); err == nil {
 		t.Skip("this machine runs its own server on the default socket")
 	}

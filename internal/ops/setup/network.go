@@ -45,10 +45,10 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 	results := make([][]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		results[i] = make([]error, len(portsOf(c, n)))
-		for j, port := range portsOf(c, n) {
+		results[i] = make([]error, len(portsNeededByOtherNodes(c, n)))
+		for j, port := range portsNeededByOtherNodes(c, n) {
 			wg.Go(func() {
-				results[i][j] = checkPortPasses(ctx, c.LocalNode().Address, netip.AddrPortFrom(n.Address, uint16(port)))
+				results[i][j] = checkPortIsNotBlocked(ctx, c.LocalNode().Address, netip.AddrPortFrom(n.Address, uint16(port)))
 			})
 		}
 	}
@@ -56,7 +56,7 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 	for i, n := range nodes {
 		var blocked []int
 		var cause error
-		for j, port := range portsOf(c, n) {
+		for j, port := range portsNeededByOtherNodes(c, n) {
 			// On a standby node, Baton's firewall gate closes the service's ports on purpose.
 			if err := results[i][j]; err != nil && !(c.IsService() && slices.Contains(c.Service.Ports, port)) {
 				blocked, cause = append(blocked, port), err
@@ -71,7 +71,7 @@ func checkPortsOfOtherNodes(ctx context.Context, c *config.Config) (found config
 	return found
 }
 
-func checkPortPasses(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
+func checkPortIsNotBlocked(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
 	dialer := net.Dialer{Timeout: portCheckTimeout, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))}
 	conn, err := dialer.DialContext(ctx, "tcp", to.String())
 	if err == nil {

@@ -42,40 +42,40 @@ type optionFilePlan struct {
 // directory that the server already includes. Otherwise it plans an !include line at the end of the
 // main option file. The result's file field is empty if the server needs no such file, or cannot
 // read one. current holds the options with which the server would start if nothing changed.
-func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, next sqlbase.StartOptionsPredictor, now sqlbase.StartOptions) optionFilePlan {
-	dirs := slices.Clone(now.IncludedDirs)
+func (p *plan) placeOptionFile(own config.Server, wanted []generate.Option, predictor sqlbase.StartOptionsPredictor, current sqlbase.StartOptions) optionFilePlan {
+	dirs := slices.Clone(current.IncludedDirs)
 	slices.Reverse(dirs) // the last directory overrides the others
 	dirs = slices.Concat(p.optionDirs[own.Flavor], dirs)
-	if now.MainFile != "" {
-		dirs = append(dirs, filepath.Dir(now.MainFile))
+	if current.MainFile != "" {
+		dirs = append(dirs, filepath.Dir(current.MainFile))
 	}
-	for _, next.IncludeInMainFile = range []bool{false, true} {
-		if next.IncludeInMainFile && (len(p.serverState.optionsMissingAfterRestart(wanted, now, readOnlyVariable(own.Flavor))) == 0 ||
-			now.GroupSuffix == "" && p.sharesMainOptionFile(now.MainFile)) {
+	for _, predictor.IncludeInMainFile = range []bool{false, true} {
+		if predictor.IncludeInMainFile && (len(p.serverState.optionsMissingAfterRestart(wanted, current, readOnlyVariable(own.Flavor))) == 0 ||
+			current.GroupSuffix == "" && p.sharesMainOptionFile(current.MainFile)) {
 			break
 		}
 		for _, dir := range dirs {
-			file, suffix := p.chooseOptionFile(own, dir, now.GroupSuffix)
+			file, suffix := p.chooseOptionFile(own, dir, current.GroupSuffix)
 			if info, err := os.Stat(dir); err != nil || !info.IsDir() || file == "" {
 				continue
 			}
 			o := optionFilePlan{file: file}
 			o.before, _ = os.ReadFile(file) // the file does not exist on the first run
 			if o.options = p.serverState.optionsToWrite(wanted, string(o.before)); suffix != "" {
-				o.options = p.serverState.instanceOptionsToWrite(wanted)
+				o.options = p.serverState.optionsForAdditionalInstance(wanted)
 			}
 			o.text = generate.OptionFile(suffix, o.options)
-			next.File, next.Text = file, string(o.text)
+			predictor.File, predictor.Text = file, string(o.text)
 			var err error
-			if o.start, err = next.PredictOptions(); err != nil || o.start.ReadsFile {
-				if next.IncludeInMainFile {
-					o.includeIn = now.MainFile
+			if o.start, err = predictor.PredictOptions(); err != nil || o.start.ReadsFile {
+				if predictor.IncludeInMainFile {
+					o.includeIn = current.MainFile
 				}
 				return o
 			}
 		}
 	}
-	return optionFilePlan{start: now}
+	return optionFilePlan{start: current}
 }
 
 // sharesMainOptionFile reports whether another running server reads the same main option file. If

@@ -113,11 +113,11 @@ func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	})
 }
 
-// loginAccounts returns the existing accounts that the server may choose when g.User logs in from
+// accountsMatchingLogin returns the existing accounts that the server may choose when g.User logs in from
 // g.Host. An account with exactly that host takes precedence. Next come the accounts with the most
 // specific host pattern. Accounts with host names are returned only if nothing else matches,
 // because only the server resolves these names.
-func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
+func accountsMatchingLogin(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
 	var best []account
 	bestRank := 0
 	for _, a := range existing {

@@ -106,7 +106,7 @@ func userNames(own config.Server) (names []string) {
 // If an account that the operator created already matches this login, no account is created. A new
 // account would take over the logins that now use the operator's account.
 func (a *accountPlan) planAccountForLogin(g sqlbase.Grantee, resolvesNames bool) {
-	candidates := slices.DeleteFunc(loginAccounts(a.existingAccounts, g, resolvesNames),
+	candidates := slices.DeleteFunc(accountsMatchingLogin(a.existingAccounts, g, resolvesNames),
 		func(c account) bool { return c.managed && !c.matchesGrantee(g) })
 	switch {
 	case len(candidates) == 0:
@@ -127,7 +127,7 @@ func (a *accountPlan) planAccountForLogin(g sqlbase.Grantee, resolvesNames bool)
 // verifyUnmanagedAccount reports the problems that prevent Baton from using an account that the
 // operator created in place of the account that Baton needs.
 func (a *accountPlan) verifyUnmanagedAccount(c account, g sqlbase.Grantee) {
-	key, file := a.configKeysOf(g)
+	key, file := a.userKeyAndPasswordFile(g)
 	problem := func(s config.Severity, problemText, remedy string) {
 		a.addFinding(s, c.String(), problemText+", and Baton does not alter an account that it did not create",
 			remedy+"; or set "+key+" to an unused name on every node, and Baton creates its own account")
@@ -164,9 +164,9 @@ func (a *accountPlan) verifyUnmanagedAccount(c account, g sqlbase.Grantee) {
 	}
 }
 
-// configKeysOf returns the configuration key of an account's user name, and the path of its
+// userKeyAndPasswordFile returns the configuration key of an account's user name, and the path of its
 // password file.
-func (a *accountPlan) configKeysOf(g sqlbase.Grantee) (key, file string) {
+func (a *accountPlan) userKeyAndPasswordFile(g sqlbase.Grantee) (key, file string) {
 	switch {
 	case g.IsWriteProbeAccount() && (g.User != a.serverConfig.Probe.User || a.serverConfig.Writer.PasswordFile != a.serverConfig.Probe.PasswordFile):
 		key, file = "server.writer.", a.serverConfig.Writer.PasswordFile

@@ -51,7 +51,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 
 	isActive := p.cfg.Mode != cluster.ModeObserve // observe mode changes no setting
 	changes := isActive && len(s.missingOptions(generate.OptionsForRunningServer(s.variables, p.cfg.LocalNode().Address))) > 0
-	found = a.checkAdministrator(ctx, about, s, driver.Privileges.ForVersion(s.version), changes)
+	found = a.checkOwnPrivileges(ctx, about, s, driver.Privileges.ForVersion(s.version), changes)
 	failed := func(err error) config.Findings {
 		if len(found) > 0 {
 			return found // report the missing privileges, which caused this error
@@ -231,7 +231,7 @@ func resetBinlogSQL(flavorName, version string) []string {
 func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error {
 	for began := time.Now(); ; {
 		done := make(chan error, 1)
-		go func() { done <- p.runDespiteAgent(ctx, statements) }()
+		go func() { done <- p.runWithReadOnlyRetries(ctx, statements) }()
 		interrupted, err := p.admin.killLockWaiters(ctx, done, statements)
 		if err == nil || !interrupted || time.Since(began) > lockRetryTimeout {
 			return err
@@ -243,11 +243,11 @@ func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error
 // just made the server read-only again.
 const maxReadOnlyAttempts = 10
 
-// runDespiteAgent runs the statements, and retries them if super_read_only rejects one. On a MySQL
+// runWithReadOnlyRetries runs the statements, and retries them if super_read_only rejects one. On a MySQL
 // replica, a running agent turns super_read_only on again as soon as it sees that it is off. That
 // may happen before the last statement. All statements share one session, because some read the
 // variables that others set.
-func (p *plan) runDespiteAgent(ctx context.Context, statements []string) (err error) {
+func (p *plan) runWithReadOnlyRetries(ctx context.Context, statements []string) (err error) {
 	for range maxReadOnlyAttempts {
 		err = p.runOnceWithoutBinlog(ctx, statements...)
 		if err == nil || !strings.Contains(err.Error(), "ERROR 1290") || !strings.Contains(err.Error(), "super-read-only") {

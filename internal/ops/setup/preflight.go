@@ -104,9 +104,9 @@ func isPasswordExpired(err error) bool {
 
 var globalGrantPattern = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
 
-// checkAdministrator refuses an administrator account that cannot see all schemas and sessions,
+// checkOwnPrivileges refuses an administrator account that cannot see all schemas and sessions,
 // grant the privileges of Baton's accounts, or change the server's settings.
-func (a adminClient) checkAdministrator(ctx context.Context, about string, s serverState, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
+func (a adminClient) checkOwnPrivileges(ctx context.Context, about string, s serverState, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
 	rows, err := a.runSQL(ctx, "SHOW GRANTS") // SHOW GRANTS includes the privileges of the active roles
 	if err != nil {
 		return config.Findings{adminLoginFinding(about, a, err)}
@@ -153,7 +153,7 @@ func (a adminClient) checkAdministrator(ctx context.Context, about string, s ser
 // checkPasswordPolicy reports the accounts whose name or password the server would reject.
 func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient, s serverState) error {
 	for _, g := range a.passwordChanges {
-		key, file := a.configKeysOf(g)
+		key, file := a.userKeyAndPasswordFile(g)
 		if limit := map[string]int{flavor.MySQL: 32, flavor.MariaDB: 80}[a.serverConfig.Flavor]; utf8.RuneCountInString(g.User) > limit {
 			a.addFinding(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
 		}
@@ -225,9 +225,9 @@ func (s serverState) unmetPasswordRules(password string) (unmet []string) {
 	return unmet
 }
 
-// predictAfterSetup returns the server as the agent will find it at startup if all planned steps
+// predictInfoAfterSetup returns the server as the agent will find it at startup if all planned steps
 // succeed. Any remaining problem is one that setup does not fix.
-func (s serverState) predictAfterSetup(flavorName string) config.ServerInfo {
+func (s serverState) predictInfoAfterSetup(flavorName string) config.ServerInfo {
 	number := func(name string) int {
 		n, _ := strconv.Atoi(s.variables[name]) // a missing variable counts as 0
 		return n

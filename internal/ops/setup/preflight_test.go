@@ -124,7 +124,7 @@ func TestPreflight_ChecksServerVersion(t *testing.T) {
 	h.assertAlwaysRefuses("5.6.51 is not supported")
 }
 
-func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
+func TestBinaryLog_IsResetOnlyIfServerIsEmpty(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil, "--server-id=7")
 	h.DefaultsFile = filepath.Join(t.TempDir(), "admin.cnf")
@@ -167,7 +167,7 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 	}
 }
 
-func TestBinaryLog_IsResetOnlyWithoutDataOnMySQL(t *testing.T) {
+func TestBinaryLog_IsResetOnlyIfMySQLServerIsEmpty(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil, flavor.MySQL, "--server-id=7", "--plugin-load-add=mysql_clone.so")
 	executed := func() string { return h.server.QueryValue(t, "SELECT @@global.gtid_executed") }

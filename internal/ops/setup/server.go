@@ -48,7 +48,7 @@ func (a adminClient) readVersionAndVariables(ctx context.Context) (s serverState
 
 // readServerState adds to s the state that readVersionAndVariables does not read and that the setup
 // steps depend on. The server's version must be supported.
-func (a adminClient) readServerState(ctx context.Context, s serverState, flavorName string, own []string) (serverState, error) {
+func (a adminClient) readServerState(ctx context.Context, s serverState, flavorName string, batonUsers []string) (serverState, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
@@ -58,7 +58,7 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 	if flavorName == flavor.MySQL {
 		status, host = names.Translate("SHOW REPLICA STATUS"), 1
 	}
-	rows, err := a.runSQL(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(own)), status)
+	rows, err := a.runSQL(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(batonUsers)), status)
 	if err != nil {
 		return s, err
 	}
@@ -89,7 +89,7 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 		inSystemSchemas = `SELECT 1 FROM information_schema.tables WHERE table_schema IN ('mysql', 'sys') AND engine = 'InnoDB' AND table_name NOT REGEXP
 			'^(engine_cost|gtid_executed|help_.*|innodb_(index|table)_stats|plugin|server_cost|servers|slave_.*_info|sys_config|time_zone.*)$'`
 	}
-	rows, err = a.runSQL(ctx, append(sqlbase.UserDataQueries(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
+	rows, err = a.runSQL(ctx, append(sqlbase.UserDataQueries(batonUsers...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
 		"SELECT 1 FROM information_schema.routines WHERE routine_schema = 'test'")...)
 	s.isEmpty = err == nil && len(rows) == 0 && !s.isReplica && s.replicas == 0
 	return s, err
@@ -115,11 +115,11 @@ func (s serverState) optionsToWrite(options []generate.Option, previousFile stri
 	return lines
 }
 
-// instanceOptionsToWrite returns the options for the option file of an additional server instance
+// optionsForAdditionalInstance returns the options for the option file of an additional server instance
 // on this host. Unlike optionsToWrite, it includes the values that the operator has chosen. The
 // instance also reads the default server's option file, so a later change or deletion of that file
 // could otherwise change these values.
-func (s serverState) instanceOptionsToWrite(options []generate.Option) (lines []generate.Option) {
+func (s serverState) optionsForAdditionalInstance(options []generate.Option) (lines []generate.Option) {
 	for _, o := range options {
 		switch {
 		case !s.hasOption(o):

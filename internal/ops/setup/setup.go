@@ -126,7 +126,7 @@ func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) 
 // buildPlan plans the setup steps, and returns the findings, including all problems that prevent
 // the setup.
 func (p *plan) buildPlan(ctx context.Context) config.Findings {
-	found := p.loadSourceConfig()
+	found := p.loadNodeConfig()
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
@@ -136,7 +136,7 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	p.isAgentRunning = isSocketListening(ctx, p.cfg.SocketPath())
 	var noServer config.Findings
 	if !p.cfg.IsService() && !p.cfg.IsWitness() {
-		noServer = p.discoverLayout(ctx)
+		noServer = p.adaptConfigToRunningServer(ctx)
 	}
 	waitForNetworkChecks := startNetworkChecks(ctx, p.cfg)
 	found = append(found, p.planFileInstall(ctx)...)
@@ -152,7 +152,7 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 		found = append(found, p.checkServerUnit(ctx, own)...)
 		found = append(found, p.checkExistingData()...)
 		found = append(found, p.planSwitchoverDropIn(own)...)
-		found = append(found, p.checkStopOrder(ctx, own)...)
+		found = append(found, p.checkSwitchoverRunsBeforeStop(ctx, own)...)
 	}
 	atStart := p.checkAgentCanStart(ctx)
 	return deduplicate(slices.Concat(found, p.planAgentStart(atStart), atStart, waitForNetworkChecks()))
@@ -164,7 +164,7 @@ func (p *plan) checkAgentCanStart(ctx context.Context) config.Findings {
 		if p.serverState.version == "" {
 			return config.ServerInfo{}, config.ErrServerUnreachable // an earlier finding already says why the server could not be queried
 		}
-		return p.serverState.predictAfterSetup(p.cfg.ServerConfigOf(p.cfg.Node).Flavor), nil
+		return p.serverState.predictInfoAfterSetup(p.cfg.ServerConfigOf(p.cfg.Node).Flavor), nil
 	}
 	host := func(ctx context.Context) (config.HostInfo, error) {
 		seen, err := preflight.HostInspector{Config: p.cfg}.Inspect(ctx)

@@ -142,10 +142,10 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	return found
 }
 
-// checkStopOrder warns if Baton's systemd drop-in cannot perform a switchover before the server's
+// checkSwitchoverRunsBeforeStop warns if Baton's systemd drop-in cannot perform a switchover before the server's
 // unit stops the server. This is the case if the unit has its own ExecStop, which systemd runs
 // first, or if the unit has no main process.
-func (p *plan) checkStopOrder(ctx context.Context, own config.Server) config.Findings {
+func (p *plan) checkSwitchoverRunsBeforeStop(ctx context.Context, own config.Server) config.Findings {
 	unit := config.SystemdUnitOfCommand(own.Stop)
 	if unit == "" {
 		return nil
@@ -168,9 +168,9 @@ func (p *plan) checkStopOrder(ctx context.Context, own config.Server) config.Fin
 
 // unitRunsOtherServer reports whether a unit's main process is a database server other than the given
 // one.
-func unitRunsOtherServer(main int, server proc.ID) bool {
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", main))
-	ours, err := server.DescendsFrom(main)
+func unitRunsOtherServer(mainPID int, server proc.ID) bool {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", mainPID))
+	ours, err := server.DescendsFrom(mainPID)
 	return err == nil && !ours && regexp.MustCompile(`^(mysqld|mariadbd)`).Match(name)
 }
 
