@@ -39,11 +39,11 @@ func FormatTimestamp(t time.Time) string { return t.UTC().Format(timestampLayout
 
 // RecordAction writes an action to the audit log. Call it again to update the entry when the result
 // is known.
-func RecordAction(ctx context.Context, n DocumentStore, a Action) error {
+func RecordAction(ctx context.Context, store DocumentStore, a Action) error {
 	a.Schema = schemaVersion
 	value, err := json.Marshal(a)
 	if err == nil {
-		err = n.PutDocument(ctx, actionsKind, a.At+"-"+a.ID, value, maxAuditEntries)
+		err = store.PutDocument(ctx, actionsKind, a.At+"-"+a.ID, value, maxAuditEntries)
 	}
 	if err != nil {
 		return fmt.Errorf("write the audit log entry for %s: %w", a.What, err)
@@ -52,8 +52,8 @@ func RecordAction(ctx context.Context, n DocumentStore, a Action) error {
 }
 
 // ListActions returns the audit log, newest entry first.
-func ListActions(ctx context.Context, n DocumentStore) ([]Action, error) {
-	notes, err := n.ListDocuments(ctx, actionsKind)
+func ListActions(ctx context.Context, store DocumentStore) ([]Action, error) {
+	notes, err := store.ListDocuments(ctx, actionsKind)
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", err)
 	}

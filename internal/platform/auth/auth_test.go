@@ -78,7 +78,7 @@ func TestToken_ValidUntilRevokedOrExpired(t *testing.T) {
 	}
 }
 
-func TestToken_RevocationReachesOtherNodes(t *testing.T) {
+func TestToken_RevocationTakesEffectOnOtherNodes(t *testing.T) {
 	here, s, c := newTokenStore()
 	there := auth.NewTokenStore(s, c.now)
 	secret := mustAdd(t, here, "ci", auth.Viewer, 0)
@@ -114,7 +114,7 @@ func TestToken_UsesCacheWhileStoreIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestSession_ExpiresWithParentToken(t *testing.T) {
+func TestSession_ExpiresWithTokenUsedToLogIn(t *testing.T) {
 	b, _, c := newTokenStore()
 	mustAdd(t, b, "alice", auth.Operator, time.Hour)
 	browser, err := b.CreateSession(t.Context(), auth.Principal{Name: "alice", Role: auth.Operator, Token: "alice"})
@@ -151,7 +151,7 @@ func TestAddToken_RejectsInvalidInput(t *testing.T) {
 	}
 }
 
-func TestAuditLog_ListsNewestFirstAndPrunes(t *testing.T) {
+func TestAuditLog_ListsNewestFirstAndDeletesOldestEntries(t *testing.T) {
 	s, c := &authtest.MemoryDocumentStore{}, newClock()
 	for range auth.MaxAuditEntries + 5 {
 		c.advance(time.Second)

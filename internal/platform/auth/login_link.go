@@ -57,9 +57,9 @@ func (b *TokenStore) CreateLoginLink(ctx context.Context, who Principal, lifetim
 	return secret, link, nil
 }
 
-// claimLoginLink deletes the login link with the given secret and returns it. If several callers on
+// consumeLoginLink deletes the login link with the given secret and returns it. If several callers on
 // any nodes present the same secret, at most one succeeds.
-func (b *TokenStore) claimLoginLink(ctx context.Context, secret string) (Token, error) {
+func (b *TokenStore) consumeLoginLink(ctx context.Context, secret string) (Token, error) {
 	all, err := b.documents.ListDocuments(ctx, loginLinksKind)
 	if err != nil {
 		return Token{}, fmt.Errorf("read the login links: %w", err)
@@ -91,7 +91,7 @@ func (d *Authenticator) RedeemLoginLink(r *http.Request, links *TokenStore, secr
 		return Principal{}, &AccessError{Status: http.StatusTooManyRequests, Message: "too many invalid login links from this address",
 			RetryAfter: wait, Hint: fmt.Sprintf("wait for %s", wait.Round(time.Second))}
 	}
-	link, err := links.claimLoginLink(r.Context(), secret)
+	link, err := links.consumeLoginLink(r.Context(), secret)
 	switch {
 	case errors.Is(err, ErrInvalidLoginLink):
 		d.linkFailures.recordFailure(from, d.Now())

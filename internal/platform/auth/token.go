@@ -42,7 +42,7 @@ var tokenNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
 // NewToken generates a secret and the Token to store for it. If lifetime is 0, the token never
 // expires.
-func NewToken(name string, role Role, by string, now time.Time, lifetime time.Duration) (secret string, t Token, err error) {
+func NewToken(name string, role Role, createdBy string, now time.Time, lifetime time.Duration) (secret string, t Token, err error) {
 	if !tokenNamePattern.MatchString(name) {
 		return "", t, fmt.Errorf("%q is not a valid token name: use up to 64 letters, digits, dots, dashes, _ and @", name)
 	}
@@ -54,7 +54,7 @@ func NewToken(name string, role Role, by string, now time.Time, lifetime time.Du
 	}
 
 	secret = tokenPrefix + strings.ToLower(rand.Text())
-	t = Token{Schema: schemaVersion, Name: name, Role: role, Hash: HashSecret(secret), By: by, Created: now.UTC().Format(time.RFC3339)}
+	t = Token{Schema: schemaVersion, Name: name, Role: role, Hash: HashSecret(secret), By: createdBy, Created: now.UTC().Format(time.RFC3339)}
 	if lifetime > 0 {
 		t.Expires = now.Add(lifetime).UTC().Format(time.RFC3339)
 	}

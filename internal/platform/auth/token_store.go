@@ -75,8 +75,8 @@ type TokenStore struct {
 }
 
 // NewTokenStore returns a TokenStore that reads the tokens from store on demand.
-func NewTokenStore(n DocumentStore, now func() time.Time) *TokenStore {
-	return &TokenStore{documents: n, now: now}
+func NewTokenStore(store DocumentStore, now func() time.Time) *TokenStore {
+	return &TokenStore{documents: store, now: now}
 }
 
 // Lookup returns the valid token that matches secret.
@@ -96,7 +96,7 @@ func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
 		return Token{}, ErrUnknownToken
 	}
 	t, err := b.validate(t, now)
-	return b.restrictIfUnconfirmed(t, now), err
+	return b.demoteToViewerIfCacheIsStale(t, now), err
 }
 
 // validate rejects an expired token. For a browser session, it also checks the API token that the
@@ -161,8 +161,8 @@ func (b *TokenStore) Tokens(ctx context.Context) ([]Token, error) {
 }
 
 // Add creates a token and returns its secret, which cannot be retrieved later.
-func (b *TokenStore) Add(ctx context.Context, name string, role Role, by string, lifetime time.Duration) (string, Token, error) {
-	secret, t, err := NewToken(name, role, by, b.now(), lifetime)
+func (b *TokenStore) Add(ctx context.Context, name string, role Role, createdBy string, lifetime time.Duration) (string, Token, error) {
+	secret, t, err := NewToken(name, role, createdBy, b.now(), lifetime)
 	if err != nil {
 		return "", t, err
 	}
@@ -171,11 +171,11 @@ func (b *TokenStore) Add(ctx context.Context, name string, role Role, by string,
 
 // AddWithSecretHash registers a token whose secret was generated elsewhere, so that one token gives
 // access to several clusters.
-func (b *TokenStore) AddWithSecretHash(ctx context.Context, name string, role Role, by string, lifetime time.Duration, hash string) (Token, error) {
+func (b *TokenStore) AddWithSecretHash(ctx context.Context, name string, role Role, createdBy string, lifetime time.Duration, hash string) (Token, error) {
 	if !secretHashPattern.MatchString(hash) {
 		return Token{}, errors.New("invalid hash: use the SHA-256 hash of the token, as 64 lowercase hexadecimal digits")
 	}
-	_, t, err := NewToken(name, role, by, b.now(), lifetime)
+	_, t, err := NewToken(name, role, createdBy, b.now(), lifetime)
 	if err != nil {
 		return Token{}, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func TestToken_IsReadOnlyWithoutQuorum(t *testing.T) {
+func TestToken_GrantsOnlyViewerRoleWithoutQuorum(t *testing.T) {
 	majority, documents, c := newTokenStore()
 	secret := mustAdd(t, majority, "ann", auth.Administrator, 0)
 	isolated := auth.NewTokenStore(documents, c.now)
