@@ -220,7 +220,7 @@ func (r *Reconciler) keepOnStandby(ctx context.Context, local HostLocalEndpoint)
 			pause = r.Timing.RetryDelay
 		}
 		r.reportState(before, state)
-		if !clock.Sleep(ctx, r.Timing.Jitter.Poll(pause)) {
+		if !clock.Sleep(ctx, r.Timing.Jitter.PollDelay(pause)) {
 			return
 		}
 	}

@@ -96,7 +96,7 @@ func (l *receiverQueue) run(ctx context.Context) {
 		wait := clock.JitterRetry(pause)
 		var throttled interface{ RetryAfter() time.Duration }
 		if errors.As(err, &throttled) {
-			wait = max(wait, clock.Jitter(nil).Throttled(min(throttled.RetryAfter(), maxRetryDelay)))
+			wait = max(wait, clock.Jitter(nil).ThrottledDelay(min(throttled.RetryAfter(), maxRetryDelay)))
 		}
 		l.wait(ctx, wait, isMessageRejected(err))
 		pause = min(2*pause, maxRetryDelay)

@@ -17,7 +17,7 @@ const (
 
 // WithIdleTimeout returns a context that is cancelled when the result of byteCount shows no
 // progress for the duration limit.
-func WithIdleTimeout(ctx context.Context, limit time.Duration, count func() uint64) (context.Context, context.CancelFunc) {
+func WithIdleTimeout(ctx context.Context, limit time.Duration, byteCount func() uint64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -26,7 +26,7 @@ func WithIdleTimeout(ctx context.Context, limit time.Duration, count func() uint
 			if !Sleep(ctx, limit/samplesPerTimeout) {
 				return
 			}
-			now := count()
+			now := byteCount()
 			if now >= last+minProgressBytes {
 				idle = -1
 			}

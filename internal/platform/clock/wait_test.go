@@ -36,7 +36,7 @@ func TestSleep_ReturnsEarlyWhenContextIsDone(t *testing.T) {
 	})
 }
 
-func TestUntilTick_IsNeverLongerThanThePeriod(t *testing.T) {
+func TestTimeUntilNextTick_IsNeverLongerThanPeriod(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct{ elapsed, period, want time.Duration }{
 		{0, 200 * ms, 200 * ms},

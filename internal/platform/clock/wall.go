@@ -12,13 +12,13 @@ import (
 //
 // Use the wall clock only for decisions that another node can correct. For all other decisions, use
 // Now.
-func NewWallClock(shift string) func() time.Time {
-	if shift == "" {
+func NewWallClock(offsetFile string) func() time.Time {
+	if offsetFile == "" {
 		return time.Now
 	}
 	return func() time.Time {
 		now := time.Now()
-		text, err := os.ReadFile(shift)
+		text, err := os.ReadFile(offsetFile)
 		if err != nil {
 			return now
 		}
