@@ -81,7 +81,7 @@ func (m *replicationChannelManager) checkCertificate(ctx context.Context, ca str
 	if c.err != nil {
 		c.support = cluster.TLSUnverified
 	}
-	c.name = dbtls.HostName(ctx, chain[0], address)
+	c.name = dbtls.FindCertificateHostName(ctx, chain[0], address)
 	return c, nil
 }
 

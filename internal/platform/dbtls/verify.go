@@ -45,7 +45,7 @@ func verifyChain(ctx context.Context, chain []*x509.Certificate, ca string, addr
 		}
 		return err
 	}
-	if hasAddress(chain[0], addresses) || HostName(ctx, chain[0], addresses...) != "" {
+	if hasAddress(chain[0], addresses) || FindCertificateHostName(ctx, chain[0], addresses...) != "" {
 		return nil
 	}
 	return fmt.Errorf("the certificate contains neither the address %s nor a name that resolves to it", addresses[0])
@@ -71,10 +71,10 @@ func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip
 	return valid
 }
 
-// HostName returns a host name from the certificate that resolves to one of the addresses. It
+// FindCertificateHostName returns a host name from the certificate that resolves to one of the addresses. It
 // returns "" if there is no such name, or if the certificate contains the address itself. If the
 // certificate has no DNS names, its common name is used, as the database servers do.
-func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Addr) string {
+func FindCertificateHostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Addr) string {
 	if hasAddress(cert, addresses) {
 		return ""
 	}
