@@ -176,14 +176,14 @@ func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 
 // SendBatch sends a batch of changes and waits for the acknowledgement of msgs[ackIndex]. It
 // returns the first error that the kernel reports.
-func (c *Conn) SendBatch(ctx context.Context, msgs []netlink.Message, acked int) error {
-	msgs[acked].Header.Flags |= netlink.Acknowledge
+func (c *Conn) SendBatch(ctx context.Context, msgs []netlink.Message, ackIndex int) error {
+	msgs[ackIndex].Header.Flags |= netlink.Acknowledge
 	return c.Exchange(ctx, msgs, func(h unix.NlMsghdr, body []byte) (bool, error) {
 		if h.Type != unix.NLMSG_ERROR || h.Seq < msgs[0].Header.Sequence {
 			return false, nil
 		}
 		err := DecodeError(h, body)
-		return err != nil || h.Seq == msgs[acked].Header.Sequence, err
+		return err != nil || h.Seq == msgs[ackIndex].Header.Sequence, err
 	})
 }
 
