@@ -132,7 +132,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		stopCommand:  func() []string { return a.activeConfig().config.ServerConfigOf(c.Node).Stop },
 		mayKill:      func() bool { return a.activeConfig().config.ServerConfigOf(c.Node).KillHung },
 		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
-		onEvent: func(k proc.Kind) { a.postEvent(func(l *mainLoop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
+		onEvent: func(k proc.State) { a.postEvent(func(l *mainLoop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
 	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,

@@ -284,7 +284,7 @@ func (l *mainLoop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 
 // onProcessEvent handles a state change of the server's process, such as its exit. The agent learns
 // of such a change before any SQL query could detect it.
-func (l *mainLoop) onProcessEvent(k proc.Kind) {
+func (l *mainLoop) onProcessEvent(k proc.State) {
 	switch k {
 	case shuttingDown:
 		l.MarkServerGone(cluster.ServerExiting, true)

@@ -53,8 +53,8 @@ type serverProcess struct {
 	mayKill           func() bool
 	pollInterval      func() time.Duration // interval between two polls of the process
 	log               *slog.Logger
-	onEvent           func(proc.Kind) // called when the process changes state
-	onFound           func()          // called when a new server process listens on the socket
+	onEvent           func(proc.State) // called when the process changes state
+	onFound           func()           // called when a new server process listens on the socket
 
 	mu            sync.Mutex
 	hasSearched   bool    // the process has been searched for at least once
@@ -146,7 +146,7 @@ func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 // shuttingDown is the state of a server after a shutdown request: it accepts no new connections,
 // closes the existing ones, and does not resume. Its process may exist for minutes, until all pages
 // are flushed.
-const shuttingDown proc.Kind = "shutting down"
+const shuttingDown proc.State = "shutting down"
 
 // awaitShutdown closes the channel begun once the server has started to shut down. The server
 // removes its unix socket at that point. A cleanup job could also remove the socket, so the TCP
@@ -187,7 +187,7 @@ const (
 	portCloseTimeout = time.Second
 )
 
-func (p *serverProcess) setState(k proc.Kind) {
+func (p *serverProcess) setState(k proc.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch k {

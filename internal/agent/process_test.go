@@ -11,7 +11,7 @@ import (
 
 // startKillableProcess starts a process that stands in for the server and is not watched. It also
 // returns the events that the main loop would receive.
-func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind) {
+func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.State) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
 	if err := cmd.Start(); err != nil {
@@ -23,9 +23,9 @@ func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind
 		t.Fatal(err)
 	}
 
-	var events []proc.Kind
+	var events []proc.State
 	return &serverProcess{hasSearched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
-		onEvent: func(k proc.Kind) { events = append(events, k) }}, cmd, &events
+		onEvent: func(k proc.State) { events = append(events, k) }}, cmd, &events
 }
 
 // If a killed server counted as alive until the kernel reports its exit, the agent would repeat the
@@ -36,7 +36,7 @@ func TestKill_ServerCountsAsExitingImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if p.Alive() || !slices.Equal(*events, []proc.Kind{proc.Exiting}) {
+	if p.Alive() || !slices.Equal(*events, []proc.State{proc.Exiting}) {
 		t.Errorf("alive: %t, events: %v", p.Alive(), *events)
 	}
 	if p.HasExited() {

@@ -24,9 +24,9 @@ func TestWatchAndSignal_WorkWithoutPidfd(t *testing.T) {
 	}
 }
 
-func TestProvesExit_RejectsErrorsOfRunningProcess(t *testing.T) {
+func TestIsProofOfExit_RejectsErrorsOfRunningProcess(t *testing.T) {
 	for _, err := range []error{os.ErrNotExist, unix.EMFILE, unix.ENOSYS, unix.EACCES} {
-		if provesExit(err, os.Getpid()) {
+		if isProofOfExit(err, os.Getpid()) {
 			t.Errorf("%v counts as the exit of a running process", err)
 		}
 	}

@@ -120,7 +120,7 @@ func startWatch(t testing.TB, id ID) <-chan Event {
 	return events
 }
 
-func nextState(t testing.TB, events <-chan Event) Kind {
+func nextState(t testing.TB, events <-chan Event) State {
 	t.Helper()
 	select {
 	case e, ok := <-events:
@@ -134,7 +134,7 @@ func nextState(t testing.TB, events <-chan Event) Kind {
 	return ""
 }
 
-func expectState(t testing.TB, events <-chan Event, want Kind) {
+func expectState(t testing.TB, events <-chan Event, want State) {
 	t.Helper()
 	if got := nextState(t, events); got != want {
 		t.Fatalf("got state %s, want %s", got, want)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
+func TestWaitForFileRemoval_DetectsSocketRemoval(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.sock")
 	listener, err := net.Listen("unix", path)
 	must(t, err)
@@ -28,7 +28,7 @@ func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
 	must(t, WaitForFileRemoval(t.Context(), path))
 }
 
-func TestAwaitRemoval_ReturnsOnCancel(t *testing.T) {
+func TestWaitForFileRemoval_ReturnsOnCancel(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.sock")
 	must(t, os.WriteFile(path, nil, 0o600))
 	ctx, cancel := context.WithCancel(t.Context())

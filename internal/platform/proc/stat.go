@@ -44,7 +44,7 @@ func statPath(pid int) string { return fmt.Sprintf("/proc/%d/task/%d/stat", pid,
 
 func readStat(pid int) (procStat, error) {
 	b, err := os.ReadFile(statPath(pid))
-	if provesExit(err, pid) {
+	if isProofOfExit(err, pid) {
 		return procStat{}, ErrGone
 	}
 	if err != nil {
@@ -53,11 +53,11 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(b)
 }
 
-// provesExit reports whether an error from reading a process's stat file proves that the process is
+// isProofOfExit reports whether an error from reading a process's stat file proves that the process is
 // gone. A missing file alone is no proof, because /proc may hide processes (hidepid) or belong to
 // another PID namespace. In that case the function sends signal 0 to check whether the process
 // exists.
-func provesExit(err error, pid int) bool {
+func isProofOfExit(err error, pid int) bool {
 	return errors.Is(err, unix.ESRCH) || errors.Is(err, os.ErrNotExist) && errors.Is(unix.Kill(pid, 0), unix.ESRCH)
 }
 

@@ -15,23 +15,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Kind is the state of a process in an Event.
-type Kind string
+// State is the state of a process in an Event.
+type State string
 
 // The process states that Watch reports.
 const (
-	Running Kind = "running"
-	Stopped Kind = "stopped" // SIGSTOP or a debugger stopped the process; its sockets stay open but do not respond
+	Running State = "running"
+	Stopped State = "stopped" // SIGSTOP or a debugger stopped the process; its sockets stay open but do not respond
 	// Exiting means that the process is terminating but still exists. A killed process frees its
 	// memory (about 90 ms per GiB) before its sockets close and its pidfd fires. A crashed process
 	// first writes its core dump.
-	Exiting Kind = "exiting"
-	Gone    Kind = "gone" // the process has exited, but may remain as a zombie
+	Exiting State = "exiting"
+	Gone    State = "gone" // the process has exited, but may remain as a zombie
 )
 
 // Event is one change of a process's state.
 type Event struct {
-	Kind Kind
+	Kind State
 	At   cluster.Instant // when the change was observed
 }
 
@@ -50,7 +50,7 @@ func Watch(ctx context.Context, id ID, interval func() time.Duration) (<-chan Ev
 	statFD, err := unix.Open(statPath(id.PID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		closePidfd(fd)
-		if provesExit(err, id.PID) {
+		if isProofOfExit(err, id.PID) {
 			err = ErrGone
 		}
 		return nil, fmt.Errorf("watch process %v: open its stat file: %w", id, err)
@@ -75,7 +75,7 @@ type watcher struct {
 	interval  func() time.Duration
 	statFD    int
 	buf       [1024]byte
-	lastState Kind
+	lastState State
 	events    chan Event
 	exited    chan struct{} // closed when the pidfd reports the exit
 }
@@ -135,7 +135,7 @@ func (w *watcher) waitForExit() {
 }
 
 // poll reads the current state of the process from the kernel.
-func (w *watcher) poll() Kind {
+func (w *watcher) poll() State {
 	select {
 	case <-w.exited:
 		return Gone
