@@ -291,13 +291,13 @@ func runHelper(t *testing.T, what string, prepare func(pid int, stdin io.Writer)
 	}
 }
 
-func TestEnable_AppliesToAllThreads(t *testing.T)          { runHelper(t, "threads", nil) }
-func TestStart_UsesNormalPriority(t *testing.T)            { runHelper(t, "children", nil) }
-func TestEnable_LocksNewMemory(t *testing.T)               { runHelper(t, "memory", nil) }
-func TestStart_UsesNormalPriorityAfterSetuid(t *testing.T) { runHelper(t, "dropped", nil) }
-func TestEnable_ErrorNamesMissingCapability(t *testing.T)  { runHelper(t, "unprivileged", nil) }
+func TestEnable_AppliesToAllThreads(t *testing.T)                   { runHelper(t, "threads", nil) }
+func TestStartAtNormalPriority_ChildHasNormalPriority(t *testing.T) { runHelper(t, "children", nil) }
+func TestEnable_LocksNewMemory(t *testing.T)                        { runHelper(t, "memory", nil) }
+func TestStart_UsesNormalPriorityAfterSetuid(t *testing.T)          { runHelper(t, "dropped", nil) }
+func TestEnable_ErrorNamesMissingCapability(t *testing.T)           { runHelper(t, "unprivileged", nil) }
 
-func TestEnable_ErrorNamesCgroupWithoutBudget(t *testing.T) {
+func TestEnable_ErrorNamesCgroupWithoutRealtimeBudget(t *testing.T) {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		t.Fatal(err)
