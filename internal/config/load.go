@@ -160,8 +160,8 @@ func (l *loader) addFinding(s Severity, path, problem, remedy string) {
 		}
 	}
 	file, line := l.cfg.sourceAndLineNumber(l.cfg.lineNumberOfKey(path))
-	l.findings = append(l.findings, Finding{File: file, Line: line, Key: path, Problem: redact.Credentials(problem),
-		Remedy: redact.Credentials(remedy), Severity: s})
+	l.findings = append(l.findings, Finding{File: file, Line: line, Key: path, Problem: redact.RemoveCredentials(problem),
+		Remedy: redact.RemoveCredentials(remedy), Severity: s})
 }
 
 // reportAtLine records an error by line number, for problems that have no parsed value.

@@ -148,7 +148,7 @@ func (c *Config) warnOverriddenKeys(fileConfig *Config) Findings {
 			continue
 		}
 		f := Finding{File: fileConfig.File, Line: line, Key: x.namedPath, Severity: Warning,
-			Problem: fmt.Sprintf("%s is ignored: it is set to %s by the %s", formatPossiblyEmptyValue(x.redactedText()), formatPossiblyEmptyValue(redact.Credentials(now)), c.Shared),
+			Problem: fmt.Sprintf("%s is ignored: it is set to %s by the %s", formatPossiblyEmptyValue(x.redactedText()), formatPossiblyEmptyValue(redact.RemoveCredentials(now)), c.Shared),
 			Remedy:  "remove it here, or change it for all nodes with `baton config edit`"}
 		if entry := listEntryOf(x.namedPath); !entries[entry] {
 			if seen[entry] {

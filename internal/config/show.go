@@ -60,7 +60,7 @@ func (x configValue) redactedText() string {
 	if x.v.IsZero() && !x.key.allowsZero() {
 		return ""
 	}
-	return redact.Credentials(formatValue(x.v))
+	return redact.RemoveCredentials(formatValue(x.v))
 }
 
 // flattenValues returns all scalars and string lists of the configuration, in field order.
@@ -198,7 +198,7 @@ func (x configValue) yamlNode() *yaml.Node {
 	case list:
 		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, w := range words {
-			all.Content = append(all.Content, stringNode(redact.Credentials(w)))
+			all.Content = append(all.Content, stringNode(redact.RemoveCredentials(w)))
 		}
 		return all
 	case x.key.Kind == PortList:

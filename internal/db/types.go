@@ -177,7 +177,7 @@ type ClientSession struct {
 func (c ClientSession) String() string {
 	activity := "idle"
 	if c.Query != "" {
-		activity = fmt.Sprintf("running %q", redact.Statement(c.Query))
+		activity = fmt.Sprintf("running %q", redact.StatementWithoutLiterals(c.Query))
 	}
 	return fmt.Sprintf("%s from %s (connection %d, %s for %s)", c.User, c.Host, c.Thread, activity, c.Age)
 }

@@ -76,9 +76,9 @@ func redactSettings(v api.SettingsVersion, role auth.Role) api.SettingsVersion {
 	if role.Allows(auth.Administrator) {
 		return v
 	}
-	v.Text, v.Changes = redact.Credentials(v.Text), slices.Clone(v.Changes)
+	v.Text, v.Changes = redact.RemoveCredentials(v.Text), slices.Clone(v.Changes)
 	for i, change := range v.Changes {
-		v.Changes[i] = redact.Credentials(change)
+		v.Changes[i] = redact.RemoveCredentials(change)
 	}
 	return v
 }

@@ -146,7 +146,7 @@ func (w *lineWriter) Write(b []byte) (int, error) {
 
 func (w *lineWriter) flush() {
 	if line := strings.TrimSpace(string(w.partial)); line != "" {
-		w.last = redact.Credentials(line)
+		w.last = redact.RemoveCredentials(line)
 		w.print(w.last)
 	}
 	w.partial = w.partial[:0]

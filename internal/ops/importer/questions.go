@@ -59,7 +59,7 @@ func reportNamedReplicationChannel(d *configDraft, s *Setting) {
 // rejectValue records that a setting has a value that the importer cannot interpret. key is the
 // configuration key that depends on it.
 func (d *configDraft) rejectValue(s *Setting, key, expected string) {
-	s.Outcome, s.Key, s.Why = NoEquivalent, "", fmt.Sprintf("%q is not %s", redact.Credentials(s.Value), expected)
+	s.Outcome, s.Key, s.Why = NoEquivalent, "", fmt.Sprintf("%q is not %s", redact.RemoveCredentials(s.Value), expected)
 	d.requireOperatorDecision(key, fmt.Sprintf("%s: %s: %s", s.Location(), s.Name, s.Why), "put the real value into a copy of the file, and import that")
 }
 

@@ -80,7 +80,7 @@ func (d *configDraft) recordSetting(s Setting) {
 	if s.Value != "" && secretNamePattern.MatchString(s.Name) {
 		s.Value = "(secret)"
 	}
-	s.Value = redact.Credentials(s.Value)
+	s.Value = redact.RemoveCredentials(s.Value)
 	d.settings = append(d.settings, s)
 }
 

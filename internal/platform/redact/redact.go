@@ -30,9 +30,9 @@ var credentialPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)(` + credentialName + `=)([^\s'"&{][^\s'"&]*)`),
 }
 
-// Credentials replaces the credentials that can be recognized from their context: the password in a
+// RemoveCredentials replaces the credentials that can be recognized from their context: the password in a
 // URL, the value of an authorization header, and values such as password=… or "token": "…".
-func Credentials(text string) string {
+func RemoveCredentials(text string) string {
 	for _, pattern := range credentialPatterns {
 		for _, m := range slices.Backward(pattern.FindAllStringSubmatchIndex(text, -1)) {
 			text = text[:m[4]] + Placeholder + text[m[5]:]
@@ -42,7 +42,7 @@ func Credentials(text string) string {
 }
 
 // HasCredentials reports whether Credentials would change the text.
-func HasCredentials(text string) bool { return Credentials(text) != text }
+func HasCredentials(text string) bool { return RemoveCredentials(text) != text }
 
 // Secrets replaces the given secrets and all credentials that Credentials recognizes.
 func Secrets(text string, secrets []string) string {
@@ -54,16 +54,16 @@ func Secrets(text string, secrets []string) string {
 			pairs = append(pairs, s, Placeholder)
 		}
 	}
-	return Credentials(strings.NewReplacer(pairs...).Replace(text))
+	return RemoveCredentials(strings.NewReplacer(pairs...).Replace(text))
 }
 
 // statementHead matches leading comments, then the keywords, names and operators of a statement
 // up to its first literal or comment.
 var statementHead = regexp.MustCompile("^(?s:\\s*/\\*.*?\\*/)*((?:[\\pL_][\\pL\\pN_$]*|`[^`]*`|[\\s.,()*=<>@])*)")
 
-// Statement returns the start of an SQL statement on one line, up to its first literal or
+// StatementWithoutLiterals returns the start of an SQL statement on one line, up to its first literal or
 // comment: "UPDATE shop.orders SET note = …".
-func Statement(sql string) string {
+func StatementWithoutLiterals(sql string) string {
 	const maxRunes = 100
 	m := statementHead.FindStringSubmatch(sql)
 	head := []rune(strings.Join(strings.Fields(m[1]), " "))

@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-func TestCredentials_AreRedacted(t *testing.T) {
+func TestRemoveCredentials_AreRedacted(t *testing.T) {
 	for text, want := range map[string]string{
 		"http://baton:p@ss@prom:9090/x":             "http://baton:(secret)@prom:9090/x",
 		"https://h/set?accessToken=abc&id=1":        "https://h/set?accessToken=(secret)&id=1",
@@ -17,20 +17,20 @@ func TestCredentials_AreRedacted(t *testing.T) {
 		"MYSQL_PWD='a b' mysql --password=c":        "MYSQL_PWD='(secret)' mysql --password=(secret)",
 		"CREATE USER u IDENTIFIED BY 'abc'":         "CREATE USER u IDENTIFIED BY '(secret)'",
 	} {
-		if got := redact.Credentials(text); got != want {
+		if got := redact.RemoveCredentials(text); got != want {
 			t.Errorf("Credentials(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
 
-func TestCredentials_KeepsTemplatesAndProse(t *testing.T) {
+func TestRemoveCredentials_KeepsTemplatesAndProse(t *testing.T) {
 	for _, text := range []string{
 		"Authorization: Bearer {{secret}}", "X-Api-Key: {{secret}}", "https://h/?token={{urlquery secret}}",
 		`{"token": "{{secret}}"}`, "password_file: /etc/baton/x", "--password-file=/etc/x", "read the token: no such file",
 		"Access denied for user 'a'@'b' (using password: YES)", "https://h:8500/a@b",
 	} {
 		if redact.HasCredentials(text) {
-			t.Errorf("%q became %q", text, redact.Credentials(text))
+			t.Errorf("%q became %q", text, redact.RemoveCredentials(text))
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestSecrets_RedactsOverlappingSecrets(t *testing.T) {
 	}
 }
 
-func TestStatement_IsTruncatedAtFirstLiteral(t *testing.T) {
+func TestStatementWithoutLiterals_IsTruncatedAtFirstLiteral(t *testing.T) {
 	for sql, want := range map[string]string{
 		"":                                         "",
 		"FLUSH TABLES\n WITH READ LOCK":            "FLUSH TABLES WITH READ LOCK",
@@ -53,7 +53,7 @@ func TestStatement_IsTruncatedAtFirstLiteral(t *testing.T) {
 		"ALTER USER u IDENTIFIED BY 'x'":           "ALTER USER u IDENTIFIED BY …",
 		"SELECT 0xCAFE":                            "SELECT …",
 	} {
-		if got := redact.Statement(sql); got != want {
+		if got := redact.StatementWithoutLiterals(sql); got != want {
 			t.Errorf("Statement(%q) = %q, want %q", sql, got, want)
 		}
 	}

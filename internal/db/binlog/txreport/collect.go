@@ -277,7 +277,7 @@ func (c *transactionCollector) handleStatement(ctx context.Context, s loggedStat
 	if harmless {
 		c.currentTransaction.harmlessStatements++
 	} else {
-		c.summary.setCannotUndoReason("%s is logged as a statement and not as rows: %s", c.currentTransaction.id, redact.Statement(s.sql))
+		c.summary.setCannotUndoReason("%s is logged as a statement and not as rows: %s", c.currentTransaction.id, redact.StatementWithoutLiterals(s.sql))
 	}
 	c.currentTransaction.statementCount++
 	c.currentTransaction.userChanges++

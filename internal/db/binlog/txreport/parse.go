@@ -88,7 +88,7 @@ func (p *parser) parse() error {
 				return err
 			}
 			if p.stmt != nil && len(bytes.TrimSpace(p.stmt.Bytes())) > 0 {
-				return p.visitItem(warningItem{"incomplete statement: " + redact.Statement(p.stmt.String())})
+				return p.visitItem(warningItem{"incomplete statement: " + redact.StatementWithoutLiterals(p.stmt.String())})
 			}
 			return nil
 		}
