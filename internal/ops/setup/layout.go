@@ -58,12 +58,12 @@ func (p *plan) adaptConfigToRunningServer(ctx context.Context) config.Findings {
 		set("stop", "systemctl", "stop", unit)
 	}
 	if decoder := server.FindInstalledProgram(own.Binlog, "mysqlbinlog"); decoder != "" &&
-		(own.Binlog == "mysqlbinlog" || own.Binlog == "mariadb-binlog") && !runcmd.Resolves(own.Binlog, decoder) {
+		(own.Binlog == "mysqlbinlog" || own.Binlog == "mariadb-binlog") && !runcmd.ResolvesToFile(own.Binlog, decoder) {
 		own.Binlog = decoder
 		set("binlog_program", decoder)
 	}
 	if program := server.FindInstalledProgram(filepath.Base(server.Program)); program != "" && own.Flavor == flavor.MySQL && len(own.Program) == 0 &&
-		!runcmd.Resolves("mysqld", program) {
+		!runcmd.ResolvesToFile("mysqld", program) {
 		own.Program = append([]string{program}, server.OptionFileArgs...)
 		set("program", slices.Clone(own.Program)...)
 	}
