@@ -70,9 +70,9 @@ func (d Data) Sequence() (int64, error) {
 }
 
 // NewData returns the template data for a primary. All other servers become the replicas.
-func NewData(all []Server, name string, epoch cluster.Epoch, primary Server, planned bool) Data {
-	d := Data{Cluster: name, Epoch: epoch, Primary: primary, Planned: planned}
-	for _, s := range all {
+func NewData(servers []Server, clusterName string, epoch cluster.Epoch, primary Server, planned bool) Data {
+	d := Data{Cluster: clusterName, Epoch: epoch, Primary: primary, Planned: planned}
+	for _, s := range servers {
 		if s.Node != primary.Node {
 			d.Replicas = append(d.Replicas, s)
 		}
