@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestPackages_ContentsAndVersions builds the packages for this machine's architecture and checks
+// TestPackages_HaveExpectedContentsAndVersions builds the packages for this machine's architecture and checks
 // their contents.
-func TestPackages_ContentsAndVersions(t *testing.T) {
+func TestPackages_HaveExpectedContentsAndVersions(t *testing.T) {
 	for _, needed := range []string{"dpkg-deb", "rpm", "git"} {
 		if _, err := exec.LookPath(needed); err != nil {
 			t.Skipf("SKIPPED: %s is not installed", needed)
