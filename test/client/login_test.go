@@ -48,7 +48,7 @@ func selfSigned(t *testing.T, ip, name string) ([]string, *x509.CertPool) {
 // wrappedSource hides the concrete type of a source.
 type wrappedSource struct{ client.Source }
 
-func TestConnect_VerifiesCertificateAgainstServer(t *testing.T) {
+func TestConnect_VerifiesServerCertificate(t *testing.T) {
 	args, roots := selfSigned(t, "127.0.0.2", "db.test")
 	s := dbtest.Start(t, dbtest.Options{Bind: "127.0.0.2", Args: args})
 	s.Exec(t, "CREATE USER app@'%' IDENTIFIED BY 'secret' REQUIRE SSL", "SET GLOBAL read_only = 0")
