@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestManualSiteWithCascadingReplica runs db1 and db2 at the site idc, and db3 and db4 at the manual
+// TestManualSiteWithCascadingReplica_WorksWhileClientsWrite runs db1 and db2 at the site idc, and db3 and db4 at the manual
 // site cloud, where db4 follows db3. Clients write during all steps.
-func TestManualSiteWithCascadingReplica(t *testing.T) {
+func TestManualSiteWithCascadingReplica_WorksWhileClientsWrite(t *testing.T) {
 	t.Parallel()
 	t.Run(flavor.MariaDB, func(t *testing.T) { testManualSiteWithCascadingReplica(t, flavor.MariaDB) })
 	t.Run(flavor.MySQL, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-func TestCluster_HandlesChannelFromExternalSource(t *testing.T) {
+func TestCluster_HandlesReplicationChannelFromExternalSource(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {

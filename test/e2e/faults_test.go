@@ -85,9 +85,11 @@ func testPrimaryFaults(t *testing.T, faults []string, getLab func(*testing.T) *l
 	}
 }
 
-// TestSwitchoverUnderLoad runs a switchover under load. No connection attempt may fail and no login
+// TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin runs a switchover under load. No connection attempt may fail and no login
 // may be interrupted, regardless of when it starts.
-func TestSwitchoverUnderLoad(t *testing.T) { testSwitchoverUnderLoad(t, useSharedLabWithDefaults) }
+func TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin(t *testing.T) {
+	testSwitchoverUnderLoad(t, useSharedLabWithDefaults)
+}
 
 func testSwitchoverUnderLoad(t *testing.T, getLab func(*testing.T) *lab.Lab) {
 	f, err := lab.FaultByName("switchover")

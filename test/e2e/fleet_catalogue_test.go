@@ -30,9 +30,9 @@ type fleetConsole struct {
 	dir string // the working directory, with the fleet files
 }
 
-// TestFleetCatalogue_FollowsFailoverOfItsOwnDatabase finds a real cluster in each kind of source, and
+// TestFleetCatalogue_SurvivesFailoverOfClusterThatStoresIt finds a real cluster in each kind of source, and
 // keeps the catalogue in that same cluster while it loses its primary.
-func TestFleetCatalogue_FollowsFailoverOfItsOwnDatabase(t *testing.T) {
+func TestFleetCatalogue_SurvivesFailoverOfClusterThatStoresIt(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)
 	c := fleetConsole{Lab: startLab(t, lab.Options{Store: lab.StoreExternal}), dir: t.TempDir()}

@@ -61,11 +61,11 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 	}
 }
 
-// TestSemiSync_WritesContinueWithEmptyAckSet freezes all replicas while durability.alone is
+// TestSemiSync_WritesContinueWithoutSemiSyncReplicas freezes all replicas while durability.alone is
 // continue. Clients must keep writing, and Baton must report the empty ack set. The replicas must
 // rejoin the ack set when they recover. The simulator and the tests of core/decide check that only
 // a server with this primary's data can be elected in the meantime.
-func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
+func TestSemiSync_WritesContinueWithoutSemiSyncReplicas(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
@@ -100,10 +100,10 @@ func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
 	}
 }
 
-// TestSwitchover_EndsWhenNoReplicaAcknowledges checks that a switchover either completes or fails
+// TestSwitchover_DoesNotHangWhenNoReplicaAcknowledges checks that a switchover either completes or fails
 // while all replicas are frozen. The demotion must not hang behind commits that wait for an
 // acknowledgement, and clients must be able to write afterwards.
-func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
+func TestSwitchover_DoesNotHangWhenNoReplicaAcknowledges(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	c := startClients(t, l, load.Options{})
 	defer c.Stop()

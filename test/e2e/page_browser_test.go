@@ -47,9 +47,9 @@ func pageTestLabOf(f lab.Fault) string {
 	return "database"
 }
 
-// TestWebUI_ShowsTruthInEveryFault injects every fault of the lab while the page of every node is open,
+// TestWebUI_ShowsActualClusterStateDuringEveryFault injects every fault of the lab while the page of every node is open,
 // and compares the pages with the real state of the hosts. The pages are never reloaded.
-func TestWebUI_ShowsTruthInEveryFault(t *testing.T) {
+func TestWebUI_ShowsActualClusterStateDuringEveryFault(t *testing.T) {
 	skipUnlessBrowserRun(t)
 	for _, name := range slices.Sorted(maps.Keys(pageTestLabs)) {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func checkPagesInFault(t *testing.T, b *remoteBrowser, f lab.Fault) {
 	})
 }
 
-func TestWebUI_ShowsTruthInCombinedFailures(t *testing.T) {
+func TestWebUI_ShowsActualClusterStateDuringCombinedFailures(t *testing.T) {
 	skipUnlessBrowserRun(t)
 	l, ctx := startLab(t, lab.Options{}), testContext(t)
 	token, b := addBrowserToken(t, l), openAllPages(t, l)
@@ -230,8 +230,8 @@ func healAndCheckPages(t *testing.T, b *remoteBrowser) {
 	waitForTruePages(t, b, true, hasRecovered)
 }
 
-// TestWebUI_Benchmark prints how fast the web UI is. `make bench-web` runs it.
-func TestWebUI_Benchmark(t *testing.T) {
+// TestWebUI_BenchmarkResponseTimes prints how fast the web UI is. `make bench-web` runs it.
+func TestWebUI_BenchmarkResponseTimes(t *testing.T) {
 	if os.Getenv("BATON_BROWSER") != "bench" {
 		t.Skip("run `make bench-web` for this benchmark")
 	}

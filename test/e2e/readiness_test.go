@@ -128,9 +128,9 @@ func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 	})
 }
 
-// TestReadiness_ExternalStoreToleratesWitnessLoss checks that an external store keeps a failover
+// TestReadiness_FailoverStaysPossibleWithoutWitnessIfStoreIsExternal checks that an external store keeps a failover
 // possible while the witness is down, and that the failover then happens.
-func TestReadiness_ExternalStoreToleratesWitnessLoss(t *testing.T) {
+func TestReadiness_FailoverStaysPossibleWithoutWitnessIfStoreIsExternal(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)
 	waitSteady(t, l)

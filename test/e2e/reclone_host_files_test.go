@@ -16,9 +16,9 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestReclone_KeepsHostFilesOfEncryptedMariaDB reclones a server whose key file is inside the
+// TestReclone_KeepsKeyFileOfEncryptedMariaDB reclones a server whose key file is inside the
 // data directory.
-func TestReclone_KeepsHostFilesOfEncryptedMariaDB(t *testing.T) {
+func TestReclone_KeepsKeyFileOfEncryptedMariaDB(t *testing.T) {
 	t.Parallel()
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l := startLab(t, lab.Options{Defaults: true})

@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestSeries_MatchLoadAndSurviveAgentRestart compares the data of the web UI's charts with a known load.
-func TestSeries_MatchLoadAndSurviveAgentRestart(t *testing.T) {
+// TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart compares the data of the web UI's charts with a known load.
+func TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{}), testContext(t)

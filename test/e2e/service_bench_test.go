@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestLabBench_MeasuresServiceBesideKeepalived runs `baton lab bench --service`.
-func TestLabBench_MeasuresServiceBesideKeepalived(t *testing.T) {
+// TestLabBench_ComparesServiceFailoverWithKeepalived runs `baton lab bench --service`.
+func TestLabBench_ComparesServiceFailoverWithKeepalived(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Manager: lab.ManagerKeepalived,
 		Service: &lab.ServiceOptions{Program: lab.Nginx}}); err != nil {

@@ -54,9 +54,9 @@ func TestService_WorksWithTwoNodesAndExternalEtcd(t *testing.T) {
 	runSubtestsInOrder(t, func(*testing.T) {}, all)
 }
 
-// TestService_ClientsDetectSplitBrainOfKeepalived shows that the check of the other tests can fail.
+// TestService_TestClientsDetectSplitBrainUnderKeepalived shows that the check of the other tests can fail.
 // With VRRP, each side of a partition has a node with the VIP.
-func TestService_ClientsDetectSplitBrainOfKeepalived(t *testing.T) {
+func TestService_TestClientsDetectSplitBrainUnderKeepalived(t *testing.T) {
 	t.Parallel()
 	l := startServiceLab(t, lab.Options{Manager: lab.ManagerKeepalived,
 		Service: &lab.ServiceOptions{Program: lab.HAProxy, AdvertInterval: 100 * time.Millisecond}})

@@ -115,7 +115,7 @@ func returnHome(t *testing.T, l *lab.Lab, node string) {
 	waitUntilPrimary(t, l, node)
 }
 
-func TestRecover_ContinuesWithoutMajoritySiteAndReturnsHome(t *testing.T) {
+func TestRecover_ContinuesWithoutMajoritySiteAndLaterReturnsToIt(t *testing.T) {
 	t.Parallel()
 	testRecoveryOfTwoSites(t, flavor.MariaDB, "--rewind")
 }
@@ -205,9 +205,9 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_SharedEndpointFencesLivePrimary declares a site lost that is only cut off from the other
+// TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint declares a site lost that is only cut off from the other
 // one. Its primary still reaches the name server, and finds the new generation there.
-func TestRecover_SharedEndpointFencesLivePrimary(t *testing.T) {
+func TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
 	l, ctx := startRecoveryLab(t, lab.TwoSites()), testContext(t)
@@ -258,9 +258,9 @@ func TestRecover_ReportsAndRewindsUnappliedTransactions(t *testing.T) {
 	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
 }
 
-// TestRecover_TwoSidesLeaveOneWritable recovers both halves of a cluster, each with a data node and a
+// TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered recovers both halves of a cluster, each with a data node and a
 // witness, while neither half reaches the other.
-func TestRecover_TwoSidesLeaveOneWritable(t *testing.T) {
+func TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
 	l, ctx := startRecoveryLab(t, lab.Options{Sites: []string{"a", "b", "a", "b"}, Witnesses: 2}), testContext(t)
@@ -373,9 +373,9 @@ func TestRecover_ResumesAfterAgentCrashes(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_KeepsExternalStore loses two of three nodes, while the external etcd keeps its quorum.
+// TestRecover_ContinuesToUseExternalStore loses two of three nodes, while the external etcd keeps its quorum.
 // The lost nodes return to the same etcd.
-func TestRecover_KeepsExternalStore(t *testing.T) {
+func TestRecover_ContinuesToUseExternalStore(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
 	skipUnlessEtcdInstalled(t)
@@ -404,9 +404,9 @@ func TestRecover_KeepsExternalStore(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_FollowsRestoredExternalStore loses the majority of the external etcd together with the
+// TestRecover_WorksAfterExternalStoreIsRestored loses the majority of the external etcd together with the
 // site, and follows the manual. The former members return as a second etcd with the old data.
-func TestRecover_FollowsRestoredExternalStore(t *testing.T) {
+func TestRecover_WorksAfterExternalStoreIsRestored(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
 	skipUnlessEtcdInstalled(t)
@@ -449,8 +449,8 @@ func TestRecover_FollowsRestoredExternalStore(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_NeedsUpgradedSurvivors loses half of a cluster whose agents have no `baton recover`.
-func TestRecover_NeedsUpgradedSurvivors(t *testing.T) {
+// TestRecover_RequiresUpgradedAgentsOnSurvivingNodes loses half of a cluster whose agents have no `baton recover`.
+func TestRecover_RequiresUpgradedAgentsOnSurvivingNodes(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	skipUnlessLabAvailable(t, "")
 	first := filepath.Join(released.Build(t), "baton") // build before the parallel tests start

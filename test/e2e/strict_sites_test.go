@@ -40,9 +40,9 @@ func TestStrictAcrossSites_CommitsWaitUntilOperatorLeavesStrictMode(t *testing.T
 	assertSafetyGuarantees(t, v)
 }
 
-// TestStrictAcrossSites_WronglyDeclaredSiteAcknowledgesNothing recovers site b, while site a keeps its
+// TestStrictAcrossSites_SiteWronglyDeclaredLostAcknowledgesNoWrite recovers site b, while site a keeps its
 // primary and a client of its own.
-func TestStrictAcrossSites_WronglyDeclaredSiteAcknowledgesNothing(t *testing.T) {
+func TestStrictAcrossSites_SiteWronglyDeclaredLostAcknowledgesNoWrite(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
