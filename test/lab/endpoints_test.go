@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestOptions_CheckRequirementsOfEndpoints(t *testing.T) {
+func TestOptions_AddOrCheckWhatEndpointsRequire(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options         Options
 		endpoints       string
