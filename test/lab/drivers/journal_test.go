@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestJournal_ReadsAppendedOutput(t *testing.T) {
+func TestClientJournal_ReadsOutputAppendedToLogFile(t *testing.T) {
 	j := journal{file: filepath.Join(t.TempDir(), "log")}
 	if err := j.read(); err != nil {
 		t.Fatalf("read failed before the log file exists: %v", err)
