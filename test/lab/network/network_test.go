@@ -169,7 +169,7 @@ func TestDropRules_DropOnlyMatchingPackets(t *testing.T) {
 	}
 }
 
-func TestSetPort_DisconnectsAndReconnectsHost(t *testing.T) {
+func TestSetPort_DisconnectsAndReconnectsHostAtNetworkSwitch(t *testing.T) {
 	n := newTestNetwork(t)
 	serveHostName(t, n, "db1")
 	if err := n.SetPort(t.Context(), "db1", false); err != nil {
