@@ -112,7 +112,7 @@ func TestPlan_ListsOnlyExistingPackages(t *testing.T) {
 	}
 }
 
-func TestPlan_PackagesListedAsGoroutineFreeStartNoGoroutine(t *testing.T) {
+func TestPlan_PackagesThatStartGoroutinesRunWithRaceDetector(t *testing.T) {
 	for pkg, source := range repositoryPackages(t) {
 		if source.startsGoroutines && len(source.tests) > 0 && matchesAny(pkg, packagesWithoutGoroutines) {
 			t.Errorf("%s starts goroutines, so it must run under the race detector", pkg)
