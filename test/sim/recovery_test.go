@@ -2,9 +2,9 @@ package sim
 
 import "testing"
 
-// TestRun_InvariantsHoldAcrossGenerations runs every recovery case for a service, and for a database
+// TestRun_InvariantsHoldAcrossSiteRecoveries runs every recovery case for a service, and for a database
 // with across_sites: true and strict. make sim runs more.
-func TestRun_InvariantsHoldAcrossGenerations(t *testing.T) {
+func TestRun_InvariantsHoldAcrossSiteRecoveries(t *testing.T) {
 	for service, modes := range map[bool]int{false: 2, true: 1} {
 		for seed := range uint64(modes * len(recoveryCases)) {
 			if r := Run(Options{Seed: seed, Service: service, Recovery: true}); r.Violation != "" {
