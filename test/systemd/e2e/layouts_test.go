@@ -122,7 +122,7 @@ func switchOverTo(t *testing.T, h *systemd.Hosts, node string) {
 	waitForScript(t, h, node, "baton check primary || baton switchover --to "+node)
 }
 
-func TestLayouts_MariaDB(t *testing.T) {
+func TestLayouts_SetupSupportsDifferentMariaDBInstallations(t *testing.T) {
 	h := newLayoutHosts(t, "mariadb", map[string]string{"db1": "redhat-mariadb", "db2": "mariadb-rpm", "db3": "mariadb-tarball"})
 
 	closedPort, openPort := closeOnePort(t, h, "db1")
@@ -159,7 +159,7 @@ func TestLayouts_MariaDB(t *testing.T) {
 	}
 }
 
-func TestLayouts_MySQL(t *testing.T) {
+func TestLayouts_SetupSupportsDifferentMySQLInstallations(t *testing.T) {
 	h := newLayoutHosts(t, "mysql", map[string]string{"db1": "oracle", "db2": "redhat-mysql", "db3": "mysql-tarball", "db4": "percona"})
 
 	assertRefusesWithoutChanges(t, h, "db1", "baton setup --dry-run db1", "grep 'temporary password' /var/log/mysqld.log")

@@ -54,9 +54,9 @@ func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
 	waitSteady(t, h)
 }
 
-// TestAgent_RestartsUntilInterfaceExists checks that an agent that starts before its network
+// TestAgent_RestartsUntilNetworkInterfaceExists checks that an agent that starts before its network
 // interface exists retries until the interface appears.
-func TestAgent_RestartsUntilInterfaceExists(t *testing.T) {
+func TestAgent_RestartsUntilNetworkInterfaceExists(t *testing.T) {
 	h := sharedCluster(t)
 	node := nextNode(waitSteady(t, h))
 	runOn(t, h, node, "systemctl stop baton; ip link set eth0 down; ip link set eth0 name late0; systemctl start --no-block baton")
