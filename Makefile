@@ -91,8 +91,8 @@ PDNS_NEW    := $(wildcard $(CURDIR)/.cache/pdns/bin)
 # The tests that are repeated on those versions.
 DB_PACKAGES      := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/ops/preflight
 E2E_MARIADB_NEW  := $(addprefix TestFailover_LosesNoWritesForAnyPrimaryFault/,crash power freeze agent-kill partition) \
-	TestSwitchoverUnderLoad TestReclone_ReplicaGetsCopyAndReplicatesAgain
-SETUP_MYSQL_5_7  := TestSetup_AdoptsOldSemiSyncPluginsWithoutRestart TestBinaryLog_IsResetOnlyWithoutDataOnMySQL TestAccounts_PasswordsCanBeRotated/mysql
+	TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin TestReclone_ReplicaGetsCopyAndReplicatesAgain
+SETUP_MYSQL_5_7  := TestSetup_AdoptsOldSemiSyncPluginsWithoutRestart TestBinaryLog_IsResetOnlyIfMySQLServerIsEmpty TestAccounts_PasswordsCanBeRotated/mysql
 E2E_MYSQL_ONLY   := TestMainScenarios_PassOnMySQL TestReclone_ProvisionsEmptyMySQLNode
 E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_RejectedWithoutChanges \
 	TestFailover_FrozenSourceDoesNotDelayStopReplica TestReclone_RecoversDivergedOldPrimary
@@ -262,7 +262,7 @@ test-endpoints-new:
 	status=0; \
 	$(if $(HAPROXY_NEW),BATON_HAPROXY=$(HAPROXY_NEW) $(RUN_TESTS) -part third-party ./internal/endpoint/proxy/haproxy -- -count 1 || status=1;) \
 	$(if $(FRR_NEW),PATH="$(FRR_NEW):$$PATH" $(RUN_TESTS) -part third-party ./internal/endpoint/routing/frr -- -count 1 || status=1;) \
-	$(if $(PDNS_NEW),PATH="$(PDNS_NEW):$$PATH" $(RUN_TESTS) -run 'TestEndpoint_WithRealNameServers/powerdns TestPowerDNS_.*' \
+	$(if $(PDNS_NEW),PATH="$(PDNS_NEW):$$PATH" $(RUN_TESTS) -run 'TestEndpoint_WorksWithRealNameServers/powerdns TestPowerDNS_.*' \
 		./internal/endpoint/dns/rfc2136 -- -count 1 || status=1;) \
 	exit $$status
 
@@ -280,7 +280,7 @@ bench-web: export BATON_BROWSER := bench
 bench-web: build
 	scripts/setup.sh test-browser
 	scripts/browser.sh install
-	$(WITH_BINARY) $(GO) test -v -count 1 -run TestWebUI_Benchmark ./test/e2e
+	$(WITH_BINARY) $(GO) test -v -count 1 -run TestWebUI_BenchmarkResponseTimes ./test/e2e
 
 test-examples:
 	scripts/setup.sh test-system

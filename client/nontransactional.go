@@ -13,8 +13,8 @@ import (
 // about to fence the server.
 const rollbackTimeout = time.Second
 
-// rollBackAndCheckIncomplete rolls back the open transaction. It reports whether the server warns that
-// changes to a non-transactional table could not be rolled back.
+// rollBackAndCheckIncomplete rolls back the open transaction. It reports whether the server warns
+// that changes to a non-transactional table could not be rolled back.
 func rollBackAndCheckIncomplete(c driverConn) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()

@@ -28,9 +28,9 @@ func (p *poller) latencyAllowance(host string) time.Duration {
 	return 2 * p.latency[host]
 }
 
-// runAndMeasureLatency runs a query and, if the query succeeds, records its duration as the host's latency. Only
-// one query per host is measured at a time. The measured query may continue after ctx has ended,
-// until it has run for pollTimeout.
+// runAndMeasureLatency runs a query and, if the query succeeds, records its duration as the host's
+// latency. Only one query per host is measured at a time. The measured query may continue after ctx
+// has ended, until it has run for pollTimeout.
 func (p *poller) runAndMeasureLatency(ctx context.Context, host string, query func(context.Context) (succeeded bool)) {
 	p.mu.Lock()
 	if p.latency == nil {
@@ -58,8 +58,8 @@ func (p *poller) runAndMeasureLatency(ctx context.Context, host string, query fu
 	}
 }
 
-// queryUntilFirstSuccess queries the hosts concurrently and returns the first successful result. If none
-// succeeds, it returns all errors.
+// queryUntilFirstSuccess queries the hosts concurrently and returns the first successful result. If
+// none succeeds, it returns all errors.
 func queryUntilFirstSuccess[T any](ctx context.Context, p *poller, hosts []string, query func(context.Context, string) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -33,8 +33,8 @@ func readTxStatus(c driver.Conn) txStatus {
 	return txStatus{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
 }
 
-// isCommitDeferred reports whether writes are known to take effect only at a later COMMIT. That is the
-// case if a transaction is open or autocommit is off.
+// isCommitDeferred reports whether writes are known to take effect only at a later COMMIT. That is
+// the case if a transaction is open or autocommit is off.
 func (s txStatus) isCommitDeferred() bool { return s.known && (s.inTransaction || !s.autocommit) }
 
 // isAutocommit reports whether autocommit is known to be on, with no open transaction.

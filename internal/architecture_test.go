@@ -18,8 +18,8 @@ import (
 // its last element.
 var symbolReference = regexp.MustCompile("`([a-z0-9/]+)\\.([A-Za-z]\\w*(?:\\.\\w+)?)`")
 
-// TestDeveloperDocs_MentionOnlyExistingSymbols checks the Go symbols that the developer pages name, so that a
-// rename does not leave a page misleading.
+// TestDeveloperDocs_MentionOnlyExistingSymbols checks the Go symbols that the developer pages name,
+// so that a rename does not leave a page misleading.
 func TestDeveloperDocs_MentionOnlyExistingSymbols(t *testing.T) {
 	index := newSymbolIndex(t)
 	for page, minimum := range map[string]int{"ARCHITECTURE.md": 80, "CONTRIBUTING.md": 5,

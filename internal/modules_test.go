@@ -47,8 +47,8 @@ func readGoMod(t *testing.T, dir string) (m goMod) {
 	return m
 }
 
-// TestRootModule_CanBeInstalledWithGoInstall keeps go install …@version working. The workspace would hide an
-// import of client, which the root module cannot require without a replace directive.
+// TestRootModule_CanBeInstalledWithGoInstall keeps go install …@version working. The workspace
+// would hide an import of client, which the root module cannot require without a replace directive.
 func TestRootModule_CanBeInstalledWithGoInstall(t *testing.T) {
 	for _, r := range readGoMod(t, "..").Require {
 		if strings.HasPrefix(r.Path, module) {
@@ -58,8 +58,8 @@ func TestRootModule_CanBeInstalledWithGoInstall(t *testing.T) {
 	runGoWithoutWorkspace(t, "..", "list", "-deps", "-test", "./...")
 }
 
-// TestClientModule_DependsOnlyOnMySQLDriver keeps client/go.mod minimal, because its requirements affect
-// the version selection of every application that uses it.
+// TestClientModule_DependsOnlyOnMySQLDriver keeps client/go.mod minimal, because its requirements
+// affect the version selection of every application that uses it.
 func TestClientModule_DependsOnlyOnMySQLDriver(t *testing.T) {
 	m := readGoMod(t, "../client")
 	if m.Module.Path != module+"client" {

@@ -11,8 +11,8 @@ import (
 )
 
 // TestSafetyDoc_ReferencesExist checks that every test and mutant in the table of invariants
-// exists, so that no invariant loses its check unnoticed. TestDeveloperDocs_SymbolsExist checks the
-// symbols.
+// exists, so that no invariant loses its check unnoticed.
+// TestDeveloperDocs_MentionOnlyExistingSymbols checks the symbols.
 func TestSafetyDoc_ReferencesExist(t *testing.T) {
 	page, err := os.ReadFile("../docs/dev/safety.md")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestPackages_HaveExpectedContentsAndVersions builds the packages for this machine's architecture and checks
-// their contents.
+// TestPackages_HaveExpectedContentsAndVersions builds the packages for this machine's architecture
+// and checks their contents.
 func TestPackages_HaveExpectedContentsAndVersions(t *testing.T) {
 	for _, needed := range []string{"dpkg-deb", "rpm", "git"} {
 		if _, err := exec.LookPath(needed); err != nil {

@@ -146,7 +146,8 @@ func issueCertificates(clusterName string, nodes []config.Node, vips []netip.Add
 	return certs, nil
 }
 
-// buildAccountsScript returns a script for the server's command-line client that creates Baton's accounts.
+// buildAccountsScript returns a script for the server's command-line client that creates Baton's
+// accounts.
 func buildAccountsScript(a generate.Accounts) (string, error) {
 	driver, err := drivers.ForFlavor(a.Flavor)
 	if err != nil {

@@ -14,8 +14,8 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"baton": main})
 }
 
-// TestScripts_CommandsGiveExpectedOutput runs the whole program on files that it generates itself. Scripts can use these
-// commands:
+// TestScripts_CommandsGiveExpectedOutput runs the whole program on files that it generates itself.
+// Scripts can use these commands:
 //
 //	host ADDRESS/BITS…  create the network namespace $HOST with these addresses on eth0 (needs root)
 //	code N command…     expect the command to exit with code N

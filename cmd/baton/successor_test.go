@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// TestRestartExecutableCheck_RejectsIncompatibleBinary covers the check that runs before the agent exits,
-// so that an incompatible executable changes nothing.
+// TestRestartExecutableCheck_RejectsIncompatibleBinary covers the check that runs before the agent
+// exits, so that an incompatible executable changes nothing.
 func TestRestartExecutableCheck_RejectsIncompatibleBinary(t *testing.T) {
 	for name, tt := range map[string]struct{ version, show, want string }{
 		"the same store":    {`{"version": "v2", "store": "` + store.EtcdVersion() + `"}`, "exit 0", ""},

@@ -92,7 +92,8 @@ func (n sharedKVStore) DeleteDocument(ctx context.Context, kind, name string) er
 // apiStoreTimeout is how long an API request waits for the store to respond.
 const apiStoreTimeout = 3 * time.Second
 
-// SubmitRequest writes a request, such as one for a switchover, to the store. It implements server.Agent.
+// SubmitRequest writes a request, such as one for a switchover, to the store. It implements
+// server.Agent.
 func (a *Agent) SubmitRequest(ctx context.Context, request cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in observe mode and does not submit requests: use another node")
@@ -215,8 +216,8 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 // have saved their timeline events. The nodes save them twice per second.
 const timelineCompleteAfter = time.Second
 
-// lastOutageDuration returns how long writes were unavailable in the failover or switchover that started
-// the current epoch. It returns nil until all nodes have saved their timeline events.
+// lastOutageDuration returns how long writes were unavailable in the failover or switchover that
+// started the current epoch. It returns nil until all nodes have saved their timeline events.
 func (l *mainLoop) lastOutageDuration() *time.Duration {
 	if s := l.lastPrimaryChange; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
 		l.lastPrimaryChangeReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {

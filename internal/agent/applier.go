@@ -87,8 +87,8 @@ func (w *applierMonitor) setLongTransaction(since cluster.Instant, t cluster.Lon
 	}
 }
 
-// isSemiSyncReplicaNotYetRepointed reports whether this server is one of the primary's semi-sync replicas
-// (the ack set) but does not replicate from the primary yet.
+// isSemiSyncReplicaNotYetRepointed reports whether this server is one of the primary's semi-sync
+// replicas (the ack set) but does not replicate from the primary yet.
 func isSemiSyncReplicaNotYetRepointed(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
 	return r.HasPrimary() && slices.Contains(r.CurrentAckQuorum().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
@@ -112,9 +112,9 @@ func (h *databaseHost) reportApplierProgress(ctx context.Context, a *Agent) {
 	}
 }
 
-// sampleLongTransaction samples the replication applier until its position changes. During a promotion
-// it also reports the applier's progress, so that the candidate for primary is not considered
-// stalled.
+// sampleLongTransaction samples the replication applier until its position changes. During a
+// promotion it also reports the applier's progress, so that the candidate for primary is not
+// considered stalled.
 func (h *databaseHost) sampleLongTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latestServerState()
 	if since == 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// blockedCommitDetector detects commits that are stuck waiting for a semi-sync acknowledgement while the
-// server is hung. The zero value is ready to use.
+// blockedCommitDetector detects commits that are stuck waiting for a semi-sync acknowledgement
+// while the server is hung. The zero value is ready to use.
 type blockedCommitDetector struct {
 	blockedSince cluster.Instant
 }

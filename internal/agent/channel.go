@@ -47,8 +47,9 @@ func passwordDigest(password string) string {
 // server's TLS support changes.
 const tlsRetryInterval = 10 * time.Minute
 
-// replicationChannelManager provides the connection settings that this server's replication channel should
-// have, and reports when its actual settings differ. Package channel decides on the TLS options.
+// replicationChannelManager provides the connection settings that this server's replication channel
+// should have, and reports when its actual settings differ. Package channel decides on the TLS
+// options.
 type replicationChannelManager struct {
 	agent     *Agent
 	server    db.ConnectivityChecker

@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Intervals and timeouts of the channelManager's checks.
+// Intervals and timeouts of the replicationChannelManager's checks.
 const (
 	channelPollInterval      = 200 * time.Millisecond
 	certificateCheckInterval = 10 * time.Second // repeated because a server can load a new certificate without a restart

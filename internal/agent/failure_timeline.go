@@ -31,9 +31,9 @@ func (a *lastResponseTimes) get(n cluster.NodeName) cluster.Instant {
 	return a.at[n]
 }
 
-// recordMissedLeaseRenewals records in the timeline that the primary has stopped renewing its lease. The
-// event starts at the time of the last renewal, because the failed host cannot report when its
-// clients began to wait.
+// recordMissedLeaseRenewals records in the timeline that the primary has stopped renewing its
+// lease. The event starts at the time of the last renewal, because the failed host cannot report
+// when its clients began to wait.
 func (l *mainLoop) recordMissedLeaseRenewals() {
 	r, lease := l.Cache.Record, l.Cache.Lease
 	seen := l.voter.currentVote().LastContactWithHolder(lease)

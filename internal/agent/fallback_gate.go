@@ -12,11 +12,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// gateWithoutFirewall replaces the firewall gate on a host without nftables. It blocks no traffic and only
-// remembers the requested mode, so that steps run in the same order as with a firewall. Baton
-// instead stops clients by setting read_only and destroying their sockets, which works only while
-// this agent is running. A service without a VIP also uses a fallbackGate, because it has no
-// traffic to block.
+// gateWithoutFirewall replaces the firewall gate on a host without nftables. It blocks no traffic
+// and only remembers the requested mode, so that steps run in the same order as with a firewall.
+// Baton instead stops clients by setting read_only and destroying their sockets, which works only
+// while this agent is running. A service without a VIP also uses a gateWithoutFirewall, because it
+// has no traffic to block.
 type gateWithoutFirewall struct {
 	mu              sync.Mutex
 	mode            reconcile.GateMode
@@ -67,8 +67,8 @@ func (g *gateWithoutFirewall) ResumeClientTraffic(context.Context) error {
 	return g.changeModeIfCurrent(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
-// changeModeIfCurrent changes the gate's mode to the argument to, but only if the current mode equals the
-// argument from.
+// changeModeIfCurrent changes the gate's mode to the argument to, but only if the current mode
+// equals the argument from.
 func (g *gateWithoutFirewall) changeModeIfCurrent(from, to reconcile.GateMode) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

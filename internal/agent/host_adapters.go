@@ -163,8 +163,8 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 	return cfg, nil
 }
 
-// removeStaleVIPDevices removes the network devices that a previous configuration of a VIP group left on
-// the host.
+// removeStaleVIPDevices removes the network devices that a previous configuration of a VIP group
+// left on the host.
 func removeStaleVIPDevices(cfg vip.Config, log *slog.Logger) {
 	if removed, err := vip.RemoveStaleDevices(cfg); err != nil {
 		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)

@@ -42,9 +42,9 @@ func newServiceHost(a *Agent, host *hostComponents) *serviceHost {
 
 func (h *serviceHost) hasVIPs() bool { return len(h.scope.Only) > 0 }
 
-// initClientGate sets up and returns the firewall gate. It fails on a host without nftables. If the agent
-// died on such a host, the service would answer on the VIP for up to two seconds after another node
-// has taken over.
+// initClientGate sets up and returns the firewall gate. It fails on a host without nftables. If the
+// agent died on such a host, the service would answer on the VIP for up to two seconds after
+// another node has taken over.
 func (h *serviceHost) initClientGate(ctx context.Context, a *Agent) (Gate, error) {
 	if !h.hasVIPs() {
 		return &gateWithoutFirewall{}, nil
@@ -149,10 +149,10 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 
 func (h *serviceHost) close() error { return nil }
 
-// vipsIncludingUnmanaged wraps an ExpiringVIPSet. Until Baton manages this host, it also reports the VIPs
-// that another program, such as keepalived, has bound here. The node that has the VIPs becomes the
-// first active node. The other nodes do not replace that node while it has the VIPs but no firewall
-// rules yet.
+// vipsIncludingUnmanaged wraps an ExpiringVIPSet. Until Baton manages this host, it also reports
+// the VIPs that another program, such as keepalived, has bound here. The node that has the VIPs
+// becomes the first active node. The other nodes do not replace that node while it has the VIPs but
+// no firewall rules yet.
 type vipsIncludingUnmanaged struct {
 	ExpiringVIPSet
 	onHost    ExpiringVIPSet

@@ -110,7 +110,8 @@ type listenErrors struct {
 	byAddress map[string]string
 }
 
-// setAndDescribeAll sets or clears the error of one address, and returns all current errors for the status.
+// setAndDescribeAll sets or clears the error of one address, and returns all current errors for the
+// status.
 func (p *listenErrors) setAndDescribeAll(address, problem string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// onDemandFirewallGate delays the installation of Baton's firewall rules on a host that Baton has never
-// managed. The rules are installed only when a step needs them, in the mode that the step requests.
-// An agent that starts next to a running server therefore blocks no clients while it waits for the
-// other nodes' agents.
+// onDemandFirewallGate delays the installation of Baton's firewall rules on a host that Baton has
+// never managed. The rules are installed only when a step needs them, in the mode that the step
+// requests. An agent that starts next to a running server therefore blocks no clients while it
+// waits for the other nodes' agents.
 type onDemandFirewallGate struct {
 	open func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error)
 

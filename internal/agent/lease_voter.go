@@ -207,8 +207,9 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// runRenewalsByVoters repeatedly requests lease renewals from the voting nodes. It sends requests only
-// while the lease is granted by those nodes and not by the store. It runs until ctx is cancelled.
+// runRenewalsByVoters repeatedly requests lease renewals from the voting nodes. It sends requests
+// only while the lease is granted by those nodes and not by the store. It runs until ctx is
+// cancelled.
 func (k *leaseRenewer) runRenewalsByVoters(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()

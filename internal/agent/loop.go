@@ -214,8 +214,8 @@ func (l *mainLoop) logConditionChanges() {
 	}
 }
 
-// logLevelForReason returns the level at which a reason is logged. Waits that occur in every failover or
-// switchover are logged at info level, although a long wait would be a serious problem.
+// logLevelForReason returns the level at which a reason is logged. Waits that occur in every
+// failover or switchover are logged at info level, although a long wait would be a serious problem.
 func logLevelForReason(why cluster.Reason) slog.Level {
 	if isWaitReason(why) {
 		return slog.LevelInfo

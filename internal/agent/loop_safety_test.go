@@ -136,7 +136,7 @@ func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	if !l.Host.NoFirewall {
 		t.Error("the loop does not know that this host cannot cut off replicas")
 	}
-	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased}) // the mode that fallbackGate remembers
+	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased}) // the mode that gateWithoutFirewall remembers
 	l.UpdateConditions(l.LocalFact())
 	if c, is := l.Conditions[cluster.FirewallGateUnavailable]; !is || l.LocalFact().Gate != string(reconcile.GateMissing) {
 		t.Errorf("the missing gate is not reported: condition %+v, gate %q", c, l.LocalFact().Gate)

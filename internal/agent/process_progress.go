@@ -19,8 +19,8 @@ func (p *serverProcess) startupOrShutdownIOCount() uint64 {
 	return bytes
 }
 
-// awaitCrashRecovery returns once the server listens or has no process. The wait is needed because some
-// start commands return before crash recovery has finished.
+// awaitCrashRecovery returns once the server listens or has no process. The wait is needed because
+// some start commands return before crash recovery has finished.
 func (p *serverProcess) awaitCrashRecovery(ctx context.Context) {
 	for {
 		if _, listens := p.find(ctx); listens {

@@ -186,8 +186,8 @@ func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSamp
 	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.PagesFlushed, FreeWaits: a.FreePageWaits}, tasks
 }
 
-// fencingProgressMonitor tells the executor whether a server that is being fenced still makes progress. It
-// implements executor.ProgressMonitor.
+// fencingProgressMonitor tells the executor whether a server that is being fenced still makes
+// progress. It implements executor.ProgressMonitor.
 type fencingProgressMonitor struct {
 	monitor     *progressMonitor
 	hangTimeout func() time.Duration

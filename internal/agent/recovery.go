@@ -93,8 +93,8 @@ func (a recoveryAgentAdapter) ReportLostNodes(detail string) {
 	a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.NodesLost, detail) })
 }
 
-// fenceAfterRecoveryElsewhere fences this node, because a recovered cluster (generation g) has replaced the cluster
-// that this node belongs to.
+// fenceAfterRecoveryElsewhere fences this node, because a recovered cluster (generation g) has
+// replaced the cluster that this node belongs to.
 func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 	before := l.Cache.Record
 	if g <= l.SupersededBy {
@@ -107,8 +107,8 @@ func (l *mainLoop) fenceAfterRecoveryElsewhere(g cluster.Generation) {
 	l.onSuperseded(before)
 }
 
-// onNewerEpochInEndpoint handles the epoch that is stored in an endpoint that all nodes share. If that
-// epoch shows that the cluster was recovered without this primary, the primary fences itself.
+// onNewerEpochInEndpoint handles the epoch that is stored in an endpoint that all nodes share. If
+// that epoch shows that the cluster was recovered without this primary, the primary fences itself.
 func (a *Agent) onNewerEpochInEndpoint(endpoint string, epoch cluster.Epoch) {
 	a.postEvent(func(l *mainLoop) {
 		before := l.Cache.Record

@@ -46,9 +46,9 @@ func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rej
 	return api.RejoinInspection(result), err
 }
 
-// performRejoinStep executes this host's part of a rejoin, which makes its server a replica again. The rejoin
-// is attempted once: both success and failure end it, and the result is published to the other
-// nodes. After a failure, the operator who requested the rejoin decides whether to retry.
+// performRejoinStep executes this host's part of a rejoin, which makes its server a replica again.
+// The rejoin is attempted once: both success and failure end it, and the result is published to the
+// other nodes. After a failure, the operator who requested the rejoin decides whether to retry.
 func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error

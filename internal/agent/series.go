@@ -36,8 +36,8 @@ func (a *Agent) countConnections(ctx context.Context) {
 
 func (a *Agent) localMetricSeries(context.Context) api.Series { return a.liveState.LoadSeries() }
 
-// restoreMetricSeries fetches from the other nodes the metric samples that were taken before this agent
-// started. It gives up after seriesRestoreTimeout, because agents of earlier versions keep no
+// restoreMetricSeries fetches from the other nodes the metric samples that were taken before this
+// agent started. It gives up after seriesRestoreTimeout, because agents of earlier versions keep no
 // samples.
 func (a *Agent) restoreMetricSeries(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, seriesRestoreTimeout)

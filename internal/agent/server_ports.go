@@ -59,8 +59,8 @@ func (h *databaseHost) discoverPorts(ctx context.Context, serverResponds bool) {
 	}
 }
 
-// addDiscoveredPortsToGate adds the server's ports to Baton's firewall rules. It does nothing until the
-// firewall is set up and the ports are known.
+// addDiscoveredPortsToGate adds the server's ports to Baton's firewall rules. It does nothing until
+// the firewall is set up and the ports are known.
 func (h *hostComponents) addDiscoveredPortsToGate(ctx context.Context) error {
 	if gate, ports := h.firewall(), h.discoveredPorts.Load(); gate != nil && ports != nil {
 		return gate.SetDiscoveredPorts(ctx, *ports)

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// buildAPISnapshot returns the cluster state as this node knows it, for the API. ownState is this node's
-// current state, which may be newer than the state in the store if the store is unreachable.
+// buildAPISnapshot returns the cluster state as this node knows it, for the API. ownState is this
+// node's current state, which may be newer than the state in the store if the store is unreachable.
 func (l *mainLoop) buildAPISnapshot(w decide.World, ownState cluster.Fact, now cluster.Instant) api.Snapshot {
 	forecast := l.FailoverForecastInput(w, ownState, now)
 	s := api.Snapshot{

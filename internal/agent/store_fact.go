@@ -35,9 +35,9 @@ func summarizeStoreMembers(status store.Status, nodes []config.Node) cluster.Sto
 	return f
 }
 
-// nodeHostingMember returns the node on whose host a store member runs, or the member's own name if there
-// is no such node. A member of an external store is assumed to run on a node's host, and to fail
-// with that host, if it has the node's name or address.
+// nodeHostingMember returns the node on whose host a store member runs, or the member's own name if
+// there is no such node. A member of an external store is assumed to run on a node's host, and to
+// fail with that host, if it has the node's name or address.
 func nodeHostingMember(m store.Member, nodes []config.Node) cluster.NodeName {
 	if slices.ContainsFunc(nodes, func(n config.Node) bool { return string(n.Name) == m.Name }) {
 		return cluster.NodeName(m.Name)

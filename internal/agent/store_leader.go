@@ -17,15 +17,15 @@ type storeLeaderPolicy struct {
 	settings cluster.Settings
 }
 
-// shouldFollowPrimarySite reports whether the store's leader should be in the primary's site, with a witness as
-// the second choice. This is the case if the cluster has several sites. If only the link between
-// two sites fails, a leader in the other site keeps its majority. The primary then cannot use the
-// store, so it cannot replace the replicas whose acknowledgements it is waiting for.
+// shouldFollowPrimarySite reports whether the store's leader should be in the primary's site, with
+// a witness as the second choice. This is the case if the cluster has several sites. If only the
+// link between two sites fails, a leader in the other site keeps its majority. The primary then
+// cannot use the store, so it cannot replace the replicas whose acknowledgements it is waiting for.
 func (p storeLeaderPolicy) shouldFollowPrimarySite() bool { return len(p.settings.SiteNames(nil)) > 1 }
 
-// leaderRank returns how suitable a node is as the store's leader while the voting nodes grant the lease.
-// The lowest rank is best. Witnesses come before data nodes, because a witness's disk is otherwise
-// idle.
+// leaderRank returns how suitable a node is as the store's leader while the voting nodes grant the
+// lease. The lowest rank is best. Witnesses come before data nodes, because a witness's disk is
+// otherwise idle.
 func (p storeLeaderPolicy) leaderRank(name cluster.NodeName) int {
 	n, _ := p.settings.Node(name)
 	switch {
@@ -39,8 +39,8 @@ func (p storeLeaderPolicy) leaderRank(name cluster.NodeName) int {
 	return 2
 }
 
-// alternativeLeaders returns the nodes that should become the store's leader instead of the node self, best
-// first.
+// alternativeLeaders returns the nodes that should become the store's leader instead of the node
+// self, best first.
 func (p storeLeaderPolicy) alternativeLeaders(self cluster.NodeName) (names []cluster.NodeName) {
 	if len(p.record.Voters) == 0 {
 		return []cluster.NodeName{p.record.Primary}

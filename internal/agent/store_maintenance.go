@@ -16,9 +16,9 @@ const (
 	storeMaintenanceTimeout = 10 * time.Second
 )
 
-// runStoreMaintenance runs periodic store maintenance. For an external etcd, it keeps the database from
-// filling up. For the embedded store, it checks that all members have the same data. Every node
-// runs it, so that it continues when any node is down.
+// runStoreMaintenance runs periodic store maintenance. For an external etcd, it keeps the database
+// from filling up. For the embedded store, it checks that all members have the same data. Every
+// node runs it, so that it continues when any node is down.
 func (a *Agent) runStoreMaintenance(ctx context.Context) {
 	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
 	var check func(context.Context) (string, error)

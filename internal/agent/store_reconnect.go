@@ -161,8 +161,8 @@ func distinctPorts(x, y uint16) []uint16 {
 	return []uint16{x, y}
 }
 
-// checkTCPReachable returns nil if the address is reachable over TCP. A refused connection also proves
-// that the network works.
+// checkTCPReachable returns nil if the address is reachable over TCP. A refused connection also
+// proves that the network works.
 func checkTCPReachable(ctx context.Context, at netip.AddrPort) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", at.String())

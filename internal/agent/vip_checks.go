@@ -208,9 +208,9 @@ func (l *mainLoop) raiseTransientCondition(a *Agent, reason cluster.Reason, deta
 	})
 }
 
-// setConditionDetailOfSource sets the detail that one source reports for a condition. Several sources can
-// raise the same condition, and their details are joined. An empty detail removes the entry of that
-// source.
+// setConditionDetailOfSource sets the detail that one source reports for a condition. Several
+// sources can raise the same condition, and their details are joined. An empty detail removes the
+// entry of that source.
 func (l *mainLoop) setConditionDetailOfSource(reason cluster.Reason, source, detail string) {
 	if l.conditionSources == nil {
 		l.conditionSources = map[cluster.Reason]map[string]string{}

@@ -89,8 +89,8 @@ func vipRoute(s Snapshot, st Status, vip netip.Addr, forReaders bool) ClientRout
 	return r
 }
 
-// isPrimaryOutsideSite reports whether the primary serves outside the given site. The client routes of the
-// given site are then unused.
+// isPrimaryOutsideSite reports whether the primary serves outside the given site. The client routes
+// of the given site are then unused.
 func (st Status) isPrimaryOutsideSite(site string) bool {
 	primary, isServing := st.findNode(st.Health.WritablePrimary)
 	return site != "" && isServing && primary.Site != site

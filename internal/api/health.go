@@ -94,8 +94,8 @@ func AssessHealth(st Status) Health {
 	return h
 }
 
-// addProblem appends a problem to the list. If the same problem is already listed for other nodes, add
-// merges the two entries.
+// addProblem appends a problem to the list. If the same problem is already listed for other nodes,
+// add merges the two entries.
 func (h *Health) addProblem(p Problem) {
 	i := slices.IndexFunc(h.Problems, func(o Problem) bool {
 		return o.Reason == p.Reason && o.Detail == p.Detail && p.Reason != cluster.NodeUnreachable // not merged, because each node has its own last contact time

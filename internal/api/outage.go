@@ -248,8 +248,8 @@ func failedHealthCheckScenario(check HealthCheckTiming, past []timeline.Switch, 
 }
 
 // probeDetectionPhase returns the maximum time that the other nodes need to confirm that a server
-// is unreachable. It follows from detect.Limits, with each probe failing at the connect timeout.
-// The failure is not confirmed while a replica has recently received data from the server.
+// is unreachable. It follows from detect.HealthCheckLimits, with each probe failing at the connect
+// timeout. The failure is not confirmed while a replica has recently received data from the server.
 func probeDetectionPhase(set cluster.Settings, clientPath ClientPath) OutagePhase {
 	probes := maxProbeTime(clientPath.Limits, clientPath.ConnectTimeout)
 	l := clientPath.Limits

@@ -59,13 +59,14 @@ func ForecastLoss(s Snapshot, nodes []cluster.NodeName) cluster.LossForecast {
 	return decide.ForecastLossOfHosts(*s.World, nodes, s.WorldAt)
 }
 
-// StatusWithLossForecast returns the cluster's status, in which IfLost predicts the result of losing the
-// given nodes. An agent of an earlier version leaves IfLost nil.
+// StatusWithLossForecast returns the cluster's status, in which IfLost predicts the result of
+// losing the given nodes. An agent of an earlier version leaves IfLost nil.
 func (c *Client) StatusWithLossForecast(ctx context.Context, nodes []cluster.NodeName) (Status, error) {
 	return get[Status](ctx, c, "/v1/status?"+url.Values{"lost": {strings.ReplaceAll(JoinNames(nodes), ", ", ",")}}.Encode())
 }
 
-// DescribeLossForecast formats the predicted result of losing some nodes as one line, without the reasons.
+// DescribeLossForecast formats the predicted result of losing some nodes as one line, without the
+// reasons.
 func DescribeLossForecast(f cluster.LossForecast, service bool) string {
 	terms := cluster.TerminologyFor(service)
 	var text string

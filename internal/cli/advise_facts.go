@@ -128,9 +128,9 @@ func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 	return f
 }
 
-// addEndpointClientAddress adds to info the address at which clients connect to an endpoint. For most proxies
-// and cloud addresses, that address is unknown, because the configuration contains only their
-// management address.
+// addEndpointClientAddress adds to info the address at which clients connect to an endpoint. For
+// most proxies and cloud addresses, that address is unknown, because the configuration contains
+// only their management address.
 func addEndpointClientAddress(info *advise.ClusterInfo, c *config.Config, endpointIndex int) {
 	endpoint, port := c.Endpoints[endpointIndex], c.Server.Port
 	name := endpoint.Hostname()

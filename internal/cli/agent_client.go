@@ -71,7 +71,8 @@ func (e *Env) withAgentClient(f func(ctx context.Context, c *api.Client, args []
 	}
 }
 
-// newFetchAndPrintRunFunc returns a RunE function that fetches a document from the agent and prints it.
+// newFetchAndPrintRunFunc returns a RunE function that fetches a document from the agent and prints
+// it.
 func newFetchAndPrintRunFunc[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
 	print func(*strings.Builder, T)) runFunc {
 	return e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -83,8 +84,8 @@ func newFetchAndPrintRunFunc[T any](e *Env, fetch func(*api.Client, context.Cont
 	})
 }
 
-// askForConfirmation asks the user for confirmation unless yes is set. Without a terminal it returns a usage
-// error.
+// askForConfirmation asks the user for confirmation unless yes is set. Without a terminal it
+// returns a usage error.
 func (e *Env) askForConfirmation(yes bool, question string) error {
 	switch {
 	case yes:

@@ -95,7 +95,8 @@ Certificates from your own CA are not renewed: see docs/security.md.`,
 	return cmd
 }
 
-// printRenewalResult prints the result of a renewal, and returns an error if a certificate was not renewed.
+// printRenewalResult prints the result of a renewal, and returns an error if a certificate was not
+// renewed.
 func (e *Env) printRenewalResult(r renewal.Report, err error) error {
 	switch {
 	case errors.Is(err, renewal.ErrInvalidInput):

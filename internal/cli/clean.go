@@ -27,8 +27,8 @@ type CleanResult struct {
 	ReadOnly bool                    `json:"read_only,omitempty"` // True if clients can reach the database server again, but it is read-only.
 }
 
-// LeftoverNetworkObject is a firewall table, VIP, route or other network object that a dead agent left on this
-// host.
+// LeftoverNetworkObject is a firewall table, VIP, route or other network object that a dead agent
+// left on this host.
 type LeftoverNetworkObject struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`

@@ -148,8 +148,8 @@ func AddCommandGroup(root *cobra.Command, title string, commands ...*cobra.Comma
 	root.AddCommand(commands...)
 }
 
-// PrepareRootCommand adds the global flags and the common error handling to a root command. All subcommands
-// must have been added before.
+// PrepareRootCommand adds the global flags and the common error handling to a root command. All
+// subcommands must have been added before.
 func (e *Env) PrepareRootCommand(root *cobra.Command) {
 	root.Version = Version()
 	root.SetVersionTemplate(currentBuild().String() + "\n")
@@ -174,9 +174,9 @@ func (e *Env) PrepareRootCommand(root *cobra.Command) {
 // format.
 const extraFormatAnnotation = "format"
 
-// addChecksToCommandTree wraps the RunE function of cmd and of all its subcommands. The wrapper validates the
-// global flags, and then records that the command line was parsed. From then on, an error is no
-// longer a usage error by default.
+// addChecksToCommandTree wraps the RunE function of cmd and of all its subcommands. The wrapper
+// validates the global flags, and then records that the command line was parsed. From then on, an
+// error is no longer a usage error by default.
 func (e *Env) addChecksToCommandTree(cmd *cobra.Command) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {

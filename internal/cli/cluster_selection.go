@@ -69,7 +69,7 @@ func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
 		}
 		return nil
 	case e.remote.server != "", e.socket != "" && !isLocalCommand(cmd):
-		return nil // verifyAgentCluster checks later that the agent's cluster matches --cluster.
+		return nil // checkAgentBelongsToCluster checks later that the agent's cluster matches --cluster.
 	case path == "baton clean" && cmd.Flag("all").Value.String() == "true":
 		return nil
 	}
@@ -121,7 +121,7 @@ func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, na
 }
 
 // verbatimCommands lists the commands that print settings or data, which must not be altered.
-// addClusterToCommandHints never inserts --cluster into their output.
+// addClusterToSuggestedCommands never inserts --cluster into their output.
 var verbatimCommands = []string{"baton config history", "baton config keepalived", "baton config show", "baton export", "baton lost"}
 
 func (e *Env) setClusterForSuggestedCommands(cmd *cobra.Command, c installed.Cluster) {
@@ -130,7 +130,8 @@ func (e *Env) setClusterForSuggestedCommands(cmd *cobra.Command, c installed.Clu
 	}
 }
 
-// selectNewlyInstalledCluster selects the cluster that `baton setup` or `baton join` has just installed.
+// selectNewlyInstalledCluster selects the cluster that `baton setup` or `baton join` has just
+// installed.
 func (e *Env) selectNewlyInstalledCluster(r SetupResult) {
 	e.config = cmp.Or(r.Config, e.config)
 	if len(installed.List().Without(r.Cluster)) > 0 {
@@ -138,8 +139,8 @@ func (e *Env) selectNewlyInstalledCluster(r SetupResult) {
 	}
 }
 
-// checkAgentBelongsToCluster returns an error if the agent does not belong to the cluster that --cluster
-// names. The check applies only if the user selected the agent by its address or socket.
+// checkAgentBelongsToCluster returns an error if the agent does not belong to the cluster that
+// --cluster names. The check applies only if the user selected the agent by its address or socket.
 func (e *Env) checkAgentBelongsToCluster(ctx context.Context, c *api.Client) error {
 	if e.cluster.flag == "" || e.cluster.name != "" || e.socket == "" && e.remote.server == "" {
 		return nil
@@ -160,8 +161,9 @@ func clusterNames(all installed.Clusters) (names []string) {
 
 func joinClusterNames(all installed.Clusters) string { return strings.Join(clusterNames(all), ", ") }
 
-// addClusterToSuggestedCommands adds the selected cluster to the baton commands that a message suggests.
-// The agents write many of these messages, and do not know whether the user's host needs --cluster.
+// addClusterToSuggestedCommands adds the selected cluster to the baton commands that a message
+// suggests. The agents write many of these messages, and do not know whether the user's host needs
+// --cluster.
 func (e *Env) addClusterToSuggestedCommands(text string) string {
 	return e.cluster.hint.QualifyCommandsIn(text)
 }

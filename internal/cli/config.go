@@ -48,8 +48,8 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	return e.reportConfigFindings(found.WithStrictSeverity())
 }
 
-// reportConfigFindings prints the errors and warnings of a configuration check. If there is an error, the
-// command exits with code 2.
+// reportConfigFindings prints the errors and warnings of a configuration check. If there is an
+// error, the command exits with code 2.
 func (e *Env) reportConfigFindings(found config.Findings) error {
 	if found == nil {
 		found = config.Findings{} // Use an empty slice, so that the JSON is [] and not null.

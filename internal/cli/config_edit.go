@@ -124,8 +124,8 @@ func printSettingsPlan(b *strings.Builder, plan api.SettingsPlan, verb string) {
 // reads from the store.
 const settingsPollInterval = 250 * time.Millisecond
 
-// waitUntilNodesUseSettings waits until all nodes, except the skipped ones, use the new version of the
-// settings. It tolerates connection errors, because the agent that it queries may also restart.
+// waitUntilNodesUseSettings waits until all nodes, except the skipped ones, use the new version of
+// the settings. It tolerates connection errors, because the agent that it queries may also restart.
 func (e *Env) waitUntilNodesUseSettings(ctx context.Context, c *api.Client, plan api.SettingsPlan) error {
 	tick := time.NewTicker(settingsPollInterval)
 	defer tick.Stop()
@@ -225,10 +225,10 @@ goes further back. Version 0 means the settings in the nodes' own files.`,
 	return cmd
 }
 
-// versionToRestoreOnUndo returns the version of the settings that `baton config undo` restores when the given
-// version is current. It returns -1 if no change is left to undo. Earlier undos do not count as
-// changes, so repeated undos go further back. Restoring any other version does count as a change.
-// versions is sorted newest first.
+// versionToRestoreOnUndo returns the version of the settings that `baton config undo` restores when
+// the given version is current. It returns -1 if no change is left to undo. Earlier undos do not
+// count as changes, so repeated undos go further back. Restoring any other version does count as a
+// change. versions is sorted newest first.
 func versionToRestoreOnUndo(version int, versions []api.SettingsVersion) int {
 	targets := map[int]int{}
 	targetOf := func(v int) int {

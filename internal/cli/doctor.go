@@ -88,8 +88,8 @@ func adviceText(a api.Advice) string {
 	return text + ": " + StripControlChars(a.Text)
 }
 
-// printOutageScenario prints the phases of one outage scenario and compares them with the last outage of
-// that kind.
+// printOutageScenario prints the phases of one outage scenario and compares them with the last
+// outage of that kind.
 func (e *Env) printOutageScenario(b *strings.Builder, cause string, scenario api.OutageScenario) {
 	e.printTitle(b, fmt.Sprintf("If %s: %s", cause, formatTotalOutageTime(scenario)))
 	t := NewTable(b)
@@ -179,8 +179,8 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	t.Flush()
 }
 
-// formatEndpointLatency formats how long the updates and checks of an endpoint took, as measured by an
-// agent since it started.
+// formatEndpointLatency formats how long the updates and checks of an endpoint took, as measured by
+// an agent since it started.
 func formatEndpointLatency(c convergence.EndpointLatency) string {
 	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {

@@ -49,7 +49,8 @@ func (e *Env) printHostNetworkSettings(b *strings.Builder, x api.OutageEstimate,
 	}
 }
 
-// printHostRoutesToVIPs prints how each host reaches the VIPs, and which hosts could not be inspected.
+// printHostRoutesToVIPs prints how each host reaches the VIPs, and which hosts could not be
+// inspected.
 func (e *Env) printHostRoutesToVIPs(b *strings.Builder, hosts []convergence.Host) {
 	e.printTitle(b, "Hosts, as just inspected by their agents")
 	t := NewTable(b)

@@ -58,7 +58,8 @@ The exit code is 4 if the state of a cluster is unknown. The output is complete 
 	return cmd
 }
 
-// errorForUnknownClusterStates returns an error that names every cluster whose state is unknown, or nil.
+// errorForUnknownClusterStates returns an error that names every cluster whose state is unknown, or
+// nil.
 func errorForUnknownClusterStates(all []fleet.Observation) error {
 	var lines string
 	for _, o := range all {

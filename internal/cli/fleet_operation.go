@@ -169,7 +169,8 @@ func (o *fleetOperation) checkPlanCanStart(plan []operation.Result) error {
 	return nil
 }
 
-// errorForClusterProblems returns an error that names the clusters with a problem, or nil if there is none.
+// errorForClusterProblems returns an error that names the clusters with a problem, or nil if there
+// is none.
 func errorForClusterProblems(results []operation.Result) error {
 	namesByState := map[operation.State][]string{}
 	changed := false

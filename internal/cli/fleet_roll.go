@@ -75,8 +75,8 @@ again for the unfinished node, so it must be safe to repeat.`,
 
 var serverVersionPattern = regexp.MustCompile(`^[1-9][0-9]{0,3}(\.[0-9]{1,4}){1,2}$`)
 
-// parseAndValidateInto parses the flags that need conversion and stores them in roll. It returns an error
-// message for each invalid flag of the roll.
+// parseAndValidateInto parses the flags that need conversion and stores them in roll. It returns an
+// error message for each invalid flag of the roll.
 func (r rollFlags) parseAndValidateInto(cmd *cobra.Command, roll *operation.Roll) (problems []string) {
 	if err := roll.Command.Validate(cmd.Context()); err != nil {
 		problems = append(problems, "--run: "+err.Error())

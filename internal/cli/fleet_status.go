@@ -122,8 +122,8 @@ func truncateLines(lines []string, limit int) []string {
 	return append(lines[:limit-1:limit-1], fmt.Sprintf("(%d more lines)", len(lines)-limit+1))
 }
 
-// joinShortVersions lists sorted server versions without their suffixes, such as -MariaDB-0+deb12u1-log,
-// which would make the table too wide.
+// joinShortVersions lists sorted server versions without their suffixes, such as
+// -MariaDB-0+deb12u1-log, which would make the table too wide.
 func joinShortVersions(versions []string) string {
 	numbers := make([]string, len(versions))
 	for i, version := range versions {
@@ -132,7 +132,8 @@ func joinShortVersions(versions []string) string {
 	return strings.Join(slices.Compact(numbers), ",")
 }
 
-// formatLastPrimaryChange returns the kind, the start time and the duration of the last failover or switchover.
+// formatLastPrimaryChange returns the kind, the start time and the duration of the last failover or
+// switchover.
 func formatLastPrimaryChange(s fleet.ClusterSummary) string {
 	last := s.LastSwitch
 	if last == nil {

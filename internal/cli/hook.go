@@ -153,8 +153,8 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 	return cmd
 }
 
-// newHookArgsValidator returns a validator for the arguments of a `baton hook` subcommand. The first argument
-// must be one of names. Between 1 and maxCommands commands must follow.
+// newHookArgsValidator returns a validator for the arguments of a `baton hook` subcommand. The
+// first argument must be one of names. Between 1 and maxCommands commands must follow.
 func newHookArgsValidator(names []string, maxCommands int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < 2 || len(args) > maxCommands+1 || !slices.Contains(names, args[0]) {

@@ -160,8 +160,8 @@ func (e *Env) printImportResult(result importer.Result, out string) error {
 	return UsageErrorf("the configuration is not complete: %s", formatCountWithNoun(len(missing), "error"))
 }
 
-// formatImportReport formats the settings of the other failover manager, grouped by the result of their
-// conversion. The settings that need the operator's attention come first.
+// formatImportReport formats the settings of the other failover manager, grouped by the result of
+// their conversion. The settings that need the operator's attention come first.
 func formatImportReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {

@@ -169,8 +169,8 @@ func (n initFlags) generatorOptions() (generate.Options, error) {
 	return o, errors.Join(errs...)
 }
 
-// generatorOptionsFromFile builds generator options from an existing configuration and the password files
-// next to it.
+// generatorOptionsFromFile builds generator options from an existing configuration and the password
+// files next to it.
 func (n initFlags) generatorOptionsFromFile() (generate.Options, error) {
 	c, found := config.Load(n.from)
 	if c == nil {

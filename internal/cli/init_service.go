@@ -32,8 +32,8 @@ func (f *serviceInitFlags) registerFlags(cmd *cobra.Command) {
 	flags.StringArrayVar(&f.commands, "check-command", nil, "health check `command` that must exit with status 0; can be repeated")
 }
 
-// registerEtcdFlagsAndConflicts adds the external etcd flags, which only `baton init` has, and marks the flags
-// that exclude each other. Call it after all other flags are registered.
+// registerEtcdFlagsAndConflicts adds the external etcd flags, which only `baton init` has, and
+// marks the flags that exclude each other. Call it after all other flags are registered.
 func (f *serviceInitFlags) registerEtcdFlagsAndConflicts(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&f.etcd, "etcd", nil, "client `URLs` of an external etcd; with it, a service needs no witness")

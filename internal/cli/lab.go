@@ -53,8 +53,8 @@ func findLabBinary() (string, error) {
 	return inPath, nil
 }
 
-// redirectLabHelpAndCompletion forwards help and shell completion requests for lab commands to baton-lab: `baton
-// help lab up` becomes `baton lab help up`.
+// redirectLabHelpAndCompletion forwards help and shell completion requests for lab commands to
+// baton-lab: `baton help lab up` becomes `baton lab help up`.
 func redirectLabHelpAndCompletion(args []string) []string {
 	about := []string{"help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 	if len(args) == 0 || !slices.Contains(about, args[0]) {

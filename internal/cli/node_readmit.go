@@ -146,8 +146,8 @@ func (r *nodeReadmission) requestRejoin(ctx context.Context, row api.NodeStatus)
 	return fmt.Sprintf("a %s of the server was requested", plan.Method), nil
 }
 
-// checkRejoinProgress checks the requested rejoin without blocking. It returns a progress message, or an
-// error if the rejoin failed or was refused.
+// checkRejoinProgress checks the requested rejoin without blocking. It returns a progress message,
+// or an error if the rejoin failed or was refused.
 func (r *nodeReadmission) checkRejoinProgress(st api.Status) (string, error) {
 	n := r.repair.Node
 	switch done := st.Rejoined; {

@@ -87,8 +87,8 @@ func issueFakeCertificates(name string, nodes []config.Node, vips []netip.Addr) 
 	return c, nil
 }
 
-// TestCommandTree_PassScriptTests runs the scripts in testdata/script. Each has a healthy fake cluster named shop at
-// $SOCKET and can use these commands:
+// TestCommandTree_PassScriptTests runs the scripts in testdata/script. Each has a healthy fake
+// cluster named shop at $SOCKET and can use these commands:
 //
 //	cluster STATE    set the cluster's state (see the cases below), or an apitest.RequestBehaviour
 //	history EPOCH    make the history contain one failover, in that epoch

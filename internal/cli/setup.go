@@ -82,8 +82,8 @@ func (o *SetupOptions) registerFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.OpenFirewall, "open-firewall", false, "open this node's ports for the other nodes in firewalld or ufw")
 }
 
-// applyConfigAndClusterFlags copies the configuration file path and the cluster name from the command line,
-// if given, into the setup options.
+// applyConfigAndClusterFlags copies the configuration file path and the cluster name from the
+// command line, if given, into the setup options.
 func (e *Env) applyConfigAndClusterFlags(cmd *cobra.Command, o *SetupOptions) {
 	o.Config, o.Cluster = "", e.cluster.flag
 	if cmd.Flag("config").Changed {

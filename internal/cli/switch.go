@@ -56,8 +56,8 @@ In a service cluster, a standby node becomes active, and open connections are re
 	return cmd
 }
 
-// configurePrimaryChangeCommand adds the common flags and logic to the switchover or failover command.
-// confirm runs before the request is submitted and can cancel it.
+// configurePrimaryChangeCommand adds the common flags and logic to the switchover or failover
+// command. confirm runs before the request is submitted and can cancel it.
 func (e *Env) configurePrimaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
 	confirm func(api.Status) error) *cobra.Command {
 	var to, why, at string

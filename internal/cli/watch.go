@@ -128,8 +128,8 @@ func (e *Env) watchFullScreen(ctx context.Context, c *api.Client) error {
 	}
 }
 
-// signalOnAgentEvents sends a signal on the channel changed for every event from the agent. If the agent
-// disconnects, it reconnects once per watchRedrawInterval.
+// signalOnAgentEvents sends a signal on the channel changed for every event from the agent. If the
+// agent disconnects, it reconnects once per watchRedrawInterval.
 func (e *Env) signalOnAgentEvents(ctx context.Context, c *api.Client, changed chan<- struct{}) {
 	retry := time.NewTicker(watchRedrawInterval)
 	defer retry.Stop()

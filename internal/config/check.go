@@ -179,10 +179,10 @@ func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerI
 	return c.findings.sorted()
 }
 
-// CheckAtStartup is the variant of Check that an agent runs at startup, before it changes anything. It
-// covers only the local host and the local server. Temporary problems, such as a server that does
-// not respond yet or an interface that is down, do not prevent the start. In observe mode, problems
-// of the server never prevent the start, because the agent's job is then to report them.
+// CheckAtStartup is the variant of Check that an agent runs at startup, before it changes anything.
+// It covers only the local host and the local server. Temporary problems, such as a server that
+// does not respond yet or an interface that is down, do not prevent the start. In observe mode,
+// problems of the server never prevent the start, because the agent's job is then to report them.
 func CheckAtStartup(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
 	c := &checker{cfg: cfg, isAgentStartup: true}
 	c.checkHost(ctx, host)
@@ -265,7 +265,7 @@ func (c *checker) reportHostMismatches(seen HostInfo) {
 type checker struct {
 	cfg            *Config
 	findings       Findings
-	isAgentStartup bool // true if CheckStart runs the checks
+	isAgentStartup bool // true if CheckAtStartup runs the checks
 }
 
 // addKeyFinding adds a finding about a configuration key.

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// variableNameForServer translates the name of a MariaDB server variable into its equivalent on the given
-// server.
+// variableNameForServer translates the name of a MariaDB server variable into its equivalent on the
+// given server.
 func variableNameForServer(server ServerInfo, name string) string {
 	onMySQL := map[string]string{"log_slave_updates": "log_replica_updates", "slave_skip_errors": "replica_skip_errors",
 		"skip_slave_start": "skip_replica_start", "read_only": "super_read_only", "extra_port": "admin_port"}[name]
@@ -83,7 +83,7 @@ func (c *checker) checkServer(i int, n Node, server ServerInfo) {
 }
 
 // severityOfLegacyProblem returns the severity of a problem that an existing cluster may have had
-// for a long time. Check reports it as an Error. CheckStart reports it as a Warning, so that an
+// for a long time. Check reports it as an Error. CheckAtStartup reports it as a Warning, so that an
 // upgraded agent still starts.
 func (c *checker) severityOfLegacyProblem() Severity {
 	if c.isAgentStartup {

@@ -139,8 +139,8 @@ func (l *resourceClaimList) addServer(s Server) {
 	}
 }
 
-// resolveParentSymlinks resolves the symbolic links, such as /var/run, in the parent directory of path.
-// It keeps the last element of path unchanged.
+// resolveParentSymlinks resolves the symbolic links, such as /var/run, in the parent directory of
+// path. It keeps the last element of path unchanged.
 func resolveParentSymlinks(path string) string {
 	if path == "" {
 		return ""

@@ -76,7 +76,7 @@ const (
 	ShortProfile    Profile = "short"    // for a quiet LAN and hosts with spare CPU; a failover outage is under 0.5 s
 	FastProfile     Profile = "fast"     // for a quiet LAN; a failover outage is about 1 s
 	BalancedProfile Profile = "balanced" // for any LAN, and for sites that are close to each other
-	WANProfile      Profile = "wan"      // for distant sites; see NetworkTiming.Advise
+	WANProfile      Profile = "wan"      // for distant sites; see NetworkTiming.AdviseForRoundTrip
 )
 
 // Node is the configuration of one cluster member.
@@ -320,8 +320,8 @@ func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, 
 // StateDir returns the directory for the state that the agent keeps across restarts.
 func (c *Config) StateDir() string { return filepath.Join(c.DataDir, c.Cluster, "state") }
 
-// RemovalMarkerFile returns the path of the marker file that exists after `baton node remove` has removed
-// this node.
+// RemovalMarkerFile returns the path of the marker file that exists after `baton node remove` has
+// removed this node.
 func (c *Config) RemovalMarkerFile() string { return filepath.Join(c.StateDir(), "removed.json") }
 
 // LostTransactionsDir returns the directory for reports of lost transactions: transactions that

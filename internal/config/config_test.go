@@ -310,7 +310,7 @@ func TestParseByteSize_RoundTrip(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "0KiB": 0, "1B": 1, "1KiB": 1 << 10, "1536KiB": 3 << 19,
 		"256MiB": 1 << 28, "2GiB": 2 << 30, "1TiB": 1 << 40} {
 		if n, err := parseByteSize(text); err != nil || n != want {
-			t.Errorf("parseSize(%s) = %d, %v", text, n, err)
+			t.Errorf("parseByteSize(%s) = %d, %v", text, n, err)
 		}
 		if n, err := parseByteSize(Bytes(want).String()); err != nil || n != want {
 			t.Errorf("%s is formatted as %s, which parses to %d, %v", text, Bytes(want), n, err)
@@ -322,7 +322,7 @@ func TestParseByteSize_RoundTrip(t *testing.T) {
 
 	for _, text := range []string{"", "KiB", "-1KiB", "1.5GiB", "1 GiB", "1GB", "1gib", "1GiB/s", "8388608TiB"} {
 		if n, err := parseByteSize(text); err == nil {
-			t.Errorf("parseSize(%q) = %d, want an error", text, n)
+			t.Errorf("parseByteSize(%q) = %d, want an error", text, n)
 		}
 	}
 }

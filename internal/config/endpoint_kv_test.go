@@ -112,8 +112,8 @@ func TestDocs_EndpointExamplesAreValid(t *testing.T) {
 	}
 }
 
-// TestDocs_EachEndpointKindIsDocumentedOnOnePage checks the key tables between <!-- keys: KIND ... --> and
-// <!-- end -->. Run it with -update after changing a key.
+// TestDocs_EachEndpointKindIsDocumentedOnOnePage checks the key tables between <!-- keys: KIND ...
+// --> and <!-- end -->. Run it with -update after changing a key.
 func TestDocs_EachEndpointKindIsDocumentedOnOnePage(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/endpoints/*.md")
 	if err != nil {

@@ -188,8 +188,8 @@ func (c *Config) IsPerNodeEndpoint(i int) bool {
 	return b.managedBy == managedByEachNode || b.managedBy == managedByEachNodeIfListed && len(c.Endpoints[i].Nodes) > 0
 }
 
-// IsEndpointManagedByThisNode reports whether this node's agent updates the i-th endpoint, either always or
-// while the node is primary.
+// IsEndpointManagedByThisNode reports whether this node's agent updates the i-th endpoint, either
+// always or while the node is primary.
 func (c *Config) IsEndpointManagedByThisNode(i int) bool {
 	if kind := c.EndpointKindOf(i); (kind == "bgp" || kind == "frr") && len(c.AnnouncedVIPs()) == 0 {
 		return false // only other sites have VIPs on the loopback interface
@@ -208,10 +208,10 @@ func (c *Config) usesCloudAPI(i int) bool {
 		slices.ContainsFunc(cloudAddressKinds(), func(v cloudAddressKind) bool { return v.kind == kind })
 }
 
-// defaultEndpointCheckInterval returns the default check interval of the i-th endpoint. The interval is
-// much longer for a cloud API, because all clusters of a cloud account share the API's quota. A
-// check costs up to two requests, and the interval keeps an idle cluster below 0.01 requests per
-// second.
+// defaultEndpointCheckInterval returns the default check interval of the i-th endpoint. The
+// interval is much longer for a cloud API, because all clusters of a cloud account share the API's
+// quota. A check costs up to two requests, and the interval keeps an idle cluster below 0.01
+// requests per second.
 func defaultEndpointCheckInterval(c *Config, i int) string {
 	if !c.usesCloudAPI(i) {
 		return "10s"

@@ -197,8 +197,8 @@ func (c *Config) CertificateExpiryWarning(now time.Time) string {
 	return strings.Join(all, "; ")
 }
 
-// renewCommandHint returns the command for renewing a node's certificate, formatted for appending to a
-// remedy. It returns "" if node is nil, because Baton issues only node certificates.
+// renewCommandHint returns the command for renewing a node's certificate, formatted for appending
+// to a remedy. It returns "" if node is nil, because Baton issues only node certificates.
 func renewCommandHint(node *Node, flags string) string {
 	if node == nil {
 		return ""
@@ -252,8 +252,8 @@ func validateCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, no
 	return found
 }
 
-// checkPrivateKeyFile verifies that a key file is readable and that its mode has none of the forbidden
-// permission bits.
+// checkPrivateKeyFile verifies that a key file is readable and that its mode has none of the
+// forbidden permission bits.
 func checkPrivateKeyFile(file string, forbiddenBits os.FileMode) (problem, remedy string) {
 	f, err := os.Open(file)
 	if err != nil {

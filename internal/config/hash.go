@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// SettingsHash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
-// protocol settings, the order of sites, the VIPs and the node addresses. The order of nodes and
-// VIPs does not affect the hash. It also does not matter whether a value is explicit or a default,
-// unless that default has changed since the first release.
+// SettingsHash returns a 16-digit hexadecimal hash of all settings that must be the same on every
+// node: the protocol settings, the order of sites, the VIPs and the node addresses. The order of
+// nodes and VIPs does not affect the hash. It also does not matter whether a value is explicit or a
+// default, unless that default has changed since the first release.
 //
 // Nodes are upgraded one at a time, and they compare their hashes to detect different settings. A
 // difference suspends automatic decisions if ElectionRulesHash is incompatible too, or if a node
@@ -20,8 +20,8 @@ import (
 func (c *Config) SettingsHash() string { return c.hashOf(c.flattenValues()) }
 
 // ElectionRulesHash returns a hash of the settings that elections and the primary's lease depend
-// on. They are a subset of the settings in Hash. Only a difference in this subset prevents nodes
-// from making decisions together.
+// on. They are a subset of the settings in SettingsHash. Only a difference in this subset prevents
+// nodes from making decisions together.
 func (c *Config) ElectionRulesHash() string {
 	return c.hashOf(slices.DeleteFunc(c.flattenValues(), func(x configValue) bool {
 		block, _, _ := strings.Cut(strings.ReplaceAll(x.key.Path, "[]", ""), ".")

@@ -49,8 +49,8 @@ type Key struct {
 	// keys.
 	MissingRemedy string
 	// SameOnAllNodes means that the key must have the same value on all nodes, so it is part of
-	// Config.Hash. Different values suspend automatic decisions only if the key is also part of
-	// Config.ElectionRulesHash.
+	// Config.SettingsHash. Different values suspend automatic decisions only if the key is also
+	// part of Config.ElectionRulesHash.
 	SameOnAllNodes bool
 	// AddedInLaterRelease marks a key that did not exist in the first release that compared
 	// settings between nodes. Such a key is excluded from the settings hash while it has its

@@ -71,8 +71,8 @@ func readFile(path string) (content []byte, dir string, bad Findings) {
 	return content, dir, nil
 }
 
-// errorTextWithoutPath returns the text of err without the file path, for messages that already contain the
-// path.
+// errorTextWithoutPath returns the text of err without the file path, for messages that already
+// contain the path.
 func errorTextWithoutPath(err error) string {
 	if p := (*os.PathError)(nil); errors.As(err, &p) {
 		return p.Err.Error()

@@ -93,9 +93,9 @@ func (c *Config) AdaptToNode(text string, to Node) (adapted string, notes []stri
 	return adapted, notes, err
 }
 
-// adaptListenAddress converts a listen address (IP and port) for the target node. The target node cannot
-// listen on an address of this host, so even the address of a second interface is replaced with the
-// target node's address.
+// adaptListenAddress converts a listen address (IP and port) for the target node. The target node
+// cannot listen on an address of this host, so even the address of a second interface is replaced
+// with the target node's address.
 func (a nodeAdapter) adaptListenAddress(text string) (string, bool) {
 	at, err := netip.ParseAddrPort(text)
 	ip := at.Addr().Unmap()

@@ -79,9 +79,9 @@ func (l *loader) separateLostNodes() {
 	}
 }
 
-// SettingsWithoutLostNodes returns the cluster settings for generation g, in which the given nodes are
-// declared lost. It relaxes the durability settings that would block all commits on the surviving
-// nodes. The caller sets the version and the author.
+// SettingsWithoutLostNodes returns the cluster settings for generation g, in which the given nodes
+// are declared lost. It relaxes the durability settings that would block all commits on the
+// surviving nodes. The caller sets the version and the author.
 func (c *Config) SettingsWithoutLostNodes(lost []cluster.NodeName, g cluster.Generation) (Shared, error) {
 	text, err := c.SharedSettingsText()
 	if err != nil {
@@ -142,8 +142,8 @@ func (c *Config) valueOfKey(key string) string {
 	return ""
 }
 
-// StillRelaxedSettings returns the durability settings that a recovery relaxed and that still have the
-// relaxed value. It omits settings that were since restored or changed by the operator.
+// StillRelaxedSettings returns the durability settings that a recovery relaxed and that still have
+// the relaxed value. It omits settings that were since restored or changed by the operator.
 func (c *Config) StillRelaxedSettings() []RelaxedSetting {
 	return slices.DeleteFunc(slices.Clone(c.Shared.Recovery.Relaxed), func(s RelaxedSetting) bool { return c.valueOfKey(s.Key) != s.Value })
 }

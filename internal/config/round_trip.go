@@ -110,9 +110,9 @@ type TimingAdvice struct {
 	Problem, Remedy string
 }
 
-// AdviseForRoundTrip compares the timing with the longest round trip between two sites. `baton config check`
-// and `baton doctor` both use it. Only availability depends on the timing: a lease that is too
-// short causes needless failovers, but never two primaries.
+// AdviseForRoundTrip compares the timing with the longest round trip between two sites. `baton
+// config check` and `baton doctor` both use it. Only availability depends on the timing: a lease
+// that is too short causes needless failovers, but never two primaries.
 func (t NetworkTiming) AdviseForRoundTrip(roundTrip time.Duration) TimingAdvice {
 	best, settings := fastestTiming(roundTrip, t.ExternalStore)
 	a := TimingAdvice{Settings: settings, TooFast: roundTrip > t.MaxRoundTrip}

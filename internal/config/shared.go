@@ -118,9 +118,9 @@ func (c *Config) CompatibleElectionRulesHashes(others ...*Config) []string {
 	return all
 }
 
-// hasSameMembersAndDurability reports whether two configurations have the same cluster name, nodes and
-// durability settings. Timing settings may safely differ between nodes, because each lease renewal
-// states its own duration (docs/dev/safety.md, rule 5).
+// hasSameMembersAndDurability reports whether two configurations have the same cluster name, nodes
+// and durability settings. Timing settings may safely differ between nodes, because each lease
+// renewal states its own duration (docs/dev/safety.md, rule 5).
 func (c *Config) hasSameMembersAndDurability(other *Config) bool {
 	rules := func(c *Config) string {
 		return c.hashOf(slices.DeleteFunc(c.flattenValues(), func(x configValue) bool {

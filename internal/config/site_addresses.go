@@ -68,7 +68,8 @@ func (c *Config) SiteVIPs() map[cluster.NodeName]netip.Addr {
 	return all
 }
 
-// HasVIPOrEndpointLimitedToSite reports whether a VIP, a reader VIP or an endpoint is limited to one site.
+// HasVIPOrEndpointLimitedToSite reports whether a VIP, a reader VIP or an endpoint is limited to
+// one site.
 func (c *Config) HasVIPOrEndpointLimitedToSite() bool {
 	return slices.ContainsFunc(slices.Concat(c.Addresses, c.Readers.Addresses), func(a Address) bool { return a.Site != "" }) ||
 		slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Site != "" })

@@ -196,8 +196,8 @@ func (l *loader) validatePrometheusQuery(block string, q PrometheusQuery) {
 	}
 }
 
-// hasNonDatabaseCheck reports whether a Prometheus check or a built-in resource check has the given name. It
-// ignores the built-in checks that apply only to databases.
+// hasNonDatabaseCheck reports whether a Prometheus check or a built-in resource check has the given
+// name. It ignores the built-in checks that apply only to databases.
 func (h Health) hasNonDatabaseCheck(name string) bool {
 	return slices.ContainsFunc(builtinChecks(), func(r builtinCheck) bool { return r.name == name && !isDatabaseOnly("health."+name) }) ||
 		slices.ContainsFunc(h.Prometheus, func(q PrometheusQuery) bool { return q.Name == name })

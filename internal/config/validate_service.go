@@ -99,8 +99,8 @@ func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
 	}
 }
 
-// requireOneHealthCheckKind reports an error unless a service health check sets exactly one of http, tcp,
-// command and prometheus.
+// requireOneHealthCheckKind reports an error unless a service health check sets exactly one of
+// http, tcp, command and prometheus.
 func (l *loader) requireOneHealthCheckKind(block string, check ServiceCheck) {
 	isEmpty := map[string]bool{"http": check.HTTP == "", "tcp": check.TCP == "", "command": len(check.Command) == 0 || check.Command[0] == "",
 		"prometheus": l.emptyPaths[block+".prometheus"]}
@@ -151,8 +151,8 @@ func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
 
 var shellOperatorPattern = regexp.MustCompile(`^(\|\|?|&&|[12&]?>>?(/.*|&[12])?)$`)
 
-// validateHealthCheckCommand reports a health check command that has a relative path or a shell operator.
-// Such a command works in the operator's shell, but not when the agent runs it.
+// validateHealthCheckCommand reports a health check command that has a relative path or a shell
+// operator. Such a command works in the operator's shell, but not when the agent runs it.
 func (l *loader) validateHealthCheckCommand(path string, words []string) {
 	if len(words) > 0 && strings.Contains(words[0], "/") && !filepath.IsAbs(words[0]) && !strings.Contains(words[0], " ") {
 		l.reportError(path, fmt.Sprintf("%s depends on the agent's working directory", words[0]), "specify the full path of the program")
@@ -163,8 +163,8 @@ func (l *loader) validateHealthCheckCommand(path string, words []string) {
 	}
 }
 
-// validateHealthCheckTarget reports a health check whose target is a VIP or a data node's address. Such a
-// check would test another node instead of the node that runs the check.
+// validateHealthCheckTarget reports a health check whose target is a VIP or a data node's address.
+// Such a check would test another node instead of the node that runs the check.
 func (l *loader) validateHealthCheckTarget(path, host string) {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {

@@ -59,8 +59,8 @@ func (l *loader) validateSiteReference(path, site, subject string) {
 	}
 }
 
-// warnSitesWithoutVIPOrEndpoint warns about each site that has neither a VIP nor an endpoint. Clients could
-// not find a primary in such a site.
+// warnSitesWithoutVIPOrEndpoint warns about each site that has neither a VIP nor an endpoint.
+// Clients could not find a primary in such a site.
 func (l *loader) warnSitesWithoutVIPOrEndpoint(sites []string) {
 	c := l.cfg
 	if c.DNS.Zone != "" || len(c.Addresses)+len(c.Endpoints) == 0 {

@@ -63,9 +63,9 @@ type Server interface {
 	// Activity returns the work in the server that can delay commits or a change to read-only.
 	Activity(ctx context.Context) (ServerActivity, error)
 
-	// ListBlockingSessions lists the client sessions whose locks block replication or Baton's own sessions,
-	// as far as the server reports them. If includePossible is true, it lists every session that
-	// could hold a blocking lock.
+	// ListBlockingSessions lists the client sessions whose locks block replication or Baton's own
+	// sessions, as far as the server reports them. If includePossible is true, it lists every
+	// session that could hold a blocking lock.
 	ListBlockingSessions(ctx context.Context, includePossible bool) (BlockingSessions, error)
 	// KillSession kills a client session. It returns nil if the session has already ended.
 	KillSession(ctx context.Context, thread uint64) error
@@ -81,15 +81,16 @@ type Observer interface {
 	Identify(ctx context.Context) (Identity, error)
 	// Observe returns the server's current state, which it reads in one round trip.
 	Observe(ctx context.Context) (Observation, error)
-	// LoadCounters returns the server's connection and lock wait counters. It does not wait for locks.
+	// LoadCounters returns the server's connection and lock wait counters. It does not wait for
+	// locks.
 	LoadCounters(ctx context.Context) (LoadCounters, error)
 	// ConnectionSettings returns the server's connection timeouts and related settings.
 	ConnectionSettings(ctx context.Context) (convergence.ServerLimits, error)
 	// AdditionalPorts returns the TCP ports besides its main port on which the server accepts clients:
 	// MariaDB's extra_port, and MySQL's admin_port and X Protocol port.
 	AdditionalPorts(ctx context.Context) ([]uint16, error)
-	// CountClientsByUserAndHost counts the connected clients by user and host. It excludes Baton's sessions,
-	// replication sessions and system sessions.
+	// CountClientsByUserAndHost counts the connected clients by user and host. It excludes Baton's
+	// sessions, replication sessions and system sessions.
 	CountClientsByUserAndHost(ctx context.Context) ([]convergence.Login, error)
 	// IsEmpty reports whether the server has no user data. It ignores the schemas and accounts of a
 	// fresh installation, those of Baton, and the given accounts.
@@ -210,11 +211,11 @@ type PrimaryOps interface {
 	// does not report which session holds the lock.
 	KillClientSessions(ctx context.Context) (ended int, err error)
 
-	// EnableScheduledEvents enables the scheduled events that were enabled on the previous primary. It runs
-	// on the new, writable primary, as a replicated change. Events without a recorded state are
-	// left unchanged and returned in unknown.
+	// EnableScheduledEvents enables the scheduled events that were enabled on the previous primary.
+	// It runs on the new, writable primary, as a replicated change. Events without a recorded state
+	// are left unchanged and returned in unknown.
 	EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error)
-	// DisableScheduledEvents disables all scheduled events on a former primary, without writing to its
-	// binary log.
+	// DisableScheduledEvents disables all scheduled events on a former primary, without writing to
+	// its binary log.
 	DisableScheduledEvents(ctx context.Context) (disabled []string, err error)
 }

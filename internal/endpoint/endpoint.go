@@ -99,7 +99,7 @@ type HostLocalEndpoint interface {
 // A StatusReporter is an Endpoint that can describe its state to the operator. Examples are a load
 // balancer that runs health checks, and a DNS endpoint that tracks the propagation of its updates.
 type StatusReporter interface {
-	// StatusText describes for the operator what the last Observe or Maintain call found. It is
+	// StatusText describes for the operator what the last Observe or DoPeriodicWork call found. It is
 	// empty if there is nothing to report.
 	StatusText() string
 }

@@ -242,8 +242,9 @@ func (r *Reconciler) waitForNextCall(ctx context.Context, total, requested time.
 	return ctx.Err() == nil
 }
 
-// adoptNewestReplicaList copies the newest list of replicas into state.Want, and skips any intermediate
-// lists. The endpoint must then be set again. That Set call does not count as a repair.
+// adoptNewestReplicaList copies the newest list of replicas into state.Want, and skips any
+// intermediate lists. The endpoint must then be set again. That Set call does not count as a
+// repair.
 func (r *Reconciler) adoptNewestReplicaList(state *State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

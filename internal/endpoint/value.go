@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// TargetDocument is the JSON document that describes a target. Baton writes it to a key in any type of
-// key-value store.
+// TargetDocument is the JSON document that describes a target. Baton writes it to a key in any type
+// of key-value store.
 type TargetDocument struct {
 	Cluster string           `json:"cluster"`
 	Epoch   cluster.Epoch    `json:"epoch"`
@@ -69,10 +69,11 @@ func (v TargetDocument) satisfies(want TargetDocument) bool {
 
 // A CompareAndSwapKey is one value in an external key-value store, updated by compare-and-swap.
 type CompareAndSwapKey interface {
-	// Read returns the current value, or nil if there is none, and the revision to pass to Swap.
+	// Read returns the current value, or nil if there is none, and the revision to pass to
+	// CompareAndSwap.
 	Read(ctx context.Context) (text []byte, revision int64, err error)
-	// CompareAndSwap writes text if the key still has the given revision. It returns false if the key has
-	// changed since that revision.
+	// CompareAndSwap writes text if the key still has the given revision. It returns false if the
+	// key has changed since that revision.
 	CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error)
 }
 

@@ -75,8 +75,8 @@ func (m missingKernelFeatures) fallbacks() (all []cluster.KernelFallback) {
 	return all
 }
 
-// probeKernelFeatures detects which optional features the kernel lacks. It tries each feature in a way
-// that changes nothing.
+// probeKernelFeatures detects which optional features the kernel lacks. It tries each feature in a
+// way that changes nothing.
 func probeKernelFeatures(ctx context.Context, nft, diag *nlconn.Conn) (m missingKernelFeatures, err error) {
 	b := newNftBatch(dryRunTableName)
 	b.addTable(0, "")

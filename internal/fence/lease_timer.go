@@ -35,8 +35,8 @@ const (
 	leaseTimerSetB = "lease-b"
 
 	// leaseTimerAllowance is how long before the end of the lease a timer is set to expire, so that
-	// it passes the check in expiresInTime. It allows for the kernel's rounding to ticks and for
-	// the time to send the request.
+	// it passes the check in timerExpiresByLeaseEnd. It allows for the kernel's rounding to ticks
+	// and for the time to send the request.
 	leaseTimerAllowance = 2 * maxKernelTick
 	leaseTimerAttempts  = 3
 )

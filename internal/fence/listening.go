@@ -33,9 +33,9 @@ func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr)
 	return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return len(sockets[port]) == 0 }), err
 }
 
-// ListeningSocketLister lists the listening TCP sockets on Ports that accept connections to at least one
-// of Addresses. These addresses need not be on this host. The lister keeps its netlink connection
-// between calls, so that frequent polling is cheap. It is not safe for concurrent use.
+// ListeningSocketLister lists the listening TCP sockets on Ports that accept connections to at
+// least one of Addresses. These addresses need not be on this host. The lister keeps its netlink
+// connection between calls, so that frequent polling is cheap. It is not safe for concurrent use.
 type ListeningSocketLister struct {
 	Ports     []uint16
 	Addresses []netip.Addr

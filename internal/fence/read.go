@@ -23,8 +23,8 @@ type tableInfo struct {
 	owner   uint32 // netlink port of the owning socket; 0 if there is no owner
 }
 
-// dumpNftablesObjects runs an nftables dump and calls f with the attributes of each response. It reads only the
-// inet family.
+// dumpNftablesObjects runs an nftables dump and calls f with the attributes of each response. It
+// reads only the inet family.
 func dumpNftablesObjects(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*netlink.AttributeEncoder),
 	f func(*netlink.AttributeDecoder) error) error {
 	req, err := nftMessage(kind, netlink.Dump, encodeRequest)

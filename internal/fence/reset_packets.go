@@ -235,7 +235,8 @@ func rulesForResetPackets() (rules []rule) {
 	return rules
 }
 
-// sentSegmentCount returns the number of segments that the connection has sent, or 0 if it is unknown.
+// sentSegmentCount returns the number of segments that the connection has sent, or 0 if it is
+// unknown.
 func (s diagSocket) sentSegmentCount() uint32 {
 	if len(s.tcpInfo) < tcpInfoMinLen {
 		return 0

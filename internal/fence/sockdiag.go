@@ -69,8 +69,8 @@ type diagSocket struct {
 	tcpInfo        []byte // struct tcp_info, if requested; valid until the next netlink response
 }
 
-// timeSinceLastReceive returns the time since the connection last received data, or since it was opened.
-// It returns 0 if the kernel does not report it.
+// timeSinceLastReceive returns the time since the connection last received data, or since it was
+// opened. It returns 0 if the kernel does not report it.
 func (s diagSocket) timeSinceLastReceive() time.Duration {
 	if len(s.tcpInfo) < tcpInfoLastDataOffset+4 {
 		return 0
@@ -157,8 +157,8 @@ func socketFilterCondition(side socketSide, port uint16, family byte, ip []byte)
 	return append(b, ip...)
 }
 
-// filterMatchingAny returns a kernel filter that accepts a socket if any of the conditions matches. The
-// kernel accepts a socket if the filter program stops exactly at its end. A matching condition
+// filterMatchingAny returns a kernel filter that accepts a socket if any of the conditions matches.
+// The kernel accepts a socket if the filter program stops exactly at its end. A matching condition
 // therefore leads to the end, and a failing condition jumps to the next condition. If the last
 // condition fails, it jumps past the end, which rejects the socket.
 func filterMatchingAny(conditions [][]byte) []byte {

@@ -232,7 +232,7 @@ func decodeAddrPortKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 }
 
 // hasExpectedRules reports whether the rules have the expected chains, order, comments and
-// expressions. It ignores the chain "until". It also ignores the rules from resetPacketRules,
+// expressions. It ignores the chain "until". It also ignores the rules from rulesForResetPackets,
 // because only some kernels need them.
 func hasExpectedRules(got []kernelRule, scope TrafficScope) bool {
 	type key struct{ chain, comment, exprs string }

@@ -45,8 +45,9 @@ type AddResult struct {
 	Updated bool `json:"updated,omitempty"`
 }
 
-// AddCluster asks one agent for the name and the agents of its cluster, and writes them to the fleet file. It
-// updates the entry if the file has the cluster already, and keeps the rest of the file with its comments.
+// AddCluster asks one agent for the name and the agents of its cluster, and writes them to the
+// fleet file. It updates the entry if the file has the cluster already, and keeps the rest of the
+// file with its comments.
 func AddCluster(ctx context.Context, path string, o AddOptions) (AddResult, error) {
 	address, err := normalizeAgentAddress(o.Agent)
 	if err != nil {
@@ -146,8 +147,8 @@ func listAgents(contacted string, st api.Status) []string {
 	return all
 }
 
-// storeClusterCredentials returns the credentials that a new entry needs in addition to the file's defaults.
-// It copies the CA certificate next to the fleet file. A token stays in its own file.
+// storeClusterCredentials returns the credentials that a new entry needs in addition to the file's
+// defaults. It copies the CA certificate next to the fleet file. A token stays in its own file.
 func storeClusterCredentials(path, name string, given, defaults Credentials) (kept Credentials, err error) {
 	isOwn := func(file, defaultFile string) bool {
 		own, _ := filepath.Abs(file)

@@ -55,7 +55,7 @@ type Observation struct {
 	// Agent is the URL or socket of the agent that reported the status, and Client its client.
 	Agent  string
 	Client *api.Client
-	// Conflicts describes the VIPs that another cluster also has. Only Fleet.Survey sets it.
+	// Conflicts describes the VIPs that another cluster also has. Only Fleet.QueryClusters sets it.
 	Conflicts []string
 }
 

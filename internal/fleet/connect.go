@@ -87,7 +87,8 @@ func (c Credentials) read(files fileCache) (d credentialData, err error) {
 // isSocket reports whether an agent's address is the path of a unix socket.
 func isSocket(address string) bool { return filepath.IsAbs(address) }
 
-// normalizeAgentAddress returns an agent's address as a URL or as the path of a socket. host:port means https.
+// normalizeAgentAddress returns an agent's address as a URL or as the path of a socket. host:port
+// means https.
 func normalizeAgentAddress(address string) (string, error) {
 	if isSocket(address) {
 		return address, nil

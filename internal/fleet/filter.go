@@ -55,8 +55,8 @@ func (f Filter) MatchesNode(n api.NodeStatus) bool {
 	return (f.Site == "" || n.Site == f.Site) && (f.Host == "" || n.Address == f.Host)
 }
 
-// CanEvaluateSiteAndHost reports whether the observation contains the node information that is needed to
-// evaluate the filter's Site and Host conditions.
+// CanEvaluateSiteAndHost reports whether the observation contains the node information that is
+// needed to evaluate the filter's Site and Host conditions.
 func (f Filter) CanEvaluateSiteAndHost(o Observation) bool {
 	lacksAddress := slices.ContainsFunc(o.Status.Nodes, func(n api.NodeStatus) bool { return n.Address == "" })
 	return f.Site == "" && f.Host == "" || o.Err == nil && (f.Host == "" || !lacksAddress)
@@ -71,9 +71,9 @@ func (f Filter) selects(o Observation) bool {
 	return f.matchesNameAndLabels(o.Cluster) && (f.Site == "" && f.Host == "" || !f.CanEvaluateSiteAndHost(o) || slices.ContainsFunc(o.Status.Nodes, f.MatchesNode))
 }
 
-// matchesNameAndLabels reports whether the cluster matches the filter's names and labels, which needs no
-// query. The placeholder for an unreachable etcd always matches, because its clusters are not
-// known.
+// matchesNameAndLabels reports whether the cluster matches the filter's names and labels, which
+// needs no query. The placeholder for an unreachable etcd always matches, because its clusters are
+// not known.
 func (f Filter) matchesNameAndLabels(c *Cluster) bool {
 	if c.Name == EtcdSourceName {
 		return true
@@ -86,7 +86,8 @@ func (f Filter) matchesNameAndLabels(c *Cluster) bool {
 	return len(f.Names) == 0 || slices.Contains(f.Names, c.Name)
 }
 
-// CheckClustersExist returns an *InputError if the filter names a cluster that the fleet does not have.
+// CheckClustersExist returns an *InputError if the filter names a cluster that the fleet does not
+// have.
 func (f Filter) CheckClustersExist(all []*Cluster) error {
 	missing := slices.DeleteFunc(slices.Clone(f.Names), func(name string) bool {
 		return slices.ContainsFunc(all, func(c *Cluster) bool { return c.Name == name || c.Name == EtcdSourceName })

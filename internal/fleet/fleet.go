@@ -173,8 +173,8 @@ func markDuplicateNames(entries []ClusterEntry) {
 	}
 }
 
-// QueryClusters queries the clusters and returns those that match the filter, sorted by name. A cluster for
-// which the filter cannot be evaluated is included.
+// QueryClusters queries the clusters and returns those that match the filter, sorted by name. A
+// cluster for which the filter cannot be evaluated is included.
 func (f *Fleet) QueryClusters(ctx context.Context, filter Filter) ([]Observation, error) {
 	clusters, err := f.Clusters(ctx)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 // ErrTokenRefused means that a cluster does not accept a user's token.
 var ErrTokenRefused = errors.New("the token is unknown, revoked or expired")
 
-// IdentifyTokenOwner asks the cluster's agents which user owns the token with the given secret. It returns
-// ErrTokenRefused if an agent rejects the token, and another error if no agent could check the
-// token.
+// IdentifyTokenOwner asks the cluster's agents which user owns the token with the given secret. It
+// returns ErrTokenRefused if an agent rejects the token, and another error if no agent could check
+// the token.
 func (c *Cluster) IdentifyTokenOwner(ctx context.Context, secret string) (auth.Principal, error) {
 	err := c.err
 	if err == nil {

@@ -21,8 +21,8 @@ type ServeOptions struct {
 	Catalogue CatalogueConfig // If it is zero, no table is written.
 }
 
-// HTTPConfig configures the listener of `baton fleet serve`. TLS, Proxies and Login have the same meaning
-// as in an agent's configuration.
+// HTTPConfig configures the listener of `baton fleet serve`. TLS, Proxies and Login have the same
+// meaning as in an agent's configuration.
 type HTTPConfig struct {
 	Listen  string          `yaml:"listen"`
 	TLS     TLSConfig       `yaml:"tls"`

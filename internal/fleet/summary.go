@@ -43,7 +43,8 @@ const (
 	KindService  = "service"
 )
 
-// ClusterSummary is the state of one cluster in the fleet's list. Values that are not known are omitted.
+// ClusterSummary is the state of one cluster in the fleet's list. Values that are not known are
+// omitted.
 type ClusterSummary struct {
 	Name   string            `json:"name"`
 	Labels map[string]string `json:"labels,omitempty"`
@@ -199,7 +200,8 @@ func (o Observation) problems() (all []Problem) {
 
 var healthBySeverity = map[reasons.Severity]Health{reasons.Critical: HealthCritical, reasons.Warning: HealthWarning}
 
-// StatusReport is the list of the clusters, worst first. It is the JSON output of `baton fleet status`.
+// StatusReport is the list of the clusters, worst first. It is the JSON output of `baton fleet
+// status`.
 type StatusReport struct {
 	Clusters []ClusterSummary `json:"clusters"`
 	Total    int              `json:"total"`

@@ -13,9 +13,9 @@ type PrometheusTargetGroup struct {
 	Labels  map[string]string `json:"labels"`
 }
 
-// PrometheusTargets returns the Prometheus scrape targets: the agents of the clusters that match a filter.
-// The agents of an unreachable cluster stay in the list, because Prometheus cannot alert on a
-// removed target. ok is false while the list may be incomplete.
+// PrometheusTargets returns the Prometheus scrape targets: the agents of the clusters that match a
+// filter. The agents of an unreachable cluster stay in the list, because Prometheus cannot alert on
+// a removed target. ok is false while the list may be incomplete.
 func (m *Monitor) PrometheusTargets(filter Filter) (groups []PrometheusTargetGroup, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +56,7 @@ func targetsOf(c *Cluster, st api.Status) (groups []PrometheusTargetGroup) {
 		addresses = published
 	}
 	for _, address := range addresses {
-		at, _ := url.Parse(address) // normalizeAgent has validated the address
+		at, _ := url.Parse(address) // normalizeAgentAddress has validated the address
 		labels := map[string]string{"__meta_baton_cluster": c.Name, "__meta_baton_scheme": at.Scheme, "__metrics_path__": at.Path + "/metrics"}
 		if n, ok := nodes[address]; ok {
 			labels["__meta_baton_node"], labels["__meta_baton_site"] = string(n.Name), n.Site

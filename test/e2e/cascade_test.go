@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestManualSiteWithCascadingReplica_WorksWhileClientsWrite runs db1 and db2 at the site idc, and db3 and db4 at the manual
-// site cloud, where db4 follows db3. Clients write during all steps.
+// TestManualSiteWithCascadingReplica_WorksWhileClientsWrite runs db1 and db2 at the site idc, and
+// db3 and db4 at the manual site cloud, where db4 follows db3. Clients write during all steps.
 func TestManualSiteWithCascadingReplica_WorksWhileClientsWrite(t *testing.T) {
 	t.Parallel()
 	t.Run(flavor.MariaDB, func(t *testing.T) { testManualSiteWithCascadingReplica(t, flavor.MariaDB) })

@@ -80,9 +80,9 @@ func jumpClockRepeatedly(ctx context.Context, l *lab.Lab, node string) error {
 	}
 }
 
-// TestClockJump_FailoverSucceedsAfterHourlyFailoverLimitIsReached checks that the cluster gets a new primary although
-// the hourly failover limit has been reached and a replica's clock has jumped by one hour. The
-// primary's host loses power.
+// TestClockJump_FailoverSucceedsAfterHourlyFailoverLimitIsReached checks that the cluster gets a
+// new primary although the hourly failover limit has been reached and a replica's clock has jumped
+// by one hour. The primary's host loses power.
 func TestClockJump_FailoverSucceedsAfterHourlyFailoverLimitIsReached(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	for _, name := range []string{"clock-ahead", "clock-behind"} {

@@ -85,8 +85,8 @@ func testPrimaryFaults(t *testing.T, faults []string, getLab func(*testing.T) *l
 	}
 }
 
-// TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin runs a switchover under load. No connection attempt may fail and no login
-// may be interrupted, regardless of when it starts.
+// TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin runs a switchover under load. No connection
+// attempt may fail and no login may be interrupted, regardless of when it starts.
 func TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin(t *testing.T) {
 	testSwitchoverUnderLoad(t, useSharedLabWithDefaults)
 }

@@ -30,8 +30,8 @@ type fleetConsole struct {
 	dir string // the working directory, with the fleet files
 }
 
-// TestFleetCatalogue_SurvivesFailoverOfClusterThatStoresIt finds a real cluster in each kind of source, and
-// keeps the catalogue in that same cluster while it loses its primary.
+// TestFleetCatalogue_SurvivesFailoverOfClusterThatStoresIt finds a real cluster in each kind of
+// source, and keeps the catalogue in that same cluster while it loses its primary.
 func TestFleetCatalogue_SurvivesFailoverOfClusterThatStoresIt(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)

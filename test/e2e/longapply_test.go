@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestFailover_WaitsWhileReplicasApplyOneLongTransaction cuts the primary's power while both replicas apply one
-// statement that takes longer than timing.promote_stall. The statement is slow only on read-only
-// servers.
+// TestFailover_WaitsWhileReplicasApplyOneLongTransaction cuts the primary's power while both
+// replicas apply one statement that takes longer than timing.promote_stall. The statement is slow
+// only on read-only servers.
 func TestFailover_WaitsWhileReplicasApplyOneLongTransaction(t *testing.T) {
 	t.Parallel()
 	const slowRows = "INSERT INTO app.promised SELECT a.id + 1000 + SLEEP(IF(@@global.read_only, 0.1, 0)) FROM app.numbers a"

@@ -100,8 +100,8 @@ func TestSemiSync_WritesContinueWithoutSemiSyncReplicas(t *testing.T) {
 	}
 }
 
-// TestSwitchover_DoesNotHangWhenNoReplicaAcknowledges checks that a switchover either completes or fails
-// while all replicas are frozen. The demotion must not hang behind commits that wait for an
+// TestSwitchover_DoesNotHangWhenNoReplicaAcknowledges checks that a switchover either completes or
+// fails while all replicas are frozen. The demotion must not hang behind commits that wait for an
 // acknowledgement, and clients must be able to write afterwards.
 func TestSwitchover_DoesNotHangWhenNoReplicaAcknowledges(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)

@@ -27,7 +27,8 @@ func TestWebUI_WorksInRealBrowser(t *testing.T) {
 	noError(t, err)
 }
 
-// pageTestLabs are the labs in which TestWebUI_ShowsTruthInEveryFault injects the faults.
+// pageTestLabs are the labs in which TestWebUI_ShowsActualClusterStateDuringEveryFault injects the
+// faults.
 var pageTestLabs = map[string]lab.Options{
 	"database":   {Disks: true},
 	"client-net": {ClientNet: true, Servers: 3, Witness: true},
@@ -47,8 +48,9 @@ func pageTestLabOf(f lab.Fault) string {
 	return "database"
 }
 
-// TestWebUI_ShowsActualClusterStateDuringEveryFault injects every fault of the lab while the page of every node is open,
-// and compares the pages with the real state of the hosts. The pages are never reloaded.
+// TestWebUI_ShowsActualClusterStateDuringEveryFault injects every fault of the lab while the page
+// of every node is open, and compares the pages with the real state of the hosts. The pages are
+// never reloaded.
 func TestWebUI_ShowsActualClusterStateDuringEveryFault(t *testing.T) {
 	skipUnlessBrowserRun(t)
 	for _, name := range slices.Sorted(maps.Keys(pageTestLabs)) {

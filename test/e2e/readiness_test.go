@@ -128,8 +128,8 @@ func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 	})
 }
 
-// TestReadiness_FailoverStaysPossibleWithoutWitnessIfStoreIsExternal checks that an external store keeps a failover
-// possible while the witness is down, and that the failover then happens.
+// TestReadiness_FailoverStaysPossibleWithoutWitnessIfStoreIsExternal checks that an external store
+// keeps a failover possible while the witness is down, and that the failover then happens.
 func TestReadiness_FailoverStaysPossibleWithoutWitnessIfStoreIsExternal(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart compares the data of the web UI's charts with a known load.
+// TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart compares the data of the web UI's charts
+// with a known load.
 func TestSeries_ChartDataMatchesLoadAndSurvivesAgentRestart(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	t.Parallel()

@@ -54,8 +54,8 @@ func TestService_WorksWithTwoNodesAndExternalEtcd(t *testing.T) {
 	runSubtestsInOrder(t, func(*testing.T) {}, all)
 }
 
-// TestService_TestClientsDetectSplitBrainUnderKeepalived shows that the check of the other tests can fail.
-// With VRRP, each side of a partition has a node with the VIP.
+// TestService_TestClientsDetectSplitBrainUnderKeepalived shows that the check of the other tests
+// can fail. With VRRP, each side of a partition has a node with the VIP.
 func TestService_TestClientsDetectSplitBrainUnderKeepalived(t *testing.T) {
 	t.Parallel()
 	l := startServiceLab(t, lab.Options{Manager: lab.ManagerKeepalived,

@@ -205,8 +205,9 @@ func testRecoveryOfTwoSites(t *testing.T, flavorName, repair string) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint declares a site lost that is only cut off from the other
-// one. Its primary still reaches the name server, and finds the new generation there.
+// TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint declares a site lost that
+// is only cut off from the other one. Its primary still reaches the name server, and finds the new
+// generation there.
 func TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
@@ -258,8 +259,8 @@ func TestRecover_ReportsAndRewindsUnappliedTransactions(t *testing.T) {
 	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
 }
 
-// TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered recovers both halves of a cluster, each with a data node and a
-// witness, while neither half reaches the other.
+// TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered recovers both halves of a cluster,
+// each with a data node and a witness, while neither half reaches the other.
 func TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
@@ -373,8 +374,8 @@ func TestRecover_ResumesAfterAgentCrashes(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_ContinuesToUseExternalStore loses two of three nodes, while the external etcd keeps its quorum.
-// The lost nodes return to the same etcd.
+// TestRecover_ContinuesToUseExternalStore loses two of three nodes, while the external etcd keeps
+// its quorum. The lost nodes return to the same etcd.
 func TestRecover_ContinuesToUseExternalStore(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
@@ -404,8 +405,9 @@ func TestRecover_ContinuesToUseExternalStore(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_WorksAfterExternalStoreIsRestored loses the majority of the external etcd together with the
-// site, and follows the manual. The former members return as a second etcd with the old data.
+// TestRecover_WorksAfterExternalStoreIsRestored loses the majority of the external etcd together
+// with the site, and follows the manual. The former members return as a second etcd with the old
+// data.
 func TestRecover_WorksAfterExternalStoreIsRestored(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)
@@ -449,7 +451,8 @@ func TestRecover_WorksAfterExternalStoreIsRestored(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestRecover_RequiresUpgradedAgentsOnSurvivingNodes loses half of a cluster whose agents have no `baton recover`.
+// TestRecover_RequiresUpgradedAgentsOnSurvivingNodes loses half of a cluster whose agents have no
+// `baton recover`.
 func TestRecover_RequiresUpgradedAgentsOnSurvivingNodes(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	skipUnlessLabAvailable(t, "")

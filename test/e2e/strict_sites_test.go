@@ -40,8 +40,8 @@ func TestStrictAcrossSites_CommitsWaitUntilOperatorLeavesStrictMode(t *testing.T
 	assertSafetyGuarantees(t, v)
 }
 
-// TestStrictAcrossSites_SiteWronglyDeclaredLostAcknowledgesNoWrite recovers site b, while site a keeps its
-// primary and a client of its own.
+// TestStrictAcrossSites_SiteWronglyDeclaredLostAcknowledgesNoWrite recovers site b, while site a
+// keeps its primary and a client of its own.
 func TestStrictAcrossSites_SiteWronglyDeclaredLostAcknowledgesNoWrite(t *testing.T) {
 	t.Parallel()
 	skipUnlessExtendedRun(t)

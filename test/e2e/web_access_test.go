@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestWebAccessAndCertificateRenewal_WorkInLab creates a lab with `baton lab up`, uses its web UI from outside
-// the lab as a browser does, and renews its certificates, also while a node is down.
+// TestWebAccessAndCertificateRenewal_WorkInLab creates a lab with `baton lab up`, uses its web UI
+// from outside the lab as a browser does, and renews its certificates, also while a node is down.
 func TestWebAccessAndCertificateRenewal_WorkInLab(t *testing.T) {
 	t.Parallel()
 	var printed struct{ UI lab.WebUI }

@@ -43,7 +43,7 @@ var corePackages = []string{"internal/core/...", "test/scenario", "test/sim/..."
 var systemTests = map[string][]string{
 	"internal/agent/endpointmgr": {"TestBGP_RefusedSessionIsReportedAndRetried", "TestEndpointFailures_AreReportedAndRetried",
 		"TestProxies_AreConfiguredAndReportProblems", "TestHAProxy_StopsRoutingToLostNode"},
-	"internal/agent/notify": {"TestMail_DeliversToRealServer", "TestMail_SupportsLOGINAuth", "TestMail_ReportsServerErrors"},
+	"internal/agent/notify": {"TestMailSender_DeliversToRealServer", "TestMailSender_SupportsLOGINAuth", "TestMailSender_ReportsServerErrors"},
 	"internal/api/public": {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool", "TestDashboard_FleetTableRanksClusters",
 		"TestDashboard_ShowsNoPrimaryWithoutQuorum"},
 	"internal/cli": {"TestKeepalived_MovesVIPWithPrimary"},
@@ -52,21 +52,21 @@ var systemTests = map[string][]string{
 	"internal/db/binlog/txreport": {"TestReport_RealServersListErrantTransactions/mysql"},
 
 	"internal/endpoint/dns/resolver": {"TestCheck_ReportsResolverThatCachesTooLong"},
-	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondary"},
+	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondaryNameServer"},
 	"internal/endpoint/kv/consul":    {"TestEndpoint_WorksWithRealConsul"},
 	"internal/endpoint/routing/bfd":  {"TestSession_InteroperatesWithFRRAndBIRD"},
 
-	"internal/fleet/catalogue": {"TestSQL_KeepsTableCurrent/mysql"},
+	"internal/fleet/catalogue": {"TestSQLStatements_KeepCatalogueTableUpToDate/mysql"},
 
 	"internal/ops/preflight": {"TestCheck_ListsLargeTablesWithoutPrimaryKey/mysql", "TestCheck_ReportsSettingsUnsuitableForPrimary/MySQL_.*",
-		"TestCheckStart_ReportsMisconfiguredMySQL", "TestCheckStart_RejectsUnsupportedServers/Group_Replication", "TestCheckStart_RejectsWrongServerFlavor"},
+		"TestCheckAgentStartup_ReportsMisconfiguredMySQL", "TestCheckAgentStartup_RejectsUnsupportedServers/Group_Replication", "TestCheckAgentStartup_RejectsWrongServerFlavor"},
 	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_PasswordsCanBeRotated/mysql", "TestPreflight_ReportsMySQLProblems",
-		"TestPreflight_ChecksServerVersion", "TestBinaryLog_IsResetOnlyWithoutDataOnMySQL", "TestSetup_MySQLReplicaStaysReadOnly",
+		"TestPreflight_ChecksServerVersion", "TestBinaryLog_IsResetOnlyIfMySQLServerIsEmpty", "TestSetup_MySQLReplicaStaysReadOnly",
 		"TestSetup_AdoptsOldSemiSyncPluginsWithoutRestart"},
 
 	"internal/platform/kernel": {"TestHeaders_DefineEverythingThatBatonUses"},
 
-	"packaging":        {"TestPackages_ContentsAndVersions"},
+	"packaging":        {"TestPackages_HaveExpectedContentsAndVersions"},
 	"test/client":      {"TestConnector_ResendsRequestOnlyIfSafe/mysql", "TestServerList_ReadsLagOnOldMySQL"},
 	"test/lab":         {"TestKeepalivedBaseline_FailsOver"},
 	"test/lab/drivers": {"TestPrograms_HaveValidSyntax"},
@@ -81,7 +81,7 @@ var basicTests = map[string][]string{
 	"internal/endpoint/dns/rfc2136":  {"TestOpen_RejectsInvalidSecretWithoutLeakingIt", "TestEndpoint_RejectsUntrustedResponses"},
 	"internal/endpoint/kv/zookeeper": {"TestObserve_ReportsProtocolErrors", "TestObserve_HonoursDeadlineWithHungServer"},
 
-	"internal/endpoint/proxy/haproxy":     {"TestHealthStatus_.*", "TestCanShutdownAllSessions_DependsOnHAProxyVersion", "TestServerState_DerivesReadinessFromAdminState"},
+	"internal/endpoint/proxy/haproxy":     {"TestHealthStatus_.*", "TestCanShutdownConnectingSessions_DependsOnHAProxyVersion", "TestServerState_DerivesReadinessFromAdminState"},
 	"internal/endpoint/proxy/mysqlrouter": nil,
 	"internal/endpoint/proxy/nginx":       nil,
 	"internal/endpoint/proxy/proxysql":    nil,
@@ -91,7 +91,7 @@ var basicTests = map[string][]string{
 
 	// These tests use the default timing profile, so a stall of one second causes no failover.
 	e2ePackage: {"TestFailover_LosesNoWritesForAnyPrimaryFault/crash", "TestFailover_LosesNoWritesForAnyPrimaryFault/power", "TestFailover_LosesNoWritesForAnyPrimaryFault/freeze",
-		"TestFailover_LosesNoWritesForAnyPrimaryFault/partition", "TestSwitchoverUnderLoad"},
+		"TestFailover_LosesNoWritesForAnyPrimaryFault/partition", "TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin"},
 	systemdPackage: nil,
 }
 

@@ -2,8 +2,8 @@ package sim
 
 import "testing"
 
-// TestRun_InvariantsHoldAcrossSiteRecoveries runs every recovery case for a service, and for a database
-// with across_sites: true and strict. make sim runs more.
+// TestRun_InvariantsHoldAcrossSiteRecoveries runs every recovery case for a service, and for a
+// database with across_sites: true and strict. make sim runs more.
 func TestRun_InvariantsHoldAcrossSiteRecoveries(t *testing.T) {
 	for service, modes := range map[bool]int{false: 2, true: 1} {
 		for seed := range uint64(modes * len(recoveryCases)) {

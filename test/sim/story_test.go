@@ -38,9 +38,10 @@ func TestScriptedFaultSequences_CompleteWithoutViolations(t *testing.T) {
 	}
 }
 
-// TestSkipGTIDSequenceNumbers_ElectionNeedsOperatorIfEpochMarkerIsMissing runs storyCrashBeforeMarker with servers that
-// do not write the epoch marker when they skip GTID sequence numbers. The election must then wait
-// for an operator, which shows that the marker is needed.
+// TestSkipGTIDSequenceNumbers_ElectionNeedsOperatorIfEpochMarkerIsMissing runs
+// storyCrashBeforeMarker with servers that do not write the epoch marker when they skip GTID
+// sequence numbers. The election must then wait for an operator, which shows that the marker is
+// needed.
 func TestSkipGTIDSequenceNumbers_ElectionNeedsOperatorIfEpochMarkerIsMissing(t *testing.T) {
 	i := slices.IndexFunc(stories, func(s storyDef) bool { return s.name == "primary crashes before writing its epoch marker" })
 	waited := 0

@@ -120,8 +120,8 @@ func contextCauseOrError(ctx context.Context, err error) error {
 	return err
 }
 
-// replicateFromStream makes the local server replicate the transactions in the incoming stream. It returns the
-// GTIDs that the server has received or executed afterwards.
+// replicateFromStream makes the local server replicate the transactions in the incoming stream. It
+// returns the GTIDs that the server has received or executed afterwards.
 func (t *Receiver) replicateFromStream(ctx, limited context.Context, in *backfill.TransactionReceiver, own cluster.ServerFact) (serverGTIDs gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {

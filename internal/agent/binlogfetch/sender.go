@@ -94,8 +94,8 @@ const (
 	processExitPollInterval = 5 * time.Millisecond
 )
 
-// sendMissingTransactions sends the transactions that the requesting node lacks, from this server's binary log or
-// relay log.
+// sendMissingTransactions sends the transactions that the requesting node lacks, from this server's
+// binary log or relay log.
 func (k *Sender) sendMissingTransactions(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if q.Relay {
 		return k.sendRelayLog(ctx, from, q, w)

@@ -72,8 +72,8 @@ func (p *KeepaliveMonitor) keepaliveStats() *convergence.KeepaliveStats {
 	return p.detector.Stats()
 }
 
-// SummarizeClientConnections counts the connections by their active TCP timer, and adds the observed keepalive
-// statistics.
+// SummarizeClientConnections counts the connections by their active TCP timer, and adds the
+// observed keepalive statistics.
 func (p *KeepaliveMonitor) SummarizeClientConnections(ctx context.Context) (convergence.ClientConnections, error) {
 	watches, err := p.listConnTimers(ctx)
 	if err != nil {

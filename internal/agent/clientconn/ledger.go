@@ -92,8 +92,8 @@ func NewConnectionTracker(o Options) *ConnectionTracker {
 	}}
 }
 
-// OnClusterRecord reads from a new cluster record which node serves clients. While a new primary is being
-// elected and promoted, no node does, and the copy of the old primary's connections is kept.
+// OnClusterRecord reads from a new cluster record which node serves clients. While a new primary is
+// being elected and promoted, no node does, and the copy of the old primary's connections is kept.
 // Otherwise a candidate that fails would replace that copy with an empty list.
 func (k *ConnectionTracker) OnClusterRecord(r cluster.Record) {
 	var primary cluster.NodeName

@@ -47,8 +47,8 @@ var (
 	errStreamIdle = errors.New("the update stream of the client connections was idle for too long")
 )
 
-// copyConnectionsFrom copies the primary's list of client connections, and keeps the copy up to date until the
-// stream ends. It reports whether a complete copy arrived.
+// copyConnectionsFrom copies the primary's list of client connections, and keeps the copy up to
+// date until the stream ends. It reports whether a complete copy arrived.
 func (k *ConnectionTracker) copyConnectionsFrom(ctx context.Context, primary cluster.NodeName) (hasCompleteCopy bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

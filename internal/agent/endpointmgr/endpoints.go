@@ -112,8 +112,8 @@ func (s *Manager) Close() error {
 	return errors.Join(errs...)
 }
 
-// HasLongLivedSessions reports whether any endpoint keeps network sessions open, such as BGP sessions, that
-// end when this process exits.
+// HasLongLivedSessions reports whether any endpoint keeps network sessions open, such as BGP
+// sessions, that end when this process exits.
 func (s *Manager) HasLongLivedSessions() bool {
 	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.BackgroundRunner)

@@ -177,16 +177,16 @@ func (d *crashBinlogArchive) loadLogLocation() (at logLocation, err error) {
 	return at, err
 }
 
-// LastKnownBinlogPath returns the path of one binary log file of this host's server, even if the server is
-// down.
+// LastKnownBinlogPath returns the path of one binary log file of this host's server, even if the
+// server is down.
 func (d *crashBinlogArchive) LastKnownBinlogPath() (string, error) {
 	at, err := d.loadLogLocation()
 	return at.Log, err
 }
 
-// SaveBinlogAfterCrash copies the part of a crashed primary's binary log that the other nodes lack. It must
-// be called before the server is started. If disk space or time runs out, the server is started
-// anyway, and the copy's metadata warns that the log could not be saved.
+// SaveBinlogAfterCrash copies the part of a crashed primary's binary log that the other nodes lack.
+// It must be called before the server is started. If disk space or time runs out, the server is
+// started anyway, and the copy's metadata warns that the log could not be saved.
 func (d *crashBinlogArchive) SaveBinlogAfterCrash(ctx context.Context) {
 	s, _, _ := d.latestStateAndStartPosition()
 	t := s.primaryEpoch

@@ -52,8 +52,8 @@ func Open(o Options) (*Manager, error) {
 	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()
 }
 
-// UpdateNodeState records the node's current state. It returns the updated description of the last epoch in
-// which the node was the primary. It never blocks.
+// UpdateNodeState records the node's current state. It returns the updated description of the last
+// epoch in which the node was the primary. It never blocks.
 func (d *Manager) UpdateNodeState(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
 	epoch := previous.withNodeState(n, d.crashBinlogArchive.isBinlogHandled)
 	s := nodeStateOf(n, epoch)

@@ -151,9 +151,9 @@ func (w *GTIDHistoryWatcher) saveState() bool {
 	return err == nil
 }
 
-// buildSample builds a continuity.Sample from an observation of the server and from the server's files
-// on disk. It returns false if the disk did not respond in time. If a file cannot be read, the
-// corresponding field stays empty.
+// buildSample builds a continuity.GTIDStateSample from an observation of the server and from the
+// server's files on disk. It returns false if the disk did not respond in time. If a file cannot be
+// read, the corresponding field stays empty.
 func (w *GTIDHistoryWatcher) buildSample(o db.Observation, last continuity.GTIDStateSample) (continuity.GTIDStateSample, bool) {
 	if !w.isReadingFiles.CompareAndSwap(false, true) {
 		return continuity.GTIDStateSample{}, false

@@ -69,8 +69,8 @@ func refuseRewindf(format string, args ...any) error {
 	return RewindRefusedError(fmt.Sprintf(format, args...))
 }
 
-// DescribeUnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
-// returns "" if there is none.
+// DescribeUnfinishedRewind describes a rewind that is in progress or was interrupted by an agent
+// crash. It returns "" if there is none.
 func (r *rewinder) DescribeUnfinishedRewind() string {
 	in, begun, err := r.loadRewindState()
 	switch {
@@ -103,8 +103,8 @@ func (r *rewinder) Rewind(ctx context.Context, withSession WithSessionFunc) (sum
 	return summary, err
 }
 
-// startOrResume starts or resumes a rewind and returns a summary. The server must be read-only and must not
-// be receiving from a source.
+// startOrResume starts or resumes a rewind and returns a summary. The server must be read-only and
+// must not be receiving from a source.
 func (r *rewinder) startOrResume(ctx context.Context, session db.Session) (summary string, err error) {
 	undoing, ok := session.(db.Rewinder)
 	if !ok {
@@ -181,9 +181,9 @@ func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error
 // errNothingToRewind means that the server has no errant transactions.
 var errNothingToRewind = errors.New("this server has no transaction that the primary lacks")
 
-// awaitTransactionReport waits until this server's errant transactions are known and their report exists.
-// A newly started agent must compare the server with the primary for a while before it knows the
-// transactions.
+// awaitTransactionReport waits until this server's errant transactions are known and their report
+// exists. A newly started agent must compare the server with the primary for a while before it
+// knows the transactions.
 func (r *rewinder) awaitTransactionReport(ctx context.Context) (errant gtid.Set, report *TransactionReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.AuditWaitTimeout)
 	defer cancel()

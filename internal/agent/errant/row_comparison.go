@@ -36,8 +36,8 @@ type RowComparison struct {
 	Conflicts []RowConflict `json:"conflicts,omitempty"`
 }
 
-// RowConflict is a row that was changed on the primary, with the errant transactions that also changed
-// it.
+// RowConflict is a row that was changed on the primary, with the errant transactions that also
+// changed it.
 type RowConflict struct {
 	Table string   `json:"table"`
 	Key   string   `json:"key"`
@@ -68,8 +68,8 @@ func (s RowComparison) String() string {
 	return fmt.Sprintf("none of the rows has been changed on %s since", s.Primary)
 }
 
-// rowStatesRequest asks another node whether the given rows have their old values, their new values or
-// other values. The response has one state per row.
+// rowStatesRequest asks another node whether the given rows have their old values, their new values
+// or other values. The response has one state per row.
 type rowStatesRequest struct {
 	Rows []txreport.ChangedRow `json:"rows"`
 }
@@ -126,9 +126,9 @@ func (a *auditor) readRowStates(ctx context.Context, q rowStatesRequest) (respon
 	return response, err
 }
 
-// CompareRowsWithPrimary asks the primary for the current state of the rows that the errant transactions changed,
-// and saves the result in the report's directory. It reads the report's copy of the binary logs,
-// because the server may have purged the originals.
+// CompareRowsWithPrimary asks the primary for the current state of the rows that the errant
+// transactions changed, and saves the result in the report's directory. It reads the report's copy
+// of the binary logs, because the server may have purged the originals.
 func (a *auditor) CompareRowsWithPrimary(ctx context.Context, primary cluster.NodeName, report TransactionReport) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
 	logs, err := txreport.ListPreservedLogs(report.Dir)

@@ -80,9 +80,10 @@ type drainRetrySchedule struct {
 	sawHeldLock bool
 }
 
-// nextRetry returns how long to wait after a failed attempt to stop writes, and whether to try again. If
-// a session's lock caused the failure, one retry is allowed, because only a retry shows whether the
-// lock was released. Further retries are not made, because every attempt blocks clients.
+// nextRetry returns how long to wait after a failed attempt to stop writes, and whether to try
+// again. If a session's lock caused the failure, one retry is allowed, because only a retry shows
+// whether the lock was released. Further retries are not made, because every attempt blocks
+// clients.
 func (r *drainRetrySchedule) nextRetry(err error, s cluster.Settings) (pause time.Duration, shouldRetry bool) {
 	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
@@ -92,8 +93,8 @@ func (r *drainRetrySchedule) nextRetry(err error, s cluster.Settings) (pause tim
 	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), shouldRetry
 }
 
-// acceptsClientWrites reports whether clients can write to this server. If they can, no agent has published a
-// final GTID position for this epoch, not even before an agent restart.
+// acceptsClientWrites reports whether clients can write to this server. If they can, no agent has
+// published a final GTID position for this epoch, not even before an agent restart.
 func (h *Host) acceptsClientWrites(ctx context.Context) (bool, error) {
 	gate, err := h.readGateState(ctx)
 	if err != nil {

@@ -86,11 +86,11 @@ func (h *Host) killReason() string {
 // read-only.
 var errStillBusy = errors.New("the server is still busy")
 
-// setReadOnlyWaitingIfBusy makes the server read-only with SQL. Work such as a rollback or a large commit can
-// block read_only. If a failure would get the server killed, awaitReadOnly retries for as long as
-// that work makes progress. Meanwhile the firewall also blocks the other nodes' hosts, and the
-// pending statement blocks local writers. On a host without the firewall, awaitReadOnly does not
-// wait.
+// setReadOnlyWaitingIfBusy makes the server read-only with SQL. Work such as a rollback or a large
+// commit can block read_only. If a failure would get the server killed, setReadOnlyWaitingIfBusy
+// retries for as long as that work makes progress. Meanwhile the firewall also blocks the other
+// nodes' hosts, and the pending statement blocks local writers. On a host without the firewall,
+// setReadOnlyWaitingIfBusy does not wait.
 func (h *Host) setReadOnlyWaitingIfBusy(ctx context.Context) error {
 	if h.Progress == nil {
 		return h.setReadOnlyWithRetry(ctx)
@@ -129,8 +129,9 @@ func (h *Host) otherNodes() (names []cluster.NodeName) {
 	return names
 }
 
-// setReadOnlyWithRetry makes the server read-only with SQL. It retries once if the database session broke
-// or a lock blocked read_only. After a lock wait, it kills the client sessions before the retry.
+// setReadOnlyWithRetry makes the server read-only with SQL. It retries once if the database session
+// broke or a lock blocked read_only. After a lock wait, it kills the client sessions before the
+// retry.
 func (h *Host) setReadOnlyWithRetry(ctx context.Context) error {
 	err := h.setReadOnlyInNewSession(ctx, false)
 	locked := errors.Is(err, db.ErrLockWait)
@@ -144,12 +145,12 @@ func (h *Host) setReadOnlyWithRetry(ctx context.Context) error {
 
 var errNoResponse = errors.New("the server did not respond in time")
 
-// setReadOnlyInNewSession makes one attempt to enable read_only in a new session. Opening the new session ends
-// the previous session, whose last statement might otherwise make the server writable.
+// setReadOnlyInNewSession makes one attempt to enable read_only in a new session. Opening the new
+// session ends the previous session, whose last statement might otherwise make the server writable.
 //
-// setReadOnly also kills the commits that wait for a semi-sync acknowledgement. It must run after
-// the firewall is closed and the client sockets are destroyed, so that no client receives an OK for
-// those commits.
+// setReadOnlyInNewSession also kills the commits that wait for a semi-sync acknowledgement. It must
+// run after the firewall is closed and the client sockets are destroyed, so that no client receives
+// an OK for those commits.
 func (h *Host) setReadOnlyInNewSession(ctx context.Context, killClientSessions bool) (err error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()

@@ -34,8 +34,8 @@ type Options struct {
 	OnFailuresChanged func(which string)
 }
 
-// Set holds this node's hooks. The zero Set is empty. OnRecord and StartPreSwitchover must be
-// called from one goroutine.
+// Set holds this node's hooks. The zero Set is empty. OnClusterRecordChange and
+// StartPreSwitchoverHooks must be called from one goroutine.
 type Set struct {
 	opts            Options
 	configuredHooks []hook

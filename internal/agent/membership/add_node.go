@@ -124,9 +124,9 @@ func formatFindings(found config.Findings) string {
 	return strings.Join(all, "\n  ")
 }
 
-// admittingAgentAddresses returns the addresses of the agents that can admit a new node, this agent first. If
-// the new node is a data node, other agents are included only if they run on data nodes, because
-// those have the database passwords.
+// admittingAgentAddresses returns the addresses of the agents that can admit a new node, this agent
+// first. If the new node is a data node, other agents are included only if they run on data nodes,
+// because those have the database passwords.
 func (m *Manager) admittingAgentAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
 	all := []netip.AddrPort{c.PeerLinkAddress(c.LocalNode())}
 	for _, n := range c.Nodes {
@@ -164,9 +164,9 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	return slices.Concat(all, b.Notes, join.ManualStepsForNewNode(c, n))
 }
 
-// describeNewFindings describes the configuration problems that appear only when the new node is added. It
-// omits the warning about an even number of voters, which decide.DescribeFaultTolerance already
-// gives.
+// describeNewFindings describes the configuration problems that appear only when the new node is
+// added. It omits the warning about an even number of voters, which decide.DescribeFaultTolerance
+// already gives.
 func describeNewFindings(before, after config.Findings) (texts []string) {
 	for _, f := range after {
 		known := slices.ContainsFunc(before, func(o config.Finding) bool { return o.Problem == f.Problem })

@@ -18,9 +18,9 @@ import (
 // node name.
 const invitationsKind = "invitations"
 
-// openInvitationCache caches whether any invitation for a new node is still valid. While one is, a host
-// may connect without a certificate. The store is queried at most once per second, however many
-// hosts connect.
+// openInvitationCache caches whether any invitation for a new node is still valid. While one is, a
+// host may connect without a certificate. The store is queried at most once per second, however
+// many hosts connect.
 type openInvitationCache struct {
 	mu                sync.Mutex
 	checkedAt         cluster.Instant
@@ -44,8 +44,8 @@ func (m *Manager) HasOpenInvitations(ctx context.Context) bool {
 	return cache.hasOpenInvitation
 }
 
-// listOpenInvitations returns the invitations for new nodes that are neither expired nor used up, keyed by
-// node name.
+// listOpenInvitations returns the invitations for new nodes that are neither expired nor used up,
+// keyed by node name.
 func (m *Manager) listOpenInvitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
 	all, err := m.opts.Notes.ListDocuments(ctx, invitationsKind)
 	if err != nil {

@@ -96,8 +96,8 @@ func (m *Manager) writeAuditLogEntry(ctx context.Context, action auth.Action, re
 	}
 }
 
-// ensureStoreMemberInvited adds a new member for the node to the embedded store, unless the node already has
-// one that responds.
+// ensureStoreMemberInvited adds a new member for the node to the embedded store, unless the node
+// already has one that responds.
 func (m *Manager) ensureStoreMemberInvited(ctx context.Context, n cluster.NodeName) error {
 	s, err := m.opts.JoinedStore()
 	if err != nil || s.EmbeddedMember() == nil {

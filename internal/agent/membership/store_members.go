@@ -142,8 +142,8 @@ func (m *Manager) localStoreMember() (StoreMember, error) {
 	return s.EmbeddedMember(), nil
 }
 
-// memberErrorToAPIError converts a membership error to an API error. It distinguishes operator mistakes from
-// an unavailable store.
+// memberErrorToAPIError converts a membership error to an API error. It distinguishes operator
+// mistakes from an unavailable store.
 func (m *Manager) memberErrorToAPIError(err error) error {
 	switch {
 	case errors.Is(err, embed.ErrNoSuchNode):

@@ -21,8 +21,8 @@ type vipCheckReport struct {
 	err         error               // set if the node did not respond
 }
 
-// vipReportEvaluator evaluates the other nodes' reports about the VIPs. It holds what the primary itself
-// knows about its VIPs and the other nodes.
+// vipReportEvaluator evaluates the other nodes' reports about the VIPs. It holds what the primary
+// itself knows about its VIPs and the other nodes.
 type vipReportEvaluator struct {
 	self          cluster.NodeName
 	hostAddr      netip.Addr

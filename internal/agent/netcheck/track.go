@@ -16,8 +16,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// linkHealthTracker derives the health of one client network interface from successive checks. The link
-// counts as lost only when it has failed for both a minimum time and the configured number of
+// linkHealthTracker derives the health of one client network interface from successive checks. The
+// link counts as lost only when it has failed for both a minimum time and the configured number of
 // checks, so a brief outage causes no failover.
 //
 // After recovery, the link stays suspect for the same minimum time. If the gateway itself was down,
@@ -72,8 +72,8 @@ type NetworkTrackerOptions struct {
 	Report func(cluster.HealthResult)
 }
 
-// TrackClientNetworks tracks the configured client networks until ctx is cancelled. Each network has its own
-// goroutine, so that an unresponsive gateway does not delay the others.
+// TrackClientNetworks tracks the configured client networks until ctx is cancelled. Each network
+// has its own goroutine, so that an unresponsive gateway does not delay the others.
 func TrackClientNetworks(ctx context.Context, o NetworkTrackerOptions) {
 	c := o.Config()
 	if len(c.Detection.TrackedInterfaces) == 0 {

@@ -149,7 +149,8 @@ func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 	}
 }
 
-// reannounceAffectedVIPs sends new announcements for the VIPs that some nodes do not find on this host.
+// reannounceAffectedVIPs sends new announcements for the VIPs that some nodes do not find on this
+// host.
 func (o *VIPVerifier) reannounceAffectedVIPs(ctx context.Context, before, now vipProblems) {
 	if len(now.affectedIPs) == 0 {
 		if len(before.affectedIPs) > 0 {

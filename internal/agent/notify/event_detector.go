@@ -150,7 +150,7 @@ func (w *EventDetector) takeOverFromFailedSenders(v ClusterView) []Notice {
 
 // detectPrimaryChange detects from the cluster record that a failover or switchover has started or
 // ended. It emits the notification for a start, and leaves the one for an end to
-// notifyPrimaryChangeEnd.
+// emitFinishedPrimaryChange.
 func (w *EventDetector) detectPrimaryChange(v ClusterView, emit func(Notice, bool)) {
 	before, now := w.record, v.Record
 	if now.Epoch == 0 || before.Epoch == now.Epoch && before.Phase == now.Phase {

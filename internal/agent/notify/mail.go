@@ -186,7 +186,8 @@ func isFQDN(name string) bool {
 		!strings.HasSuffix(name, ".localdomain")
 }
 
-// chooseAuthMechanism selects the authentication mechanism: PLAIN, or LOGIN if the server offers only that.
+// chooseAuthMechanism selects the authentication mechanism: PLAIN, or LOGIN if the server offers
+// only that.
 func (m MailSender) chooseAuthMechanism(c *smtp.Client, host string) smtp.Auth {
 	_, mechanisms := c.Extension("AUTH")
 	offered := strings.Fields(strings.ToUpper(mechanisms))

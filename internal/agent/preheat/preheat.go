@@ -59,7 +59,8 @@ const dumpTimeout = 10 * time.Second
 // buffer pool pages.
 const Path = "pages"
 
-// OnClusterRecord handles a new cluster record, and cancels a buffer pool load that should no longer run.
+// OnClusterRecord handles a new cluster record, and cancels a buffer pool load that should no
+// longer run.
 func (p *Preheater) OnClusterRecord(r cluster.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

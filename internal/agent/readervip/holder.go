@@ -183,8 +183,8 @@ func (r *Holder) Run(ctx context.Context) {
 	}
 }
 
-// renewAssignment asks the primary which reader VIPs this node should have, and binds or releases VIPs
-// accordingly. It reports whether it released a VIP.
+// renewAssignment asks the primary which reader VIPs this node should have, and binds or releases
+// VIPs accordingly. It reports whether it released a VIP.
 func (r *Holder) renewAssignment(ctx context.Context) (released bool) {
 	r.mu.Lock()
 	view := r.state
@@ -366,7 +366,7 @@ func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.I
 func (r *Holder) publishStatus(ctx context.Context, view clusterState, conflictDetail string) {
 	o, err := r.VIPs.Observe(ctx)
 	if err != nil {
-		return // syncOnce logs this error
+		return // renewAssignment logs this error
 	}
 	now := r.now()
 	status := Status{o.BoundIPs(), cmp.Or(conflictDetail, r.describeRecentVIPConflicts(now)), r.describeUnboundVIPs(view, now)}

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 )
 
-// EmptyVIPSet is the VIPSet of a host whose site has no reader VIPs. Its methods do nothing. If the host
-// becomes the primary, it still assigns the reader VIPs of the other sites.
+// EmptyVIPSet is the VIPSet of a host whose site has no reader VIPs. Its methods do nothing. If the
+// host becomes the primary, it still assigns the reader VIPs of the other sites.
 type EmptyVIPSet struct{}
 
 // Bind implements VIPSet.

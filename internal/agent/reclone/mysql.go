@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// fetchMySQLCopy makes a local MySQL server clone the donor's data into a directory next to the current
-// data, which stays unchanged.
+// fetchMySQLCopy makes a local MySQL server clone the donor's data into a directory next to the
+// current data, which stays unchanged.
 func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir, info datadir.DirInfo) error {
 	donor, err := c.queryDonor(ctx, s, dataDir, info)
 	if err != nil {

@@ -75,8 +75,8 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 	return d, d.checkSpace(string(place), info.FreeBytes)
 }
 
-// fetchMariaDBCopy streams a copy of a MariaDB server and prepares it. It returns the GTID state that must
-// be set on the copy.
+// fetchMariaDBCopy streams a copy of a MariaDB server and prepares it. It returns the GTID state
+// that must be set on the copy.
 func (c *Cloner) fetchMariaDBCopy(ctx context.Context, s reconcile.Step, dataDir datadir.Dir,
 	info datadir.DirInfo) (binlogState string, err error) {
 	tool, err := datadir.FindBackupTool(realtime.StartAtNormalPriority)

@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// lostNodeStatus is the state of a lost node, as shown by its response to the latest message about the
-// recovery.
+// lostNodeStatus is the state of a lost node, as shown by its response to the latest message about
+// the recovery.
 type lostNodeStatus string
 
 const (
@@ -46,9 +46,9 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// sendRecoveryNotices tells node n, once per heartbeat interval, that the cluster was recovered without n.
-// A survivor keeps telling a lost node. A node that was itself left out of the recovery forwards
-// the message until n has received it.
+// sendRecoveryNotices tells node n, once per heartbeat interval, that the cluster was recovered
+// without n. A survivor keeps telling a lost node. A node that was itself left out of the recovery
+// forwards the message until n has received it.
 func (m *Manager) sendRecoveryNotices(ctx context.Context, n cluster.NodeName) {
 	var forwarded cluster.Generation
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {

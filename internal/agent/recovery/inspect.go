@@ -70,8 +70,8 @@ func (m *Manager) inspectNode(ctx context.Context, n cluster.NodeName, next conf
 	return found
 }
 
-// inspectLocalNode checks whether this node can take part in a recovery that results in the given settings.
-// It changes nothing.
+// inspectLocalNode checks whether this node can take part in a recovery that results in the given
+// settings. It changes nothing.
 func (m *Manager) inspectLocalNode(ctx context.Context, newSettings config.Shared) (found survivorReport) {
 	c := m.opts.ActiveConfig()
 	refuse := func(format string, args ...any) survivorReport {
@@ -177,7 +177,8 @@ type portProbe struct {
 	host cluster.NodeName
 }
 
-// findRespondingAddresses connects to the lost nodes and the VIPs, and describes everything that responds.
+// findRespondingAddresses connects to the lost nodes and the VIPs, and describes everything that
+// responds.
 func findRespondingAddresses(ctx context.Context, c *config.Config, lost []config.Node) []string {
 	var probes []portProbe
 	addClientPorts := func(n cluster.NodeName, addr netip.Addr, what string) {

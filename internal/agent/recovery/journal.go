@@ -227,9 +227,9 @@ func (m *Manager) beginGeneration(ctx context.Context, s Store, j journal) error
 	return auth.RecordAction(ctx, s, j.Action)
 }
 
-// abandonRecovery gives up the recovery and restores the previous settings. It is called if other nodes
-// have changed the settings in the external store since the recovery's checks, which shows that
-// those nodes are not lost.
+// abandonRecovery gives up the recovery and restores the previous settings. It is called if other
+// nodes have changed the settings in the external store since the recovery's checks, which shows
+// that those nodes are not lost.
 func (m *Manager) abandonRecovery() error {
 	c := m.opts.Config
 	m.opts.Log.Error("abandoning the recovery: other nodes have changed the cluster settings in the store")
@@ -244,7 +244,8 @@ func (m *Manager) abandonRecovery() error {
 	return errors.New("the recovery was abandoned")
 }
 
-// retryUntilSuccess repeats a step until it succeeds or ctx is cancelled. The operator sees its latest error.
+// retryUntilSuccess repeats a step until it succeeds or ctx is cancelled. The operator sees its
+// latest error.
 func (m *Manager) retryUntilSuccess(ctx context.Context, step func(context.Context) error) error {
 	for {
 		call, cancel := context.WithTimeout(ctx, callTimeout)

@@ -45,8 +45,8 @@ func resolveLostNodes(q api.RecoveryRequest, nodes []config.Node, self cluster.N
 	return slices.Compact(lost), nil
 }
 
-// requiredSilenceDuration returns how long the lost nodes must have been silent before a recovery. The
-// time is long enough for three things (docs/dev/safety.md, rule 5):
+// requiredSilenceDuration returns how long the lost nodes must have been silent before a recovery.
+// The time is long enough for three things (docs/dev/safety.md, rule 5):
 //   - A short network outage is not mistaken for the loss of the nodes.
 //   - The lost nodes' last evidence that no recovery has happened has expired (the restart rule).
 //   - A primary that still reaches its lease voters, but not an external store, has stopped.

@@ -70,8 +70,8 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 	return plan, nil
 }
 
-// recoveryProgress returns the progress of the recovery that has declared the given nodes lost, and false
-// if there is no such recovery.
+// recoveryProgress returns the progress of the recovery that has declared the given nodes lost, and
+// false if there is no such recovery.
 func (m *Manager) recoveryProgress(lostNodes []cluster.NodeName) (api.Recovery, bool) {
 	c := m.opts.ActiveConfig()
 	m.mu.Lock()

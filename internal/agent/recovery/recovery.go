@@ -46,8 +46,8 @@ type Agent interface {
 	// CheckRestart returns an error if the agent could not restart in place with the configuration
 	// next.
 	CheckRestart(ctx context.Context, next *config.Config) error
-	// RestartInPlace replaces the agent's process with a new agent, whatever the state of the cluster. It
-	// does not return.
+	// RestartInPlace replaces the agent's process with a new agent, whatever the state of the
+	// cluster. It does not return.
 	RestartInPlace()
 	// Supersede makes the node fence itself, because the cluster was recovered without it. g is the
 	// generation number of the recovered cluster.
@@ -57,8 +57,8 @@ type Agent interface {
 	// ApplyRelayLog starts the applier of the local server, and waits until the server has applied
 	// the GTID set received.
 	ApplyRelayLog(ctx context.Context, received gtid.Set) error
-	// ReportErrantTransactions reports the transactions that this lost node's server has and the recovered cluster
-	// lacks.
+	// ReportErrantTransactions reports the transactions that this lost node's server has and the
+	// recovered cluster lacks.
 	ReportErrantTransactions(errant gtid.Set)
 	// ReportLostNodes shows a warning that nodes are still lost, or settings still relaxed, after a
 	// recovery. An empty detail clears the warning.

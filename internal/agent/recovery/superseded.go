@@ -28,8 +28,8 @@ type generationNotice struct {
 	IsForwarded bool `json:"forwarded,omitempty"`
 }
 
-// generationNoticeResponse is a node's answer to the announcement of a recovery. It describes the node's
-// state after the announcement.
+// generationNoticeResponse is a node's answer to the announcement of a recovery. It describes the
+// node's state after the announcement.
 type generationNoticeResponse struct {
 	Own          generationNotice   `json:"own"` // the generation to which the node belongs
 	SupersededBy cluster.Generation `json:"superseded_by,omitempty"`
@@ -70,8 +70,8 @@ func (m *Manager) SupersededBy() cluster.Generation {
 	return m.superseded.Generation
 }
 
-// noticeOfOwnGeneration returns the message that announces this node's own generation number and cluster
-// members.
+// noticeOfOwnGeneration returns the message that announces this node's own generation number and
+// cluster members.
 func (m *Manager) noticeOfOwnGeneration() generationNotice {
 	c := m.opts.ActiveConfig()
 	own := generationNotice{Generation: m.currentGeneration(), Members: c.ProtocolSettings().NodeNames()}
@@ -89,8 +89,8 @@ func (m *Manager) Supersede(g cluster.Generation, source string) {
 	}
 }
 
-// fenceAndSaveNotice fences this node and saves the announcement n on disk, so that the node stays fenced
-// after a restart.
+// fenceAndSaveNotice fences this node and saves the announcement n on disk, so that the node stays
+// fenced after a restart.
 func (m *Manager) fenceAndSaveNotice(n generationNotice, source string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,8 +120,8 @@ func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 	return nil
 }
 
-// handleRecoveryNotice handles the announcement of a recovery. It fences this node if the recovered cluster
-// has a higher generation number and does not include this node.
+// handleRecoveryNotice handles the announcement of a recovery. It fences this node if the recovered
+// cluster has a higher generation number and does not include this node.
 func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeName, n generationNotice) (generationNoticeResponse, error) {
 	c, own := m.opts.ActiveConfig(), m.noticeOfOwnGeneration()
 	if err := m.checkNotRemoved(from); err != nil {

@@ -23,11 +23,12 @@ const (
 	maxVersions = 50
 )
 
-// storeEntryName returns the name of a settings version's store entry, zero-padded so that the entries
-// sort by version.
+// storeEntryName returns the name of a settings version's store entry, zero-padded so that the
+// entries sort by version.
 func storeEntryName(version int) string { return fmt.Sprintf("%08d", version) }
 
-// StoreKeyOfVersion returns the kind and the name under which the store holds a version of the settings.
+// StoreKeyOfVersion returns the kind and the name under which the store holds a version of the
+// settings.
 func (*Manager) StoreKeyOfVersion(version int) (kind, name string) {
 	return storeEntryKind, storeEntryName(version)
 }

@@ -90,9 +90,9 @@ func TestMetrics_HaveExpectedValues(t *testing.T) {
 	}
 }
 
-// TestMetrics_KeepSeriesOfEarlierReleases checks that all series in series.txt are still exported, because
-// users' dashboards and alerts may use them. Add a line for each new metric and never remove one: a
-// renamed metric is also exported under its old name.
+// TestMetrics_KeepSeriesOfEarlierReleases checks that all series in series.txt are still exported,
+// because users' dashboards and alerts may use them. Add a line for each new metric and never
+// remove one: a renamed metric is also exported under its old name.
 func TestMetrics_KeepSeriesOfEarlierReleases(t *testing.T) {
 	names, err := os.ReadFile("testdata/series.txt")
 	if err != nil {

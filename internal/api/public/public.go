@@ -64,8 +64,8 @@ type HostObservation struct {
 	Interval time.Duration
 }
 
-// replicationLag returns this server's replication lag at the time now. The result grows while the next
-// observation is overdue.
+// replicationLag returns this server's replication lag at the time now. The result grows while the
+// next observation is overdue.
 func (o *HostObservation) replicationLag(now cluster.Instant) time.Duration {
 	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }

@@ -43,7 +43,8 @@ type reloadingCertificate struct {
 	modTime time.Time // modification time of the file
 }
 
-// getCertificate returns the certificate. If the file cannot be loaded, it returns the previous certificate.
+// getCertificate returns the certificate. If the file cannot be loaded, it returns the previous
+// certificate.
 func (c *reloadingCertificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

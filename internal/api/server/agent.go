@@ -14,8 +14,8 @@ import (
 // Agent is the part of the node's agent that the server calls. Its methods report operator mistakes
 // as an *Error.
 type Agent interface {
-	// SubmitRequest writes a request to the store. It returns when the request is visible to every node,
-	// not when it has been executed.
+	// SubmitRequest writes a request to the store. It returns when the request is visible to every
+	// node, not when it has been executed.
 	SubmitRequest(ctx context.Context, request cluster.Request) error
 	// RefuseRequest marks the operator request q as refused in the store, with the reason that q
 	// contains. It fails if the request is no longer in the store.

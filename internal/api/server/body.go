@@ -33,8 +33,8 @@ func decodeBody(w http.ResponseWriter, r *http.Request, limit int64, v any, exam
 	return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err), Hint: "send for example " + example}
 }
 
-// validateReasonLength checks the length of the reason that an operator gives. The length is limited because
-// the reason is copied into the cluster record, the audit log and notifications.
+// validateReasonLength checks the length of the reason that an operator gives. The length is
+// limited because the reason is copied into the cluster record, the audit log and notifications.
 func validateReasonLength(why string) error {
 	if n := utf8.RuneCountInString(why); n > api.MaxWhyLength {
 		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf(`"why" has %d characters, but the limit is %d`, n, api.MaxWhyLength),

@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// InProcessClientFor returns an in-process client that calls this server as the given principal. The same
-// permissions apply as over the network.
+// InProcessClientFor returns an in-process client that calls this server as the given principal.
+// The same permissions apply as over the network.
 func (s *Server) InProcessClientFor(p auth.Principal) *api.Client {
 	return api.NewInProcessClient(inProcessTransport{s.localHandler, p})
 }

@@ -24,8 +24,8 @@ import (
 // ErrSocketInUse means that another process is already listening on the socket.
 var ErrSocketInUse = errors.New("another baton agent is already listening on this socket")
 
-// ListenUnixSocket opens a unix socket that only its owner and the viewer group may use. It replaces a socket
-// left by a dead process, but not one that is in use.
+// ListenUnixSocket opens a unix socket that only its owner and the viewer group may use. It
+// replaces a socket left by a dead process, but not one that is in use.
 func ListenUnixSocket(path string) (net.Listener, error) {
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		_ = conn.Close()

@@ -109,7 +109,8 @@ func (w pageLocale) stepLabel(step timeline.Step) string {
 	return strings.TrimSpace(w.label("step", code) + " " + name)
 }
 
-// colorClassOf returns the colour of a state, severity or result: ok, warn, bad, info, or "" for grey.
+// colorClassOf returns the colour of a state, severity or result: ok, warn, bad, info, or "" for
+// grey.
 func colorClassOf(code any) string {
 	switch fmt.Sprint(code) {
 	case "healthy", "ok", "ready", "replicating", "passing", "done":

@@ -20,8 +20,8 @@ var messageSources = []string{"core", "agent", "api", "platform/auth", "monitor/
 	"db/datadir", "db/binlog/txreport/collect.go", "db/binlog/txreport/table.go", "db/binlog/txreport/rows.go",
 	"db/binlog/txreport/flashback.go", "db/binlog/txreport/summary.go", "db/binlog/txreport/txreport.go", "db/binlog/txreport/undoable.go",
 	"endpoint/endpoint.go", "endpoint/multi.go", "endpoint/reconciler.go", "endpoint/state.go", "endpoint/value.go",
-	"fleet/cluster.go", "fleet/monitor.go", "fleet/summary.go", "config/round_trip.go:Advise", "config/files.go:describeExpiry",
-	"config/table_health.go:builtinChecks", "coord/store/compactor.go", "coord/store/embed/compare.go:describeMismatch",
+	"fleet/cluster.go", "fleet/monitor.go", "fleet/summary.go", "config/round_trip.go:AdviseForRoundTrip", "config/files.go:describeExpiry",
+	"config/table_health.go:builtinChecks", "coord/store/compactor.go", "coord/store/embed/compare.go:describeHashMismatch",
 	"coord/store/embed/disk.go:DescribeSlowWrite", "db/sqlbase/probes.go:diagnoseStuckWrite", "ops/serviceprobe", "platform/runcmd/command.go"}
 
 // exemptSources has the parts of messageSources that need no translation: the beginning of a path, or
@@ -29,23 +29,23 @@ var messageSources = []string{"core", "agent", "api", "platform/auth", "monitor/
 var exemptSources = []string{
 	// Only the command line, the API or notifications show these texts.
 	"core/convergence/", "core/decide/removal.go", "core/reconcile/dryrun.go", "core/reconcile/clients.go", "core/reconcile/step.go",
-	"core/reconcile/service.go:DescriptionFor", "core/reconcile/service.go:whyNotHealthyStandby", "core/detect/limits.go",
+	"core/reconcile/service.go:DescriptionForCluster", "core/reconcile/service.go:whyNotHealthyStandby", "core/detect/limits.go",
 	"core/flavor/support.go", "agent/notify/", "agent/membership/", "agent/recovery/inspect.go", "agent/recovery/journal.go",
 	"agent/recovery/plan.go", "agent/recovery/recover.go", "agent/recovery/superseded.go", "agent/certificates/", "agent/restart.go",
 	"agent/settings/propose.go", "agent/settings/validate.go", "agent/settings/versions.go", "agent/http_server.go:unhealthyReason",
 	"agent/clientconn/takeover.go", "agent/clientconn/pending_conns.go", "agent/clientconn/ledger.go:streamChanges",
 	"agent/clientconn/ledger_copy.go:Snapshot", "agent/client_ledger.go", "agent/preheat/", "agent/errant/row_comparison.go", "api/public/", "api/client",
 	"api/explain.go", "api/throttle.go", "api/sites.go", "api/round_trips.go", "api/status.go:Headline",
-	"api/service.go:serviceHealthEvidence", "api/server/routes.go:Routes", "api/server/routes.go:notFound", "api/server/certificates.go",
+	"api/service.go:serviceHealthEvidence", "api/server/routes.go:Routes", "api/server/routes.go:routeNotFoundError", "api/server/certificates.go",
 	"api/server/nodes.go", "api/server/recovery.go", "api/server/status.go",
-	"api/server/routes.go:", "api/server/stream.go:parseWait", "api/server/stream.go:streamStartSeq",
+	"api/server/routes.go:", "api/server/stream.go:parseWait", "api/server/stream.go:eventStreamStartSeq",
 	// Only the log and the English text of a timeline show these texts.
-	"agent/binlogfetch/receiver.go:runBackFill", "agent/binlogfetch/receiver.go:replay", "agent/blockers.go", "agent/failure_timeline.go",
+	"agent/binlogfetch/receiver.go:runBackFill", "agent/binlogfetch/receiver.go:replicateFromStream", "agent/blockers.go", "agent/failure_timeline.go",
 	"agent/netcheck/evaluate.go:describeLookupResult", "agent/netcheck/evaluate.go:describePingResult",
 	"agent/netcheck/evaluate.go:formatMillis", "agent/recovery.go:skipSettingsIfLost",
 	// These errors stop the agent at its start.
-	"agent/host.go", "agent/link_key.go", "agent/endpointmgr/", "api/server/socket.go", "agent/channel.go:newChannelManager",
-	"agent/host_service.go:openGate", "agent/state.go:loadPersistentState", "agent/store_client.go:dial",
+	"agent/host.go", "agent/link_key.go", "agent/endpointmgr/", "api/server/socket.go", "agent/channel.go:newReplicationChannelManager",
+	"agent/host_service.go:initClientGate", "agent/state.go:loadPersistentState", "agent/store_client.go:dialExternalStore",
 	"agent/store_client.go:watchLocalMember",
 	// These are not messages, or the template function t translates them.
 	"core/cluster/terms.go", "agent/failpoints.go", "api/web/progress.go", "api/web/templates.go",

@@ -152,7 +152,8 @@ func (t *messageTranslator) translate(text string) messageTranslation {
 	return best
 }
 
-// fillChineseFormat puts the values into the Chinese format of a pattern. A value is often a message itself.
+// fillChineseFormat puts the values into the Chinese format of a pattern. A value is often a
+// message itself.
 func (t *messageTranslator) fillChineseFormat(p *messagePattern, values []string) messageTranslation {
 	args, unchanged := make([]any, len(values)), 0
 	for i, value := range values {
@@ -180,9 +181,9 @@ var clauseEnd = regexp.MustCompile(`[,;.] `)
 // messageSeparators maps the separators with which agents join messages to the Chinese ones.
 var messageSeparators = map[string]string{"; ": "；", ". ": "。"}
 
-// translateJoinedMessages translates a text as two messages joined by a separator. complete is the best
-// translation in which both messages are known. partial is the best in which only one is known.
-// Every separator in the text is tried, because a message can itself contain a separator.
+// translateJoinedMessages translates a text as two messages joined by a separator. complete is the
+// best translation in which both messages are known. partial is the best in which only one is
+// known. Every separator in the text is tried, because a message can itself contain a separator.
 func (t *messageTranslator) translateJoinedMessages(text string) (complete, partial messageTranslation) {
 	for i := 1; i+2 < len(text) && t.budget > 0; i++ {
 		separator, ok := messageSeparators[text[i:i+2]]

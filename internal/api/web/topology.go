@@ -11,8 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// topologyRow is one row of the topology graph: a site, or the whole cluster if it has only one site. From
-// left to right it has the clients' routes, the primary and the witnesses, and the replicas.
+// topologyRow is one row of the topology graph: a site, or the whole cluster if it has only one
+// site. From left to right it has the clients' routes, the primary and the witnesses, and the
+// replicas.
 type topologyRow struct {
 	Site     api.SiteStatus
 	IsSite   bool

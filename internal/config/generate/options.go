@@ -100,9 +100,9 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 	}...)
 }
 
-// OptionsForRunningServer returns the options that Baton needs on a running server. For MySQL, the options
-// name the semi-sync plugins that the server already has. variables must contain the server's
-// version, and the variables that enable semi-sync if the server has them.
+// OptionsForRunningServer returns the options that Baton needs on a running server. For MySQL, the
+// options name the semi-sync plugins that the server already has. variables must contain the
+// server's version, and the variables that enable semi-sync if the server has them.
 func OptionsForRunningServer(variables map[string]string, address netip.Addr) []Option {
 	flavorName := flavor.FlavorOf(variables)
 	all := ServerOptions(flavorName, address)

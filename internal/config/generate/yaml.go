@@ -161,8 +161,8 @@ func formatIP(a netip.Addr) string {
 	return QuoteYAML(a.String())
 }
 
-// QuoteYAML quotes s if YAML would otherwise not parse it as the same string. The result is also valid
-// inside [...] and {...}.
+// QuoteYAML quotes s if YAML would otherwise not parse it as the same string. The result is also
+// valid inside [...] and {...}.
 func QuoteYAML(s string) string {
 	b, err := yaml.Marshal(s)
 	text := strings.TrimSuffix(string(b), "\n")

@@ -101,8 +101,9 @@ func List() Clusters {
 	return all
 }
 
-// ListWithAgentScanError is like List, but also returns an error if the running agents cannot be listed,
-// for example in a chroot without /proc. Use it before deleting anything that an agent may own.
+// ListWithAgentScanError is like List, but also returns an error if the running agents cannot be
+// listed, for example in a chroot without /proc. Use it before deleting anything that an agent may
+// own.
 func ListWithAgentScanError() (Clusters, error) {
 	agents, err := findAgents("/proc")
 	if err != nil {

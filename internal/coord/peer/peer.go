@@ -59,7 +59,7 @@ type Options struct {
 	IsJoinExpected func(context.Context) bool
 
 	// RenewalServerTLS and RenewalClientTLS are like Server and ClientTLS, but must also accept
-	// expired certificates. Only HandleRenewal and CallRenewal need them.
+	// expired certificates. Only HandleCertRenewal and CallCertRenewal need them.
 	RenewalServerTLS *tls.Config
 	RenewalClientTLS func(cluster.NodeName) *tls.Config
 
@@ -196,8 +196,8 @@ func (l *Link) httpHandler(path string, h Handler, acceptsLostNodes bool) http.H
 	}
 }
 
-// authenticateAndReadRequest authenticates the caller and reads the request body. On failure it writes the error
-// response and returns false.
+// authenticateAndReadRequest authenticates the caller and reads the request body. On failure it
+// writes the error response and returns false.
 func (l *Link) authenticateAndReadRequest(w http.ResponseWriter, r *http.Request, acceptsLostNodes bool) (request []byte, from cluster.NodeName, ok bool) {
 	from, err := l.authenticateCaller(r.TLS)
 	if err != nil && !(acceptsLostNodes && errors.Is(err, errLostNode)) {

@@ -13,7 +13,8 @@ import (
 // certificate chain, so authenticateCaller rejects it for all handlers except the renewal handlers.
 const renewalServerName = "renewal.baton"
 
-// HandleCertRenewal is like Handle, but the handler also serves nodes whose certificates have expired.
+// HandleCertRenewal is like Handle, but the handler also serves nodes whose certificates have
+// expired.
 func (l *Link) HandleCertRenewal(path string, h Handler) {
 	serve := l.httpHandler(path, h, false)
 	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
@@ -27,8 +28,8 @@ func (l *Link) HandleCertRenewal(path string, h Handler) {
 	})
 }
 
-// CallCertRenewal is like Call for a handler that was registered with HandleRenewal. It works even if
-// the certificates of both nodes have expired.
+// CallCertRenewal is like Call for a handler that was registered with HandleCertRenewal. It works
+// even if the certificates of both nodes have expired.
 func (l *Link) CallCertRenewal(ctx context.Context, to cluster.NodeName, path string, request, answer any) error {
 	clients := map[cluster.NodeName]*http.Client{}
 	if at, isMember := l.opts.Nodes[to]; isMember {

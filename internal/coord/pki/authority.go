@@ -84,9 +84,9 @@ func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) 
 // KeyPair returns the CA's certificate and key.
 func (a *Authority) KeyPair() KeyPair { return a.keyPair }
 
-// IssueNodeCert creates the certificate that identifies a node, both as server and as client. The node name
-// becomes the common name and a DNS name. addrs are the addresses at which other nodes reach the
-// node.
+// IssueNodeCert creates the certificate that identifies a node, both as server and as client. The
+// node name becomes the common name and a DNS name. addrs are the addresses at which other nodes
+// reach the node.
 func (a *Authority) IssueNodeCert(node string, addrs []netip.Addr, now time.Time) (KeyPair, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: node, Organization: []string{"Baton"}},

@@ -43,7 +43,7 @@ type Identity struct {
 	addrs  []netip.Addr
 	caPool *x509.CertPool
 
-	fileMu  sync.Mutex // serializes Reload and Install; handshakes never wait for the disk
+	fileMu  sync.Mutex // serializes Reload and InstallRenewedCerts; handshakes never wait for the disk
 	current atomic.Pointer[credentials]
 }
 
@@ -53,8 +53,8 @@ type credentials struct {
 	ca      *x509.Certificate
 }
 
-// LoadIdentity reads and validates a node's certificate files. The error lists all problems, one per line,
-// each with the file name and the remedy.
+// LoadIdentity reads and validates a node's certificate files. The error lists all problems, one
+// per line, each with the file name and the remedy.
 func LoadIdentity(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, error) {
 	c, err := loadCredentials(f, node, addrs, now)
 	if err != nil {

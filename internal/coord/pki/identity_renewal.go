@@ -34,9 +34,9 @@ func (i *Identity) reload(now time.Time) error {
 	return nil
 }
 
-// InstallRenewedCerts writes the renewed node and CA certificates to the node's files and starts using them. It
-// changes nothing unless both certificates are valid, the CA is unchanged, and the node certificate
-// matches the node's existing key.
+// InstallRenewedCerts writes the renewed node and CA certificates to the node's files and starts
+// using them. It changes nothing unless both certificates are valid, the CA is unchanged, and the
+// node certificate matches the node's existing key.
 func (i *Identity) InstallRenewedCerts(cert, ca *x509.Certificate, now time.Time) error {
 	i.fileMu.Lock()
 	defer i.fileMu.Unlock()

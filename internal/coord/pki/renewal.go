@@ -39,8 +39,8 @@ func EncodeCertificate(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: c.Raw})
 }
 
-// ClusterNameFromCA returns the name of the cluster if c is a CA certificate that `baton init` created.
-// It returns "" for any other certificate.
+// ClusterNameFromCA returns the name of the cluster if c is a CA certificate that `baton init`
+// created. It returns "" for any other certificate.
 func ClusterNameFromCA(c *x509.Certificate) string {
 	cluster, isBatons := strings.CutPrefix(c.Subject.CommonName, authorityNamePrefix)
 	if !isBatons || !c.IsCA || c.CheckSignatureFrom(c) != nil {
@@ -115,8 +115,8 @@ func (a *Authority) CheckIssuedToNode(cert *x509.Certificate, node string) error
 	return errors.Join(checkCertNames(name, cert, node, nil), checkKeyUsage(name, cert))
 }
 
-// RenewNodeCert returns a new certificate for the key and the names in a node's old certificate, which may
-// have expired. It adds the given DNS names and IP addresses.
+// RenewNodeCert returns a new certificate for the key and the names in a node's old certificate,
+// which may have expired. It adds the given DNS names and IP addresses.
 func (a *Authority) RenewNodeCert(old *x509.Certificate, node string, extraNames []string, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {
 	if err := a.CheckIssuedToNode(old, node); err != nil {
 		return nil, err

@@ -64,9 +64,9 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 	}
 }
 
-// preconnectEndpoint connects in advance to the endpoint that will be used if the current endpoint fails.
-// The first call to that endpoint then needs no handshake. On a busy machine the handshake could
-// exceed connectTimeout, and the call would be sent to the failed endpoint again.
+// preconnectEndpoint connects in advance to the endpoint that will be used if the current endpoint
+// fails. The first call to that endpoint then needs no handshake. On a busy machine the handshake
+// could exceed connectTimeout, and the call would be sent to the failed endpoint again.
 func (e *Etcd) preconnectEndpoint(index int) {
 	if e.isEmbedded || len(e.endpoints) == 1 {
 		return

@@ -105,8 +105,9 @@ func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Re
 	return events, nil
 }
 
-// watchIdleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks like
-// a watch without changes, so the detector requests a progress notification after some idle time.
+// watchIdleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks
+// like a watch without changes, so the detector requests a progress notification after some idle
+// time.
 type watchIdleDetector struct {
 	idleTimeout       time.Duration
 	timer             *time.Timer

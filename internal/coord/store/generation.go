@@ -80,10 +80,10 @@ func (s *Store) BeginGeneration(ctx context.Context, archive Archive, documentKi
 	return nil
 }
 
-// FormerMemberEndpoints returns the configured endpoints of an external etcd that do not respond and do
-// not belong to a current member. After etcd was restored from one member, these endpoints belong
-// to the former members. If the former members start again, they form a second etcd cluster with
-// the old data.
+// FormerMemberEndpoints returns the configured endpoints of an external etcd that do not respond
+// and do not belong to a current member. After etcd was restored from one member, these endpoints
+// belong to the former members. If the former members start again, they form a second etcd cluster
+// with the old data.
 func (e *Etcd) FormerMemberEndpoints(ctx context.Context) ([]string, error) {
 	var list *clientv3.MemberListResponse
 	err := e.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) (err error) {

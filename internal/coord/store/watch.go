@@ -112,8 +112,8 @@ func (w *watcher) addEvents(events EventBatch) bool {
 	return len(w.pendingBatch.Changes) <= w.store.opts.WatchBacklog
 }
 
-// reloadSnapshot reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
-// pending batch, because it already includes the changes in that batch.
+// reloadSnapshot reads a snapshot and retries until it succeeds or ctx is done. The snapshot
+// replaces the pending batch, because it already includes the changes in that batch.
 func (w *watcher) reloadSnapshot(ctx context.Context, reason error) {
 	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
 		snap, err := w.readSnapshot(ctx)

@@ -61,8 +61,8 @@ func (f *candidatePool) applyTime(r *evaluatedReplica) time.Duration {
 	return longest
 }
 
-// selfReportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses only
-// the state that r itself published.
+// selfReportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses
+// only the state that r itself published.
 func (f *candidatePool) selfReportedApplyTime(r *evaluatedReplica) time.Duration {
 	s := r.Server
 	var blocked time.Duration
@@ -76,8 +76,9 @@ func (f *candidatePool) selfReportedApplyTime(r *evaluatedReplica) time.Duration
 	return (t + blocked).Truncate(time.Second)
 }
 
-// progressingLongTransaction returns the long transaction in which the applier of r is making progress. It
-// returns the zero value if there is no such transaction, or if the applier is rolling it back.
+// progressingLongTransaction returns the long transaction in which the applier of r is making
+// progress. It returns the zero value if there is no such transaction, or if the applier is rolling
+// it back.
 func (r *evaluatedReplica) progressingLongTransaction() cluster.LongTransaction {
 	if t := r.Server.Replica.Backlog.Current; t.IsProgressing() && t.State != cluster.ApplierRollback {
 		return t

@@ -71,8 +71,9 @@ func (f *candidatePool) eligibleNodes() []*evaluatedReplica {
 	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return r.rejectReason != "" })
 }
 
-// rejectIfIneligible rejects the node if it must not be chosen, regardless of the other nodes. It checks
-// the long-lasting reasons before the temporary ones, because they are more useful to the operator.
+// rejectIfIneligible rejects the node if it must not be chosen, regardless of the other nodes. It
+// checks the long-lasting reasons before the temporary ones, because they are more useful to the
+// operator.
 func (r *evaluatedReplica) rejectIfIneligible(e Election) {
 	s, planned, force := r.Server, e.Planned, e.Force && !e.Planned
 	switch {
@@ -109,9 +110,9 @@ func (r *evaluatedReplica) rejectIfIneligible(e Election) {
 	}
 }
 
-// rejectNodesInManualSites rejects the nodes at sites in automation.manual_sites that only an operator may
-// promote, except the node that the operator requested. It runs after disqualify, so a node that it
-// rejects would otherwise be eligible.
+// rejectNodesInManualSites rejects the nodes at sites in automation.manual_sites that only an
+// operator may promote, except the node that the operator requested. It runs after disqualify, so a
+// node that it rejects would otherwise be eligible.
 func (f *candidatePool) rejectNodesInManualSites() {
 	for _, r := range f.eligibleNodes() {
 		if r.NeedsOperator && r.Node.Name != f.election.RequestedNode {
@@ -121,9 +122,9 @@ func (f *candidatePool) rejectNodesInManualSites() {
 	}
 }
 
-// rejectNodesWithErrantGTIDs rejects the nodes with errant transactions if a node without errant transactions
-// is eligible. Only a forced election may choose a node with errant transactions, because the other
-// nodes would permanently lack those transactions.
+// rejectNodesWithErrantGTIDs rejects the nodes with errant transactions if a node without errant
+// transactions is eligible. Only a forced election may choose a node with errant transactions,
+// because the other nodes would permanently lack those transactions.
 func (f *candidatePool) rejectNodesWithErrantGTIDs() {
 	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *evaluatedReplica) bool { return r.Errant.IsZero() })
 	for _, r := range f.eligibleNodes() {
@@ -283,7 +284,8 @@ func (f *candidatePool) pickWinner() Choice {
 	return c
 }
 
-// DescribeRejections lists the rejected nodes and their reasons in one line, for example "db2: never; db3: …".
+// DescribeRejections lists the rejected nodes and their reasons in one line, for example "db2:
+// never; db3: …".
 func (c Choice) DescribeRejections() string {
 	parts := make([]string, len(c.Rejected))
 	for i, p := range c.Rejected {

@@ -42,8 +42,8 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
-// isFailedWithBrokenApplier reports whether the node was already chosen in this failover and could not
-// apply its relay log. Transactions that only this node received are lost unless the operator
+// isFailedWithBrokenApplier reports whether the node was already chosen in this failover and could
+// not apply its relay log. Transactions that only this node received are lost unless the operator
 // repairs its replication.
 func (r Replica) isFailedWithBrokenApplier() bool { return r.Failed && r.Server.Replica.Broken }
 
@@ -66,10 +66,10 @@ func (r *evaluatedReplica) hasTrustedGTIDSet() bool {
 	return r.Promise != nil && r.isUp() && !r.hasRestartedSinceVote() && r.Errant.IsZero() && r.HoldReason == ""
 }
 
-// markLocalWritesAsErrant finds transactions that were written directly on a replica so recently that its
-// agent has not reported them as errant. It marks them as errant, except on allowedNode. If the
-// election required these transactions, the other nodes could not get them, and there would be no
-// winner.
+// markLocalWritesAsErrant finds transactions that were written directly on a replica so recently
+// that its agent has not reported them as errant. It marks them as errant, except on allowedNode.
+// If the election required these transactions, the other nodes could not get them, and there would
+// be no winner.
 //
 // The search compares each replica with a reference node that has applied the newest acknowledged
 // epoch marker (the first transaction of a new primary). The reference node has every transaction
@@ -103,9 +103,9 @@ func (f *candidatePool) markLocalWritesAsErrant(allowedNode cluster.NodeName) {
 	}
 }
 
-// rejectNodesFromOldEpochs rejects each node whose data belongs to an earlier epoch than another node's
-// data. Transactions that only the rejected nodes have are the last writes of a replaced primary.
-// They were never acknowledged in the newest epoch.
+// rejectNodesFromOldEpochs rejects each node whose data belongs to an earlier epoch than another
+// node's data. Transactions that only the rejected nodes have are the last writes of a replaced
+// primary. They were never acknowledged in the newest epoch.
 //
 // A node's epoch is read from the last epoch marker (the first transaction of a new primary) that
 // it has applied. But a node may have received a newer marker without applying it. A node has
@@ -181,8 +181,8 @@ func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch 
 	return members, f.election.Quorums[0].Epoch
 }
 
-// hasReceivedAllAppliedBy reports whether r has received every transaction that m has applied. If so, it
-// adds those transactions to r.availableGTIDs.
+// hasReceivedAllAppliedBy reports whether r has received every transaction that m has applied. If
+// so, it adds those transactions to r.availableGTIDs.
 //
 // A direct comparison is not enough, because MariaDB GTID positions are ambiguous. Suppose that
 // server A wrote up to sequence number 189 and again from 200 on, and that server B wrote 190 to

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// compareCandidates compares two nodes that can both obtain all required transactions. order is negative if a is
-// better. The other results are the criterion that decided, and a description of why the losing
-// node is worse.
+// compareCandidates compares two nodes that can both obtain all required transactions. order is
+// negative if a is better. The other results are the criterion that decided, and a description of
+// why the losing node is worse.
 //
 // Both nodes have every acknowledged transaction or can fetch it (see
 // rejectNodesMissingTransactions). So a node with a worse site or a lower preference does not win

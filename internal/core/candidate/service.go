@@ -6,10 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejectIneligibleServiceNode rejects a node of a service cluster if the node must not be chosen. In a
-// failover, a node with failing health checks stays eligible as a last resort. In a switchover from
-// a healthy node, a node with failing checks is rejected, because a failover would move the VIP
-// back at once.
+// rejectIneligibleServiceNode rejects a node of a service cluster if the node must not be chosen.
+// In a failover, a node with failing health checks stays eligible as a last resort. In a switchover
+// from a healthy node, a node with failing checks is rejected, because a failover would move the
+// VIP back at once.
 func (r *evaluatedReplica) rejectIneligibleServiceNode(e Election) {
 	switch {
 	case r.AgentUnresponsive:

@@ -108,8 +108,8 @@ func (t *Tracker) AddSample(s Sample) {
 	}
 }
 
-// transactionRates returns how many transactions per second the candidate applied and the primary wrote during
-// the last rateWindow.
+// transactionRates returns how many transactions per second the candidate applied and the primary
+// wrote during the last rateWindow.
 func (t *Tracker) transactionRates() (applied, written float64) {
 	from, to := t.points[0], t.points[len(t.points)-1]
 	seconds := to.at.Sub(from.at).Seconds()
@@ -121,8 +121,8 @@ func (t *Tracker) transactionRates() (applied, written float64) {
 
 func (t *Tracker) backlog() uint64 { return t.points[len(t.points)-1].backlog }
 
-// estimateCatchUpTime estimates the time until the candidate has applied its backlog. isShrinking is false if
-// the backlog is not shrinking.
+// estimateCatchUpTime estimates the time until the candidate has applied its backlog. isShrinking
+// is false if the backlog is not shrinking.
 func (t *Tracker) estimateCatchUpTime() (left time.Duration, isShrinking bool) {
 	applied, written := t.transactionRates()
 	if applied <= written {

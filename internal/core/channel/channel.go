@@ -32,8 +32,8 @@ type TLSState struct {
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
 }
 
-// WithObservation returns the TLS state updated from the replica's current status. source is the level of
-// TLS support of the server that the replica replicates from.
+// WithObservation returns the TLS state updated from the replica's current status. source is the
+// level of TLS support of the server that the replica replicates from.
 func (m TLSState) WithObservation(replica cluster.ReplicaFact, source cluster.TLSSupport, policy TLSPolicy) TLSState {
 	switch {
 	case !replica.TLS.Enabled && replica.Receiver && replica.Source != "" && !policy.TLS:

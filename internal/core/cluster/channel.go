@@ -43,8 +43,8 @@ func (c Channel) ResetStatement(flavor string) string {
 	return "RESET SLAVE " + c.quotedName() + " ALL"
 }
 
-// StatementsToAllowReplicaRole returns the SQL statements that stop or remove the channel, so that the
-// server can become a replica.
+// StatementsToAllowReplicaRole returns the SQL statements that stop or remove the channel, so that
+// the server can become a replica.
 func (c Channel) StatementsToAllowReplicaRole(flavor string) string {
 	if c.Name == "" {
 		return c.StopStatement(flavor) + "; " + c.ResetStatement(flavor)

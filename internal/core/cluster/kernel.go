@@ -9,8 +9,8 @@ type Kernel struct {
 	Fallbacks []KernelFallback `json:"fallbacks,omitempty"`
 }
 
-// KernelFeatureMode states whether a host's kernel has all features that Baton prefers, or whether Baton
-// must use fallbacks.
+// KernelFeatureMode states whether a host's kernel has all features that Baton prefers, or whether
+// Baton must use fallbacks.
 type KernelFeatureMode string
 
 // The levels of kernel support: the kernel has all preferred features, or Baton uses at least one

@@ -222,8 +222,8 @@ type AckQuorum struct {
 	RestartedPrimary NodeName   `json:"-"`
 }
 
-// HasPrimaryRestarted reports whether incarnation, which identifies a server process, differs from the
-// primary's process in this quorum's epoch. If so, the server has restarted and may have lost
+// HasPrimaryRestarted reports whether incarnation, which identifies a server process, differs from
+// the primary's process in this quorum's epoch. If so, the server has restarted and may have lost
 // transactions that it confirmed to clients.
 func (q AckQuorum) HasPrimaryRestarted(incarnation string) bool {
 	return q.PrimaryIncarnation != "" && incarnation != q.PrimaryIncarnation
@@ -281,8 +281,8 @@ func (q AckQuorum) MembersNotYetVoted(votedNodes []NodeName) []NodeName {
 	return missing
 }
 
-// MembersAfterRemoval returns the ack set without the nodes in removed, and whether it is safe to remove
-// those nodes. blockPosition is the GTID position that the primary read after it blocked
+// MembersAfterRemoval returns the ack set without the nodes in removed, and whether it is safe to
+// remove those nodes. blockPosition is the GTID position that the primary read after it blocked
 // replication to them. The removal is safe if K of the remaining members, or all if fewer remain,
 // have every transaction in blockPosition. The caller decides whether an empty ack set is
 // acceptable.

@@ -24,8 +24,9 @@ func (s Settings) RequiresRemoteAck() bool {
 // another site (durability.across_sites: strict).
 func (s Settings) IsStrictAcrossSites() bool { return s.StrictAcrossSites && s.RequiresRemoteAck() }
 
-// IsLocalReplicaInStrictMode reports whether n is at the primary's site while durability.across_sites is
-// strict. In that mode, n may never acknowledge commits in place of a replica at another site.
+// IsLocalReplicaInStrictMode reports whether n is at the primary's site while
+// durability.across_sites is strict. In that mode, n may never acknowledge commits in place of a
+// replica at another site.
 func (s Settings) IsLocalReplicaInStrictMode(primary, n NodeName) bool {
 	return s.IsStrictAcrossSites() && s.AreAtSameSite(primary, n)
 }
@@ -36,8 +37,8 @@ func (s Settings) WaitsOnEmptyAckSet() bool {
 	return s.OnEmptyAckSet == EmptyAckSetWait || s.IsStrictAcrossSites()
 }
 
-// DescribeSettingThatBlocksCommits returns two phrases for messages. current names the setting that makes
-// commits wait while no replica acknowledges them (see WaitsOnEmptyAckSet). relaxed names the
+// DescribeSettingThatBlocksCommits returns two phrases for messages. current names the setting that
+// makes commits wait while no replica acknowledges them (see WaitsOnEmptyAckSet). relaxed names the
 // change that would let commits continue.
 func (s Settings) DescribeSettingThatBlocksCommits() (current, relaxed string) {
 	if s.IsStrictAcrossSites() {
@@ -97,9 +98,9 @@ func (s Settings) SelectAckSet(primary NodeName, eligible []NodeName) []NodeName
 	})
 }
 
-// LocalAckMembersForbiddenByStrictMode returns the ack set members at the primary's site that must leave the ack
-// set, because durability.across_sites: strict does not allow them. Such members exist only after
-// that setting has changed.
+// LocalAckMembersForbiddenByStrictMode returns the ack set members at the primary's site that must
+// leave the ack set, because durability.across_sites: strict does not allow them. Such members
+// exist only after that setting has changed.
 func (s Settings) LocalAckMembersForbiddenByStrictMode(q AckQuorum) []NodeName {
 	if !s.IsStrictAcrossSites() {
 		return nil

@@ -14,8 +14,8 @@ func (s Settings) MaxClientBlockTime() time.Duration { return cmp.Or(s.MaxBlock,
 // CatchUpTimeout returns how long a switchover waits for its candidate to catch up.
 func (s Settings) CatchUpTimeout() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
 
-// CatchUpState is the state of a requested switchover that waits for its candidate to catch up with the
-// primary. Until the candidate has caught up, the cluster stays in the steady phase and clients
+// CatchUpState is the state of a requested switchover that waits for its candidate to catch up with
+// the primary. Until the candidate has caught up, the cluster stays in the steady phase and clients
 // keep writing. Only the primary's agent keeps this state.
 type CatchUpState struct {
 	Request     string

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// MessageTerminology adapts the words in Baton's messages to the kind of cluster: a database, or a service
-// such as a proxy. Messages are written for a database, and the zero value leaves them unchanged.
+// MessageTerminology adapts the words in Baton's messages to the kind of cluster: a database, or a
+// service such as a proxy. Messages are written for a database, and the zero value leaves them
+// unchanged.
 type MessageTerminology struct{ service bool }
 
 // serviceTerminology maps database terms, such as "replica", to the terms for a service, such as

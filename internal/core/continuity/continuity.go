@@ -38,8 +38,8 @@ type GTIDStateSample struct {
 
 func (s GTIDStateSample) isMySQL() bool { return s.UUID != "" }
 
-// GTIDHistoryState tracks the GTID history of one server. The agent saves the state so that it survives agent
-// restarts.
+// GTIDHistoryState tracks the GTID history of one server. The agent saves the state so that it
+// survives agent restarts.
 type GTIDHistoryState struct {
 	Last GTIDStateSample `json:"last,omitzero"`
 	// Change is the detected change of the GTID history. It stays set until the cluster record

@@ -49,8 +49,8 @@ func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ..
 	return known
 }
 
-// recordAckMemberReboot records the new boot ID of an ack set member's host, once the member again has
-// every transaction that was acknowledged before the reboot.
+// recordAckMemberReboot records the new boot ID of an ack set member's host, once the member again
+// has every transaction that was acknowledged before the reboot.
 func recordAckMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	for _, m := range q.Members {
 		s := w.fact(m).Server
@@ -120,9 +120,9 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 // acknowledge, so Baton first blocks its replication.
 //
 // Replicas at the primary's site are considered last, and are usually not added (see
-// isAllowedInAckSetBySite). The exception is a replica that can get its own lost transactions back
+// doesSiteAllowJoiningAckSet). The exception is a replica that can get its own lost transactions back
 // only as a semi-sync replica. It is a member until it has those transactions (see
-// RemoteSiteAckState.RemovableLocalAckMembers). With durability.across_sites: strict, that replica
+// RemoteSiteAckTracker.RemovableLocalAckMembers). With durability.across_sites: strict, that replica
 // gets them from another replica instead.
 func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	own := w.fact(w.Self)
@@ -215,9 +215,9 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 		f.HoldReason == "" && f.Errant.IsZero()
 }
 
-// mustRefetchOwnLostTransactions reports whether n is ready to replicate but has lost transactions that
-// originated on its own server. The server can receive those transactions again only as a semi-sync
-// replica (see cluster.ServerFact.MissingOwnTransactions).
+// mustRefetchOwnLostTransactions reports whether n is ready to replicate but has lost transactions
+// that originated on its own server. The server can receive those transactions again only as a
+// semi-sync replica (see cluster.ServerFact.LostOwnTransactions).
 func (w World) mustRefetchOwnLostTransactions(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
 	lost := f.Server.LostOwnTransactions(w.fact(w.Record.Primary).Server.Executed)

@@ -7,11 +7,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// bootstrapClusterRecord decides the first cluster record. It waits until every node's agent has reported,
-// because a missing node could be the one that clients write to. If exactly one server is writable,
-// that server is adopted as primary. If no server is writable, an election chooses the server that
-// the others replicate from, or else the server that has all transactions. A node configured with
-// never: true (never promote) becomes the first primary only if it is already writable.
+// bootstrapClusterRecord decides the first cluster record. It waits until every node's agent has
+// reported, because a missing node could be the one that clients write to. If exactly one server is
+// writable, that server is adopted as primary. If no server is writable, an election chooses the
+// server that the others replicate from, or else the server that has all transactions. A node
+// configured with never: true (never promote) becomes the first primary only if it is already
+// writable.
 func bootstrapClusterRecord(w World, now cluster.Instant) Outcome {
 	if w.Settings.Service {
 		return bootstrapService(w, now)

@@ -47,7 +47,7 @@ func (w World) mustReplicateFromPrimary(n cluster.NodeName) bool {
 
 // mustLeaveAckSetAsCascadingReplica reports whether ack set member m must leave the set because it is
 // configured as a cascading replica. The result is false while m still needs semi-sync to get back
-// its own lost transactions (see mustRecoverOwnTransactions).
+// its own lost transactions (see mustRefetchOwnLostTransactions).
 func (w World) mustLeaveAckSetAsCascadingReplica(m cluster.NodeName) bool {
 	return w.Settings.IsCascading(m) && !w.hasLostOwnTransactions(m)
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// FindSwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch up with the
-// primary. It returns false unless this node is the primary.
+// FindSwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch
+// up with the primary. It returns false unless this node is the primary.
 func FindSwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUpState, bool) {
 	if w.Self != w.Record.Primary || w.Record.Phase != cluster.PhaseSteady || w.StoreUnavailable {
 		return cluster.CatchUpState{}, false

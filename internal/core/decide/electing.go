@@ -74,8 +74,8 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	return o
 }
 
-// awaitVotesCoveringAckedWrites makes the election of a database primary wait until the nodes that have
-// voted together have every acknowledged transaction. The outcome's reason is NoReason if the
+// awaitVotesCoveringAckedWrites makes the election of a database primary wait until the nodes that
+// have voted together have every acknowledged transaction. The outcome's reason is NoReason if the
 // election need not wait.
 func awaitVotesCoveringAckedWrites(w World, votedNodes []cluster.NodeName, now cluster.Instant) Outcome {
 	if out := rewindForForcedElection(w, votedNodes, now); out.Why != cluster.NoReason {
@@ -114,11 +114,11 @@ func awaitVotesCoveringAckedWrites(w World, votedNodes []cluster.NodeName, now c
 	return Outcome{}
 }
 
-// shouldAwaitHealthyOldPrimary reports whether the election should wait for the old primary's vote. That
-// is the case if the old primary is healthy, has not voted yet, and did not cause the failover. For
-// example, the cause may have been an outage of the store. Without the wait, the election would
-// replace a healthy primary. The old primary must also have reported that it is fenced, which
-// proves that it was alive after its lease ended.
+// shouldAwaitHealthyOldPrimary reports whether the election should wait for the old primary's vote.
+// That is the case if the old primary is healthy, has not voted yet, and did not cause the
+// failover. For example, the cause may have been an outage of the store. Without the wait, the
+// election would replace a healthy primary. The old primary must also have reported that it is
+// fenced, which proves that it was alive after its lease ended.
 func (w World) shouldAwaitHealthyOldPrimary(votedNodes []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
 	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(votedNodes, p) &&
@@ -144,10 +144,10 @@ func (w World) isLastResortCandidate(n cluster.NodeName) bool {
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
 
-// findBetterCandidateNotYetVoted returns a live node that could become primary, has not voted yet, and is
-// not a last resort (see isLastResort). It returns "" if there is no such node. The old primary's
-// vote may arrive first and be enough to decide the election. But the old primary must not win
-// merely because it voted first.
+// findBetterCandidateNotYetVoted returns a live node that could become primary, has not voted yet,
+// and is not a last resort (see isLastResortCandidate). It returns "" if there is no such node. The
+// old primary's vote may arrive first and be enough to decide the election. But the old primary
+// must not win merely because it voted first.
 func (w World) findBetterCandidateNotYetVoted(votedNodes []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(votedNodes, n.Name) && !w.isLastResortCandidate(n.Name) {
@@ -224,11 +224,12 @@ func (w World) shouldAwaitMoreVotes(votedNodes []cluster.NodeName, now cluster.I
 	return 0, false
 }
 
-// quorumsAdjustedForRestarts returns the ack quorums of the cluster record, adjusted for server restarts and
-// host reboots. If a primary's server has restarted, its vote alone no longer satisfies its quorum.
-// The reason is that MariaDB, when it recovers from a crash as a replica, discards transactions
-// that the storage engine had not durably committed, even if clients saw them succeed. The
-// exception is a primary with an empty ack set, because that primary has the only copy.
+// quorumsAdjustedForRestarts returns the ack quorums of the cluster record, adjusted for server
+// restarts and host reboots. If a primary's server has restarted, its vote alone no longer
+// satisfies its quorum. The reason is that MariaDB, when it recovers from a crash as a replica,
+// discards transactions that the storage engine had not durably committed, even if clients saw them
+// succeed. The exception is a primary with an empty ack set, because that primary has the only
+// copy.
 func (w World) quorumsAdjustedForRestarts() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {

@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// ObserveModeExplanation describes what Baton would do if the agents in observe mode were active. It is only
-// for display and must never be written to the store.
+// ObserveModeExplanation describes what Baton would do if the agents in observe mode were active.
+// It is only for display and must never be written to the store.
 type ObserveModeExplanation struct {
 	// Bootstrap is the first cluster record that agents in active mode would write, or the reason
 	// why they would not write one. It is nil if a cluster record exists.

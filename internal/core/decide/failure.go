@@ -27,9 +27,9 @@ type primaryFailure struct {
 	byOperator bool
 }
 
-// findFailureRequiringFailover returns the failure that requires replacing the primary now, or the zero value if
-// there is none. If there is a problem but no failover is allowed, the Outcome explains why. See
-// docs/dev/design.md, "Failure detection".
+// findFailureRequiringFailover returns the failure that requires replacing the primary now, or the
+// zero value if there is none. If there is a problem but no failover is allowed, the Outcome
+// explains why. See docs/dev/design.md, "Failure detection".
 func findFailureRequiringFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
@@ -202,7 +202,7 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 // In a service cluster, the cool-down applies only to a degraded active node. The hourly limit
 // applies to that node, and also to an active node that is unreachable or has lost its client
 // network. The cause may be an overload, which would move with the VIP to the next node. This
-// function delays no other failover of a service. earliestTakeover limits the failovers that
+// function delays no other failover of a service. earliestTakeoverByStandby limits the failovers that
 // flapping health checks cause.
 func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {

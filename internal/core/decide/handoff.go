@@ -128,7 +128,8 @@ func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, mem
 	return append(slices.Clone(w.Record.Quorums), q)
 }
 
-// recordForPromotingWinner returns the cluster record that starts the promotion of the election's winner.
+// recordForPromotingWinner returns the cluster record that starts the promotion of the election's
+// winner.
 func recordForPromotingWinner(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
 	next := w.Record
 	next.Phase = cluster.PhasePromoting

@@ -58,8 +58,8 @@ func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset,
 	return r
 }
 
-// removeRepairedFromOutdatedList removes repaired and deleted nodes from the list of nodes with an outdated
-// GTID history. When the list is empty, it clears Record.Reset.
+// removeRepairedFromOutdatedList removes repaired and deleted nodes from the list of nodes with an
+// outdated GTID history. When the list is empty, it clears Record.Reset.
 func removeRepairedFromOutdatedList(w World) Outcome {
 	r := w.Record
 	if r.Reset == nil || r.Phase != cluster.PhaseSteady {
@@ -163,8 +163,8 @@ func (w World) adoptOldGTIDHistory(next cluster.Record) cluster.Record {
 		func(n cluster.NodeName) bool { return !r.HasOutdatedGTIDHistory(n) })
 }
 
-// checkRejoinAsIsRequest checks a request for `baton rejoin --as-is`, with which the operator states that a
-// node's data and GTID position are correct.
+// checkRejoinAsIsRequest checks a request for `baton rejoin --as-is`, with which the operator
+// states that a node's data and GTID position are correct.
 func (w World) checkRejoinAsIsRequest(plan *RejoinPlan) {
 	s := w.fact(plan.Node).Server
 	beyond := s.Transactions().Subtract(w.fact(w.Record.Primary).Server.Executed)

@@ -12,8 +12,8 @@ type HookState struct {
 	Results map[string]string
 }
 
-// FindSwitchoverAwaitingHooks returns the switchover request that could start as soon as its hooks have
-// run. It also returns the cluster record with which the switchover would start.
+// FindSwitchoverAwaitingHooks returns the switchover request that could start as soon as its hooks
+// have run. It also returns the cluster record with which the switchover would start.
 func FindSwitchoverAwaitingHooks(w World, now cluster.Instant) (request cluster.Request, next cluster.Record, ok bool) {
 	if !w.Hooks.Configured || w.Self != w.Record.Primary || w.RecordRev == 0 || w.Record.Phase != cluster.PhaseSteady {
 		return request, next, false

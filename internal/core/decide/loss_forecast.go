@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ForecastLossOfHosts predicts what would happen if the hosts of the given nodes were lost now and at the
-// same time. Like AssessReadiness, it runs the real decision code on a simulated state.
+// ForecastLossOfHosts predicts what would happen if the hosts of the given nodes were lost now and
+// at the same time. Like AssessReadiness, it runs the real decision code on a simulated state.
 func ForecastLossOfHosts(w World, lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
 	f := cluster.LossForecast{Outcome: cluster.LossUnknown}
 	switch {
@@ -50,8 +50,8 @@ func (w World) forecastLossIncludingPrimary(lost []cluster.NodeName, now cluster
 	return f
 }
 
-// forecastLossThatPrimarySurvives predicts what happens if the given hosts are lost, and the primary's
-// host survives.
+// forecastLossThatPrimarySurvives predicts what happens if the given hosts are lost, and the
+// primary's host survives.
 func (w World) forecastLossThatPrimarySurvives(lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
 	p, s := w.Record.Primary, w.simulateLossOfHosts(now, lost...)
 	// A primary that reaches the store does not need the other nodes to grant its lease, because it

@@ -35,8 +35,8 @@ func isSemiSyncRisk(r cluster.ReadinessReason) bool {
 	return r.Reason == cluster.SemiSyncOff || r.Reason == cluster.SemiSyncUnexpectedReplica
 }
 
-// quorumReliesOnRebootedReplicas reports whether the votes satisfy some ack quorum only because the votes
-// of rebooted replicas count together with the vote of a restarted primary (see
+// quorumReliesOnRebootedReplicas reports whether the votes satisfy some ack quorum only because the
+// votes of rebooted replicas count together with the vote of a restarted primary (see
 // cluster.AckQuorum.IsSatisfiedBy).
 func (w World) quorumReliesOnRebootedReplicas(votedNodes []cluster.NodeName) bool {
 	return slices.ContainsFunc(w.quorumsAdjustedForRestarts(), func(q cluster.AckQuorum) bool {

@@ -119,8 +119,8 @@ func (w World) conditionsOf(n cluster.NodeName, reasons ...cluster.Reason) (foun
 	return found
 }
 
-// clusterWideFailoverRisks lists the cluster-wide problems that could affect a failover even if its election
-// succeeds.
+// clusterWideFailoverRisks lists the cluster-wide problems that could affect a failover even if its
+// election succeeds.
 func (w World) clusterWideFailoverRisks(forecast FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
@@ -230,7 +230,8 @@ func (w World) catchUpRisks(forecast FailoverForecast, now cluster.Instant) (all
 	return all
 }
 
-// whyWinnerCannotReplicateFrom returns why the winner could not replicate from a member of the ack set.
+// whyWinnerCannotReplicateFrom returns why the winner could not replicate from a member of the ack
+// set.
 func (w World) whyWinnerCannotReplicateFrom(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)

@@ -32,8 +32,8 @@ func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 		"wait until it has caught up (baton status), or name another node", n, left, takes.Round(time.Second), limit, key)
 }
 
-// describeRejectedRequestedNode explains why the requested node was rejected, and what the operator can
-// do.
+// describeRejectedRequestedNode explains why the requested node was rejected, and what the operator
+// can do.
 func describeRejectedRequestedNode(requested cluster.NodeName, choice candidate.Choice) string {
 	for _, p := range choice.Rejected {
 		if p.Node != requested {

@@ -67,7 +67,7 @@ func (a RemoteSiteAckTracker) Update(w World, now cluster.Instant) RemoteSiteAck
 // needed. The members at other sites must have been healthy for requiredHealthyDuration, and one of
 // them must have caught up, so that commits do not wait for its backlog. A member that is
 // recovering its own lost transactions must keep acknowledging until it has them (see
-// cluster.ServerFact.MissingOwnTransactions). With durability.across_sites: strict, the local
+// cluster.ServerFact.LostOwnTransactions). With durability.across_sites: strict, the local
 // members that this setting forbids are returned at once.
 func (a RemoteSiteAckTracker) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.IsStrictAcrossSites() {
@@ -155,16 +155,16 @@ func (w World) nodesAbleToAcknowledge(primary cluster.NodeName, now cluster.Inst
 	})
 }
 
-// hasReplacementAckReplicaAtSite reports whether a replica at the primary's site could acknowledge commits
-// in place of the given node.
+// hasReplacementAckReplicaAtSite reports whether a replica at the primary's site could acknowledge
+// commits in place of the given node.
 func (w World) hasReplacementAckReplicaAtSite(leaving cluster.NodeName, now cluster.Instant) bool {
 	return !w.Settings.IsStrictAcrossSites() && slices.ContainsFunc(w.Settings.NonCascadingDataNodes(), func(n cluster.NodeName) bool {
 		return n != leaving && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})
 }
 
-// doesSiteAllowJoiningAckSet reports whether the site of replica n allows it to enter the ack set (the
-// semi-sync replicas). If a commit needs k acknowledgements, at most k-1 members may be at the
+// doesSiteAllowJoiningAckSet reports whether the site of replica n allows it to enter the ack set
+// (the semi-sync replicas). If a commit needs k acknowledgements, at most k-1 members may be at the
 // primary's site. That limit does not apply while the members at other sites are unavailable.
 func (w World) doesSiteAllowJoiningAckSet(n cluster.NodeName) bool {
 	members := w.Record.CurrentAckQuorum().Members
@@ -172,9 +172,9 @@ func (w World) doesSiteAllowJoiningAckSet(n cluster.NodeName) bool {
 		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
 }
 
-// isExcludedFromAckSetByStrictMode reports whether the setting durability.across_sites: strict keeps replica n
-// out of the ack set. It does so if, with n as a member, a commit could complete without an
-// acknowledgement from another site.
+// isExcludedFromAckSetByStrictMode reports whether the setting durability.across_sites: strict
+// keeps replica n out of the ack set. It does so if, with n as a member, a commit could complete
+// without an acknowledgement from another site.
 func (w World) isExcludedFromAckSetByStrictMode(n cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
 	q.Members = append(slices.Clone(q.Members), n)

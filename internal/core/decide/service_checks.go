@@ -82,8 +82,9 @@ func (w World) hasHealthyStandby(now cluster.Instant) bool {
 	})
 }
 
-// earliestTakeoverByStandby returns the healthy node that may take over soonest from an active node on which
-// failingCheck fails, and the earliest time for that takeover. It returns "" if no node is healthy.
+// earliestTakeoverByStandby returns the healthy node that may take over soonest from an active node
+// on which failingCheck fails, and the earliest time for that takeover. It returns "" if no node is
+// healthy.
 //
 // The nodes run their checks at different moments. If a failure affects all nodes, they detect its
 // start and its end up to one check period apart. So the check must fail on the active node and
@@ -114,9 +115,9 @@ func (w World) maxCheckReportSkew(c cluster.CheckResult) time.Duration {
 	return c.Period + w.Settings.PollInterval()
 }
 
-// DescribeLackOfHealthyNode handles a service whose active node fails its health checks while no other
-// node passes them. It explains why the VIP stays on the active node. In any other state it returns
-// "".
+// DescribeLackOfHealthyNode handles a service whose active node fails its health checks while no
+// other node passes them. It explains why the VIP stays on the active node. In any other state it
+// returns "".
 func DescribeLackOfHealthyNode(w World, now cluster.Instant) string {
 	if _, held := detectServiceFailure(w, now); held.Why == cluster.NoHealthyNode {
 		return held.Detail

@@ -97,8 +97,8 @@ func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	return w.Settings.NodeNames()
 }
 
-// countReachableStoreMembers counts the store members that node n would reach. A member of the embedded
-// store counts as stopped if its agent is not online.
+// countReachableStoreMembers counts the store members that node n would reach. A member of the
+// embedded store counts as stopped if its agent is not online.
 func (w World) countReachableStoreMembers(n cluster.NodeName, members, online, lost []cluster.NodeName) (count int) {
 	for _, m := range members {
 		_, isNode := w.Settings.Node(m)
@@ -167,8 +167,9 @@ func (w World) asSeenByNode(n cluster.NodeName) World {
 	return w
 }
 
-// whyFailoverWouldNotStart returns the reason why no surviving node would start a failover after the failed
-// primary's lease has expired. The outcome's reason is NoReason if some node would start it.
+// whyFailoverWouldNotStart returns the reason why no surviving node would start a failover after
+// the failed primary's lease has expired. The outcome's reason is NoReason if some node would start
+// it.
 func (s survivingCluster) whyFailoverWouldNotStart(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
 	w.Lease.SeenAt, w.Lease.StoreRecoveredAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.ExpiryVotes{}

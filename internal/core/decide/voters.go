@@ -15,8 +15,8 @@ func (w World) isNetworkStableLongEnough(since, now cluster.Instant) bool {
 	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
 
-// chooseLeaseByVotersOrStore decides whether a majority of the nodes (the voters) or the store should grant
-// the lease. Only the serving primary makes this change (see Outcome.ChangesVoters).
+// chooseLeaseByVotersOrStore decides whether a majority of the nodes (the voters) or the store
+// should grant the lease. Only the serving primary makes this change (see Outcome.ChangesVoters).
 func chooseLeaseByVotersOrStore(w World, now cluster.Instant) (Outcome, bool) {
 	r := w.Record
 	if r.Primary != w.Self || w.LeaseHeldUntil <= now {
@@ -46,8 +46,8 @@ func chooseLeaseByVotersOrStore(w World, now cluster.Instant) (Outcome, bool) {
 	return Outcome{}, false
 }
 
-// withInitialLeaseVoters makes all nodes lease voters in the first cluster record, if they can already
-// reach each other.
+// withInitialLeaseVoters makes all nodes lease voters in the first cluster record, if they can
+// already reach each other.
 func (w World) withInitialLeaseVoters(o Outcome) Outcome {
 	if o.Next != nil && w.ConnectedSince != 0 {
 		next := o.Next.WithLeaseVoters(w.Settings.NodeNames())
@@ -89,8 +89,8 @@ func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 
 // IsFullyConnected reports whether all live nodes reach each other directly, according to their
 // published states, and whether they are enough to grant a lease. With an external store, all nodes
-// must be alive (see chooseLeaseVoters). The result is false for a two-node service, which always
-// keeps its lease in the store.
+// must be alive (see chooseLeaseByVotersOrStore). The result is false for a two-node service, which
+// always keeps its lease in the store.
 func (w World) IsFullyConnected(now cluster.Instant) bool {
 	if w.Settings.IsTwoNodeService() {
 		return false

@@ -132,7 +132,7 @@ type Outcome struct {
 	// LeaseRev, if not nil, is the revision the lease key must still have.
 	LeaseRev *cluster.Revision
 	// ChangesVoters is true if the write changes which nodes grant the lease of a serving primary.
-	// The lease holder must agree (see node.LeaseHolder.PrepareVoterChange), and the same store
+	// The lease holder must agree (see node.LeaseHolder.PrepareLeaseVoterChange), and the same store
 	// transaction also writes the lease key.
 	ChangesVoters bool
 	// DoneRequests lists the IDs of the requests that this outcome fulfills. They are deleted when

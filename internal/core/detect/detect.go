@@ -59,8 +59,8 @@ type ProbeResult struct {
 // The caller calls ProbeStarted when it starts a probe, and Observe when the probe ends. It may
 // call Tick in between, so that a hang is detected while a probe is in flight. The caller must call
 // again within the time that it passed to ProbeStarted, and must start the next probe within
-// NextInterval. If it is late by more than Limits.MaxObserverDelay, the tracker assumes that the
-// observer was paused. Evaluate may be called at any time.
+// NextInterval. If it is late by more than HealthCheckLimits.MaxObserverDelay, the tracker assumes
+// that the observer was paused. Evaluate may be called at any time.
 type HealthTracker struct {
 	probeKind ProbeKind
 	limits    HealthCheckLimits
@@ -254,7 +254,7 @@ func (t HealthTracker) unresponsiveFor() time.Duration {
 	return t.lastCallAt.Sub(since)
 }
 
-// isSlow reports whether a probe has been in flight for at least Limits.SlowAfter.
+// isSlow reports whether a probe has been in flight for at least HealthCheckLimits.SlowAfter.
 func (t HealthTracker) isSlow() bool {
 	return t.probesInFlight > 0 && t.lastCallAt.Sub(t.inFlightSince) >= t.limits.SlowAfter
 }

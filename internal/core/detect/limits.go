@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// HealthCheckLimits holds the intervals and thresholds of a health check. A zero field means its default.
+// HealthCheckLimits holds the intervals and thresholds of a health check. A zero field means its
+// default.
 type HealthCheckLimits struct {
 	// Normal, Suspect and Critical are the probe intervals. Normal (default 1s) applies while the
 	// check passes. Suspect (default 250ms) applies after the first failure. Critical (default
@@ -31,7 +32,7 @@ type HealthCheckLimits struct {
 	MaxObserverDelay time.Duration
 }
 
-// The fixed default values of Limits. The other defaults are derived from other fields.
+// The fixed default values of HealthCheckLimits. The other defaults are derived from other fields.
 const (
 	defaultNormalInterval   = time.Second
 	defaultSuspectInterval  = 250 * time.Millisecond

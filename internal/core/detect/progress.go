@@ -169,8 +169,8 @@ func (e InnoDBSample) hasFlushedToFreeSpaceSince(before InnoDBSample) bool {
 	return e.Flushed > before.Flushed && (e.RedoFull || e.FreeWaits > before.FreeWaits)
 }
 
-// describeActivitySince describes the work that a thread has done on its task since an earlier sample. It
-// returns "" if there was none.
+// describeActivitySince describes the work that a thread has done on its task since an earlier
+// sample. It returns "" if there was none.
 func (t ThreadSample) describeActivitySince(earlier ThreadSample, elapsed time.Duration) string {
 	if t.Task == NoTask || earlier.Task == NoTask {
 		return ""

@@ -155,8 +155,8 @@ func (w WriteProbeTracker) LastProbeTimedOut() bool {
 	return w.failingSince != 0 && w.lastAttempt.Outcome == WriteTimedOut
 }
 
-// NextProbeTimeout returns the timeout for a write probe that starts now. It is limit minus the time for
-// which writes have already been failing, but at least a fifth of limit.
+// NextProbeTimeout returns the timeout for a write probe that starts now. It is limit minus the
+// time for which writes have already been failing, but at least a fifth of limit.
 func (w WriteProbeTracker) NextProbeTimeout(now cluster.Instant, limit time.Duration) time.Duration {
 	if w.failingSince == 0 {
 		return limit
@@ -164,8 +164,8 @@ func (w WriteProbeTracker) NextProbeTimeout(now cluster.Instant, limit time.Dura
 	return min(limit, max(w.failingSince.Add(limit).Sub(now), limit/5))
 }
 
-// PersistentFailureReason returns the reason and detail if writes have been failing for at least minDuration.
-// Otherwise the reason is cluster.NoReason.
+// PersistentFailureReason returns the reason and detail if writes have been failing for at least
+// minDuration. Otherwise the reason is cluster.NoReason.
 func (w WriteProbeTracker) PersistentFailureReason(minDuration time.Duration) (cluster.Reason, string) {
 	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < minDuration {
 		return cluster.NoReason, ""

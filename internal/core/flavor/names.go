@@ -23,9 +23,9 @@ type renamedTerm struct {
 	current, old string
 }
 
-// renamedTerms returns the table of the keywords and names that MySQL has renamed. Baton's code uses
-// the current names, and the type Names translates them for older servers. An entry matches at the
-// start of a word, and the first matching entry wins.
+// renamedTerms returns the table of the keywords and names that MySQL has renamed. Baton's code
+// uses the current names, and the type NameTranslator translates them for older servers. An entry
+// matches at the start of a word, and the first matching entry wins.
 func renamedTerms() []renamedTerm {
 	return []renamedTerm{
 		{sourcePlugin, "rpl_semi_sync_source_wait_for_replica_count", "rpl_semi_sync_master_wait_for_slave_count"},
@@ -67,22 +67,22 @@ func renamedTerms() []renamedTerm {
 	}
 }
 
-// NameTranslator translates MySQL's current keywords and variable names (such as REPLICA) into the ones that
-// a given server accepts (such as SLAVE). The zero value changes nothing.
+// NameTranslator translates MySQL's current keywords and variable names (such as REPLICA) into the
+// ones that a given server accepts (such as SLAVE). The zero value changes nothing.
 type NameTranslator struct {
 	usesOld [replicaPlugin + 1]bool
 }
 
-// TranslatorForVersion returns the translator for a server of the given version. It assumes the semi-sync
-// plugins that this version would install.
+// TranslatorForVersion returns the translator for a server of the given version. It assumes the
+// semi-sync plugins that this version would install.
 func TranslatorForVersion(version string) NameTranslator {
 	old := IsMySQLBefore8026(version)
 	return NameTranslator{[...]bool{mysql80: IsMySQL57(version), mysql8026: old, sourcePlugin: old, replicaPlugin: old}}
 }
 
-// TranslatorForServer returns the translator for a running MySQL server. variables must contain the server's
-// version and the variables that enable semi-sync. If only one semi-sync plugin is installed and it
-// is an old one, the missing plugin is assumed to be old too.
+// TranslatorForServer returns the translator for a running MySQL server. variables must contain the
+// server's version and the variables that enable semi-sync. If only one semi-sync plugin is
+// installed and it is an old one, the missing plugin is assumed to be old too.
 func TranslatorForServer(variables map[string]string) NameTranslator {
 	has := func(role string) bool {
 		_, exists := variables["rpl_semi_sync_"+role+"_enabled"]
@@ -95,8 +95,8 @@ func TranslatorForServer(variables map[string]string) NameTranslator {
 	return n
 }
 
-// WithOldSemiSyncPlugins returns a copy of the translator that uses the names of the old semi-sync plugins
-// (master and slave).
+// WithOldSemiSyncPlugins returns a copy of the translator that uses the names of the old semi-sync
+// plugins (master and slave).
 func (n NameTranslator) WithOldSemiSyncPlugins() NameTranslator {
 	n.usesOld[sourcePlugin], n.usesOld[replicaPlugin] = true, true
 	return n

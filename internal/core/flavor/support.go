@@ -78,7 +78,8 @@ func FlavorOf(variables map[string]string) string {
 	return MySQL
 }
 
-// CheckSupported returns an *UnsupportedError if Baton cannot manage the server, and otherwise nil.
+// CheckSupported returns an *UnsupportedServerError if Baton cannot manage the server, and
+// otherwise nil.
 func CheckSupported(variables map[string]string) error {
 	version := variables["version"]
 	f := versionRequirementOf(FlavorOf(variables))

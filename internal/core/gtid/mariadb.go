@@ -55,8 +55,8 @@ func (s Set) ExtendToReceivedPosition(position string) (Set, error) {
 	return s.Union(received), nil
 }
 
-// WithoutWildcardRanges returns only the transactions that s lists explicitly, without wildcard ranges
-// such as 0-*-100.
+// WithoutWildcardRanges returns only the transactions that s lists explicitly, without wildcard
+// ranges such as 0-*-100.
 func (s Set) WithoutWildcardRanges() Set {
 	var named []sourceEntry
 	for _, e := range s.entries {
@@ -200,7 +200,8 @@ func parsePosition(text string) (map[uint32]mariadbGTID, error) {
 	return reached, nil
 }
 
-// isMariaDBFormat reports whether text has the MariaDB format, such as 0-1-100, and not the MySQL format.
+// isMariaDBFormat reports whether text has the MariaDB format, such as 0-1-100, and not the MySQL
+// format.
 func isMariaDBFormat(text string) bool {
 	return !strings.Contains(text, ":") && strings.Contains(text, "-")
 }

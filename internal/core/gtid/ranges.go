@@ -84,9 +84,9 @@ func (a seqRanges) subtract(b seqRanges) seqRanges {
 	return out
 }
 
-// firstRangeReaching returns the index of the first range that ends at or after n. It uses exponential
-// search for two reasons: the result is usually near the start, but subtracting a large set from a
-// small one may have to skip most ranges.
+// firstRangeReaching returns the index of the first range that ends at or after n. It uses
+// exponential search for two reasons: the result is usually near the start, but subtracting a large
+// set from a small one may have to skip most ranges.
 func firstRangeReaching(a seqRanges, n uint64) int {
 	near := 1
 	for near < len(a) && a[near-1].last < n {

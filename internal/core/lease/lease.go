@@ -59,7 +59,8 @@ func (h Lease) Revoke(epoch cluster.Epoch) Lease {
 	return h
 }
 
-// IsExpiredOrRevoked reports whether the holder had the lease for epoch, and it has expired or was revoked.
+// IsExpiredOrRevoked reports whether the holder had the lease for epoch, and it has expired or was
+// revoked.
 func (h Lease) IsExpiredOrRevoked(epoch cluster.Epoch, now cluster.Instant) bool {
 	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.ExpiresAt)
 }

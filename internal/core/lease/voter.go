@@ -168,8 +168,8 @@ type ExpiryVotes struct {
 // Majority returns the smallest number of voters that is more than half of them.
 func Majority(voters []cluster.NodeName) int { return len(voters)/2 + 1 }
 
-// VotersNeededForExpiry returns how many voters must consider a lease expired, so that the remaining voters
-// cannot form a majority.
+// VotersNeededForExpiry returns how many voters must consider a lease expired, so that the
+// remaining voters cannot form a majority.
 func VotersNeededForExpiry(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
 
 // EndOfMajorityGrant returns the time until which a majority of the voters has granted the lease,

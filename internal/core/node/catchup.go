@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// trackSwitchoverCatchUp checks whether a requested switchover is waiting for its candidate to catch up, and
-// records the answer in the input for package reconcile.
+// trackSwitchoverCatchUp checks whether a requested switchover is waiting for its candidate to
+// catch up, and records the answer in the input for package reconcile.
 func (n *Node) trackSwitchoverCatchUp(w decide.World, in *reconcile.Input) {
 	awaited, ok := decide.FindSwitchoverAwaitingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
@@ -17,16 +17,16 @@ func (n *Node) trackSwitchoverCatchUp(w decide.World, in *reconcile.Input) {
 	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
-// recordCatchUpResult records whether the candidate of a switchover has caught up. It ignores the result
-// if a different switchover is pending by now.
+// recordCatchUpResult records whether the candidate of a switchover has caught up. It ignores the
+// result if a different switchover is pending by now.
 func (n *Node) recordCatchUpResult(step reconcile.Step, refusal string) {
 	if c := &n.CatchUp; c.Request == step.RequestID && c.Candidate == step.Node {
 		c.Done, c.Refusal = true, refusal
 	}
 }
 
-// switchoverCatchUpProgress returns the progress of a switchover candidate that is catching up with the
-// primary. It returns nil if the candidate catches up immediately, which saves a write to the
+// switchoverCatchUpProgress returns the progress of a switchover candidate that is catching up with
+// the primary. It returns nil if the candidate catches up immediately, which saves a write to the
 // store.
 func (n *Node) switchoverCatchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {

@@ -9,10 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// classifyDefaultReplicationChannel decides whether Baton or the operator manages the default replication
-// channel. The operator manages the channel if it replicates from outside the cluster, and already
-// did so while this server was the writable primary. The channel is then moved from s.Replica to
-// s.Channels. In all other cases Baton manages the default channel, whatever its source is.
+// classifyDefaultReplicationChannel decides whether Baton or the operator manages the default
+// replication channel. The operator manages the channel if it replicates from outside the cluster,
+// and already did so while this server was the writable primary. The channel is then moved from
+// s.Replica to s.Channels. In all other cases Baton manages the default channel, whatever its
+// source is.
 func (n *Node) classifyDefaultReplicationChannel(s *cluster.ServerFact) {
 	rep, primary, unmanaged := s.Replica, n.Cache.Record.Primary == n.Self, n.Cache.NewestEpoch == 0
 	if s.Incarnation == "" {
@@ -36,8 +37,8 @@ func (n *Node) classifyDefaultReplicationChannel(s *cluster.ServerFact) {
 		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.ExternalSource), ", ")}
 }
 
-// updateExternalChannelConditions sets the conditions (reported problems) about replication channels whose
-// source is outside the cluster.
+// updateExternalChannelConditions sets the conditions (reported problems) about replication
+// channels whose source is outside the cluster.
 func (n *Node) updateExternalChannelConditions(srv cluster.ServerFact, serving bool) {
 	var misplaced, leftBehind []string
 	primary := n.Cache.Record.Primary

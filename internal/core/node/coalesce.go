@@ -30,8 +30,8 @@ func (n *Node) delayPublishingUntil(now cluster.Instant) cluster.Instant {
 	return end
 }
 
-// onlyFieldsCriticalForFailover returns f with only the fields that a normal failover or switchover waits
-// for.
+// onlyFieldsCriticalForFailover returns f with only the fields that a normal failover or switchover
+// waits for.
 //
 // The old primary releases its clients once the new primary both serves and has the VIPs. The VIPs
 // are bound a moment after serving starts, so both changes are published in one write.

@@ -158,8 +158,8 @@ func (n *Node) whyMisconfigured(srv cluster.ServerFact) string {
 	return ""
 }
 
-// expectedAckReplicaCount returns the number of replicas that may acknowledge to this primary: the members
-// of the ack set and a joining replica.
+// expectedAckReplicaCount returns the number of replicas that may acknowledge to this primary: the
+// members of the ack set and a joining replica.
 func (n *Node) expectedAckReplicaCount() int {
 	members := len(n.Cache.Record.CurrentAckQuorum().Members)
 	if n.Cache.Record.Joining != "" {

@@ -11,14 +11,14 @@ type leaseExpiryReport struct {
 	at    cluster.Instant
 }
 
-// LeaseExpiryQuery asks the other voters whether they consider a lease expired. A node sends the query
-// once the lease has expired by its own clock.
+// LeaseExpiryQuery asks the other voters whether they consider a lease expired. A node sends the
+// query once the lease has expired by its own clock.
 type LeaseExpiryQuery struct {
 	Token cluster.Revision `json:"token"`
 }
 
-// RecordLeaseExpiryReport records another voter's report that it considers a lease expired. leaseRev is
-// the revision of the lease key that identifies the lease.
+// RecordLeaseExpiryReport records another voter's report that it considers a lease expired.
+// leaseRev is the revision of the lease key that identifies the lease.
 func (n *Node) RecordLeaseExpiryReport(voter cluster.NodeName, leaseRev cluster.Revision, now cluster.Instant) {
 	if n.links.expiryReports == nil {
 		n.links.expiryReports = map[cluster.NodeName]leaseExpiryReport{}
@@ -68,10 +68,10 @@ func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *Leas
 	return &LeaseExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
 }
 
-// endOfLeaseGrantToOtherNode returns the end of this node's lease grant to another node. Until then, the old
-// primary may still serve because of that grant, so this node must not stop replication for an
-// election. The result is 0 if the lease is kept in the store, because the election then starts
-// only after the lease has ended.
+// endOfLeaseGrantToOtherNode returns the end of this node's lease grant to another node. Until
+// then, the old primary may still serve because of that grant, so this node must not stop
+// replication for an election. The result is 0 if the lease is kept in the store, because the
+// election then starts only after the lease has ended.
 func (n *Node) endOfLeaseGrantToOtherNode(s TickInput) cluster.Instant {
 	if len(n.Cache.Record.Voters) == 0 {
 		return 0

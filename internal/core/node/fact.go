@@ -82,10 +82,10 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	return f
 }
 
-// updateEpochWithUnprotectedCommits updates and returns cluster.Fact.UnprotectedEpoch. That is the epoch in
-// which this primary may have confirmed commits that no replica in the ack set has received. The
-// value is based on conditions that are cleared when the primary stops serving, so it is updated
-// only while this node serves.
+// updateEpochWithUnprotectedCommits updates and returns cluster.Fact.UnprotectedEpoch. That is the
+// epoch in which this primary may have confirmed commits that no replica in the ack set has
+// received. The value is based on conditions that are cleared when the primary stops serving, so it
+// is updated only while this node serves.
 func (n *Node) updateEpochWithUnprotectedCommits(f cluster.Fact) cluster.Epoch {
 	if f.ServingEpoch == 0 || f.Server.State != cluster.ServerUp {
 		return n.unprotectedEpoch

@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// updateUnexpectedAckReplicaConditions sets the conditions for replicas that acknowledge commits although
-// they are not in the ack set.
+// updateUnexpectedAckReplicaConditions sets the conditions for replicas that acknowledge commits
+// although they are not in the ack set.
 func (n *Node) updateUnexpectedAckReplicaConditions(srv cluster.ServerFact, serving bool) {
 	foreign := n.UnmanagedReplicas.Acks
 	var critical, compensated string

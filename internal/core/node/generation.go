@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// HandleRecoveryWithoutThisNode handles a message that `baton recover` has continued the cluster without this
-// node. g is the recovered cluster's generation, a number that each recovery increases. If g is
-// newer than this node's generation, the node fences itself and the result is true. The caller must
-// then save SupersededBy, pass it to Supersede at every start, and forward it to the other lost
-// nodes.
+// HandleRecoveryWithoutThisNode handles a message that `baton recover` has continued the cluster
+// without this node. g is the recovered cluster's generation, a number that each recovery
+// increases. If g is newer than this node's generation, the node fences itself and the result is
+// true. The caller must then save SupersededBy, pass it to FenceAsSuperseded at every start, and
+// forward it to the other lost nodes.
 func (n *Node) HandleRecoveryWithoutThisNode(g cluster.Generation, now cluster.Instant) bool {
 	if g <= n.Cache.NewestEpoch.Generation() {
 		return false
@@ -20,9 +20,9 @@ func (n *Node) HandleRecoveryWithoutThisNode(g cluster.Generation, now cluster.I
 	return true
 }
 
-// FenceAsSuperseded fences this node because the cluster was recovered without it, in generation g. It
-// replaces the node's cluster record with a local record in the fencing phase. No record from the
-// old store can replace that local record. See docs/dev/safety.md, rule 40.
+// FenceAsSuperseded fences this node because the cluster was recovered without it, in generation g.
+// It replaces the node's cluster record with a local record in the fencing phase. No record from
+// the old store can replace that local record. See docs/dev/safety.md, rule 40.
 func (n *Node) FenceAsSuperseded(g cluster.Generation, now cluster.Instant) {
 	n.SupersededBy = g
 	detail := fmt.Sprintf("the cluster was recovered without %s and continues in generation %d", n.Self, g)
@@ -32,14 +32,14 @@ func (n *Node) FenceAsSuperseded(g cluster.Generation, now cluster.Instant) {
 		Previous: n.Self, Reason: cluster.Superseded, Detail: detail}, supersededRecordRev, now)
 }
 
-// supersededRecordRev is the revision of the local cluster record that Supersede creates. It is
-// higher than any revision in the store.
+// supersededRecordRev is the revision of the local cluster record that FenceAsSuperseded creates.
+// It is higher than any revision in the store.
 const supersededRecordRev = cluster.Revision(math.MaxInt64)
 
-// FenceIfEndpointShowsRecovery handles the epoch that this node has read from a shared endpoint, such as a
-// DNS name. An epoch of a newer generation shows that the cluster was recovered without this node.
-// If this node is the primary, it then fences itself and the result is true. The caller must then
-// act as described for ReceiveGeneration.
+// FenceIfEndpointShowsRecovery handles the epoch that this node has read from a shared endpoint,
+// such as a DNS name. An epoch of a newer generation shows that the cluster was recovered without
+// this node. If this node is the primary, it then fences itself and the result is true. The caller
+// must then act as described for HandleRecoveryWithoutThisNode.
 func (n *Node) FenceIfEndpointShowsRecovery(endpointEpoch cluster.Epoch, now cluster.Instant) bool {
 	r := n.Cache.Record
 	if r.Primary != n.Self || endpointEpoch.Generation() <= r.Epoch.Generation() {

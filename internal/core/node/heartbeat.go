@@ -45,8 +45,8 @@ type Heartbeat struct {
 	StoreUnavailable bool `json:"store_silent,omitempty"`
 }
 
-// WithPositionAge returns a copy of the heartbeat for sending at now. It sets ReadingAge to the age that the
-// GTID positions have at that time.
+// WithPositionAge returns a copy of the heartbeat for sending at now. It sets ReadingAge to the age
+// that the GTID positions have at that time.
 func (b Heartbeat) WithPositionAge(now cluster.Instant) Heartbeat {
 	if b.readAt != 0 {
 		b.ReadingAge = max(now.Sub(b.readAt), 1)

@@ -13,8 +13,8 @@ import (
 // samples.
 const lagResolution = 32
 
-// PrimaryPositionHistory records the primary's GTID positions over time, by this node's monotonic clock.
-// It is used to measure replication lag. The zero value is empty.
+// PrimaryPositionHistory records the primary's GTID positions over time, by this node's monotonic
+// clock. It is used to measure replication lag. The zero value is empty.
 type PrimaryPositionHistory struct {
 	samples []positionSample // the primary's positions, oldest first
 }

@@ -79,9 +79,9 @@ func (k *LeaseHolder) Revoke(epoch cluster.Epoch) {
 	}
 }
 
-// RequireLeaseToLastUntil makes every further lease request ask for a lease that lasts at least until the
-// given time. If voters grant the lease, the lease key is also rewritten. A restarted voter reads
-// from that key how long its earlier grants may last.
+// RequireLeaseToLastUntil makes every further lease request ask for a lease that lasts at least
+// until the given time. If voters grant the lease, the lease key is also rewritten. A restarted
+// voter reads from that key how long its earlier grants may last.
 func (k *LeaseHolder) RequireLeaseToLastUntil(until cluster.Instant) {
 	if until > k.requiredUntil {
 		k.requiredUntil, k.token = until, 0
@@ -147,7 +147,8 @@ func (k *LeaseHolder) NextRenewal(now cluster.Instant) LeaseRenewal {
 	return r
 }
 
-// nextLeaseKeyValue returns the value to write to the lease key when the given voters grant the lease.
+// nextLeaseKeyValue returns the value to write to the lease key when the given voters grant the
+// lease.
 func (k *LeaseHolder) nextLeaseKeyValue(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
 	k.seq++
 	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
@@ -195,7 +196,7 @@ func (k *LeaseHolder) RetryInterval() time.Duration { return k.Settings.StoreTim
 // renewal.
 type LeaseRenewalResult struct {
 	// ExtendGate is true if the timeouts in the kernel that enforce the lease, such as the firewall
-	// gate's, must be extended to LeaseHolder.GateDeadline.
+	// gate's, must be extended to LeaseHolder.FirewallGateCloseTime.
 	ExtendGate bool
 	// LateInterval is the time since the previous renewal if this renewal was late, and otherwise
 	// 0.
@@ -300,7 +301,7 @@ func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 // ExtendLeaseTo extends the lease to the time until, and reports whether the lease was still held at
 // now. Before the call, the store must have accepted a renewal for epoch that lasts until that
 // time, and must no longer accept a shorter renewal. If voters grant the lease, call only
-// RequireLeaseUntil instead.
+// RequireLeaseToLastUntil instead.
 func (k *LeaseHolder) ExtendLeaseTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
 	if !k.Current.IsValid(epoch, now) || k.requiredUntil < until {
 		return false

@@ -73,9 +73,9 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// updateConnectivityConditions sets two conditions about connectivity. One reports a serving primary that
-// cannot reach the store. The other reports that the store grants the lease because some agents
-// cannot reach each other.
+// updateConnectivityConditions sets two conditions about connectivity. One reports a serving
+// primary that cannot reach the store. The other reports that the store grants the lease because
+// some agents cannot reach each other.
 func (n *Node) updateConnectivityConditions(w decide.World, now cluster.Instant) {
 	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {

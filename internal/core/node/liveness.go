@@ -61,8 +61,8 @@ func (h *StoreLiveness) SinceLastResponse(now cluster.Instant) time.Duration {
 	return now.Sub(h.lastResponse)
 }
 
-// ResponseOverdueBy returns how late the expected response from the store is. If the response is not due yet,
-// the result is negative and gives the time that is left.
+// ResponseOverdueBy returns how late the expected response from the store is. If the response is
+// not due yet, the result is negative and gives the time that is left.
 func (h *StoreLiveness) ResponseOverdueBy(now cluster.Instant) time.Duration {
 	if h.readFailed {
 		return h.SinceLastResponse(now)

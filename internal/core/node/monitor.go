@@ -24,8 +24,8 @@ type ServerMonitor struct {
 	applyRates   applyRateMeter
 }
 
-// ReplicaReceiveTimeout returns how long a replica may receive nothing and still count as receiving. It
-// allows for a few missed replication heartbeats from the source.
+// ReplicaReceiveTimeout returns how long a replica may receive nothing and still count as
+// receiving. It allows for a few missed replication heartbeats from the source.
 func ReplicaReceiveTimeout(s cluster.Settings) time.Duration {
 	return 3*s.PollInterval() + s.PollInterval()/2
 }
@@ -34,8 +34,8 @@ func ReplicaReceiveTimeout(s cluster.Settings) time.Duration {
 // count as stuck.
 const commitsStuckAfter = 200 * time.Millisecond
 
-// commitStallDetector detects stuck commits: sessions are waiting for a semi-sync acknowledgement, and
-// the GTID position does not advance.
+// commitStallDetector detects stuck commits: sessions are waiting for a semi-sync acknowledgement,
+// and the GTID position does not advance.
 type commitStallDetector struct {
 	position gtid.Set
 	since    cluster.Instant // when commits began to wait at this GTID position; 0 if no commit waits
@@ -104,8 +104,8 @@ func (j *ServerMonitor) RecordNoResponse(hasProcess bool, now cluster.Instant, h
 // RecordProgress records the latest evidence that an unresponsive server makes progress.
 func (j *ServerMonitor) RecordProgress(e detect.ProgressEvidence) { j.progress = e }
 
-// NextStatusQueryTimeout returns the timeout for the next status query. It is the shorter of two times:
-// half of the hang timeout, and the time until an unresponsive server would count as hung.
+// NextStatusQueryTimeout returns the timeout for the next status query. It is the shorter of two
+// times: half of the hang timeout, and the time until an unresponsive server would count as hung.
 func (j *ServerMonitor) NextStatusQueryTimeout(now cluster.Instant, hangTimeout time.Duration) time.Duration {
 	half := hangTimeout / 2
 	if j.respondedAt == 0 {

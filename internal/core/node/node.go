@@ -105,7 +105,7 @@ type Node struct {
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
 	// OutsideSource is the source of the default replication channel if the operator, not Baton,
-	// manages that channel (see classifyDefaultChannel). The agent keeps this value across
+	// manages that channel (see classifyDefaultReplicationChannel). The agent keeps this value across
 	// restarts.
 	OutsideSource string
 
@@ -261,9 +261,9 @@ func earlierIfSet(a, b cluster.Instant) cluster.Instant {
 	return a
 }
 
-// MarkClusterRecordApplied records that this host has applied the current cluster record. It does nothing
-// unless allStepsStillWanted is true, which means that every running step is still in the plan.
-// Call it after the steps of a tick were scheduled.
+// MarkClusterRecordApplied records that this host has applied the current cluster record. It does
+// nothing unless allStepsStillWanted is true, which means that every running step is still in the
+// plan. Call it after the steps of a tick were scheduled.
 func (n *Node) MarkClusterRecordApplied(allStepsStillWanted bool) {
 	if allStepsStillWanted && n.Server.ReadCount >= n.SettledReadCount {
 		n.AppliedRecordRev = n.Cache.RecordRev
@@ -347,8 +347,8 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Obser
 	return facts
 }
 
-// StopReportingBlocksBeingRemoved stops reporting a replica's replication as blocked if the plan is about
-// to unblock it. It must be called before the plan's steps run.
+// StopReportingBlocksBeingRemoved stops reporting a replica's replication as blocked if the plan is
+// about to unblock it. It must be called before the plan's steps run.
 func (n *Node) StopReportingBlocksBeingRemoved(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
 		if s.StepKind == reconcile.StepUnblockReplication {

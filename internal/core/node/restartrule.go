@@ -62,10 +62,10 @@ func (n *Node) updateSiteConfirmation(s TickInput) {
 	n.confirmation = siteConfirmation{at: at, leaseRev: key.Rev, recordRev: n.Cache.RecordRev, request: r.Request}
 }
 
-// lastSeenInThisClusterAt returns when the agent of m last showed that it takes part in this cluster, or 0 if
-// that is unknown. The agent shows this by writing its state to this cluster's store, or by a
-// heartbeat that refers to that state. A response to a request is not enough, because the agent may
-// belong to a cluster that was recovered without this node.
+// lastSeenInThisClusterAt returns when the agent of m last showed that it takes part in this
+// cluster, or 0 if that is unknown. The agent shows this by writing its state to this cluster's
+// store, or by a heartbeat that refers to that state. A response to a request is not enough,
+// because the agent may belong to a cluster that was recovered without this node.
 func (n *Node) lastSeenInThisClusterAt(m cluster.NodeName, s TickInput) cluster.Instant {
 	if seen := n.Cache.Facts[m]; !seen.AgeUnknown && n.isStoreUpdateCurrent(seen.At, s) {
 		return seen.At
@@ -80,15 +80,15 @@ func (n *Node) isStoreUpdateCurrent(arrivedAt cluster.Instant, s TickInput) bool
 	return !s.StoreUnavailable && (s.StoreRecoveredAt == 0 || arrivedAt > s.StoreRecoveredAt.Add(n.Settings.HeartbeatInterval))
 }
 
-// cannotRuleOutRecoveryElsewhere reports whether this node's site alone has a majority of the nodes, and the node
-// lacks recent evidence that the cluster was not recovered at another site.
+// cannotRuleOutRecoveryElsewhere reports whether this node's site alone has a majority of the
+// nodes, and the node lacks recent evidence that the cluster was not recovered at another site.
 func (n *Node) cannotRuleOutRecoveryElsewhere(now cluster.Instant) bool {
 	return n.Settings.IsAtMajoritySite(n.Self) && (n.confirmation.at == 0 || now.Sub(n.confirmation.at) > confirmationLifetime)
 }
 
-// mustWaitForOtherSite reports whether this node and all other live nodes lack recent evidence that the
-// cluster was not recovered at another site (see isUnconfirmed). No primary is then elected, and
-// the primary in the cluster record does not take the lease.
+// mustWaitForOtherSite reports whether this node and all other live nodes lack recent evidence that
+// the cluster was not recovered at another site (see cannotRuleOutRecoveryElsewhere). No primary is
+// then elected, and the primary in the cluster record does not take the lease.
 func (n *Node) mustWaitForOtherSite(s TickInput) bool {
 	return n.cannotRuleOutRecoveryElsewhere(s.Now) && !slices.ContainsFunc(n.Settings.NodeNames(), func(m cluster.NodeName) bool {
 		at := n.lastSeenInThisClusterAt(m, s)

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// UpdateProbeResultsFor updates the probe results that this node publishes about another node. The function
-// change applies the result of one health check.
+// UpdateProbeResultsFor updates the probe results that this node publishes about another node. The
+// function change applies the result of one health check.
 func (n *Node) UpdateProbeResultsFor(peer cluster.NodeName, change func(*cluster.NodeView)) {
 	if n.View == nil {
 		n.View = map[cluster.NodeName]cluster.NodeView{}
@@ -44,8 +44,8 @@ func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 	}
 }
 
-// probeResultsToPublish returns this node's probe results if they have changed or republishInterval has
-// passed, and otherwise nil.
+// probeResultsToPublish returns this node's probe results if they have changed or republishInterval
+// has passed, and otherwise nil.
 func (n *Node) probeResultsToPublish(now cluster.Instant) *cluster.View {
 	due := now.Sub(n.viewPublishedAt) >= n.republishInterval()
 	if !n.ViewChanged && !due || n.delayPublishingUntil(now) != 0 {

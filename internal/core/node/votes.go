@@ -113,9 +113,9 @@ func (k *LeaseHolder) PrepareLeaseVoterChange(newVoters []cluster.NodeName, reco
 	return leaseKeyValue, true
 }
 
-// RecordLeaseVoterChangeApplied records that the store has applied the change of the lease voters. sentAt is
-// the time when the change was sent. The same write also renewed the lease key, so the result is
-// that of a lease renewal.
+// RecordLeaseVoterChangeApplied records that the store has applied the change of the lease voters.
+// sentAt is the time when the change was sent. The same write also renewed the lease key, so the
+// result is that of a lease renewal.
 func (k *LeaseHolder) RecordLeaseVoterChangeApplied(rev cluster.Revision, sentAt, now cluster.Instant) LeaseRenewalResult {
 	if k.pendingVoterChange == nil || rev <= k.recordRev {
 		return LeaseRenewalResult{Changed: true}

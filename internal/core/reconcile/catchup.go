@@ -1,7 +1,7 @@
 package reconcile
 
-// planWaitForCandidateCatchUp makes the serving primary wait until the candidate of a requested switchover has
-// almost caught up.
+// planWaitForCandidateCatchUp makes the serving primary wait until the candidate of a requested
+// switchover has almost caught up.
 func planWaitForCandidateCatchUp(in Input, plan *Plan) {
 	if c := in.CatchUp; in.CatchingUp {
 		plan.addStep(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})

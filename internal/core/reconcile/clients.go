@@ -12,8 +12,8 @@ func AcceptsClients(in Input) bool {
 	return in.Record.Primary == in.Self && in.Lease.IsValid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
 }
 
-// ShouldEndpointsPointHere reports whether endpoints should point to this node: its epoch has started, and
-// its firewall gate admits clients.
+// ShouldEndpointsPointHere reports whether endpoints should point to this node: its epoch has
+// started, and its firewall gate admits clients.
 func ShouldEndpointsPointHere(in Input) bool {
 	return (in.Record.Phase == cluster.PhaseSteady || in.Record.Phase == cluster.PhasePromoting) && AcceptsClients(in)
 }

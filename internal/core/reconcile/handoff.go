@@ -12,10 +12,10 @@ import (
 // As much work as possible is done while the old primary accepts writes. Clients are blocked only
 // from the moment when it becomes read-only.
 
-// planSwitchoverOnOldPrimary plans the old primary's steps in a switchover. The old primary first waits
-// until the candidate has caught up and the other replicas replicate from the candidate. It then
-// waits for open transactions, stops all writes and publishes its final GTID position. Until the
-// candidate serves, the old primary keeps the VIPs and blocks clients at the firewall.
+// planSwitchoverOnOldPrimary plans the old primary's steps in a switchover. The old primary first
+// waits until the candidate has caught up and the other replicas replicate from the candidate. It
+// then waits for open transactions, stops all writes and publishes its final GTID position. Until
+// the candidate serves, the old primary keeps the VIPs and blocks clients at the firewall.
 func planSwitchoverOnOldPrimary(in Input, plan *Plan) {
 	r := in.Record
 	if d := in.LocalFact.FinalPosition; d != nil && d.Epoch == r.Epoch {
@@ -46,8 +46,8 @@ func planSwitchoverOnOldPrimary(in Input, plan *Plan) {
 	plan.addStep(LaneServer, drainStep(in))
 }
 
-// replicasNotYetOnCandidate returns the replicas that should replicate from the switchover's candidate
-// before it takes over, but do not do so yet.
+// replicasNotYetOnCandidate returns the replicas that should replicate from the switchover's
+// candidate before it takes over, but do not do so yet.
 func replicasNotYetOnCandidate(in Input) []string {
 	var names []string
 	for _, n := range in.Settings.DataNodes() {
@@ -62,10 +62,10 @@ func replicasNotYetOnCandidate(in Input) []string {
 	return names
 }
 
-// shouldReplicateFromCandidateEarly reports whether node n, with published state f, should replicate from the
-// candidate before a switchover completes. Node n can then acknowledge the new primary's first
-// commit. It misses nothing, because the candidate's binary log has the old primary's transactions
-// that n still lacks.
+// shouldReplicateFromCandidateEarly reports whether node n, with published state f, should
+// replicate from the candidate before a switchover completes. Node n can then acknowledge the new
+// primary's first commit. It misses nothing, because the candidate's binary log has the old
+// primary's transactions that n still lacks.
 //
 // The change of source must not remove an acknowledgement that the old primary's commits wait for.
 // If a commit needs one acknowledgement, it is enough that one replica stays and acknowledges (see
@@ -125,8 +125,8 @@ func willAckAfterSwitchover(in Input) bool {
 	return slices.Contains(in.Settings.SelectAckSet(in.Record.Candidate, able), in.Self)
 }
 
-// planSwitchoverOnReplica plans the steps of the replicas during a switchover. The candidate applies the
-// old primary's final position, and the other replicas are repointed to the candidate.
+// planSwitchoverOnReplica plans the steps of the replicas during a switchover. The candidate
+// applies the old primary's final position, and the other replicas are repointed to the candidate.
 func planSwitchoverOnReplica(in Input, plan *Plan) {
 	r := in.Record
 	if in.Settings.Service {
@@ -152,10 +152,10 @@ func planSwitchoverOnReplica(in Input, plan *Plan) {
 	}
 }
 
-// planEarlyRepointToCandidate makes this replica replicate from the candidate before a switchover completes.
-// The replica first stops receiving and applies its relay log, because a change of source would
-// discard that log. It then waits until the candidate has the same transactions, because a source
-// refuses a replica that is ahead of it.
+// planEarlyRepointToCandidate makes this replica replicate from the candidate before a switchover
+// completes. The replica first stops receiving and applies its relay log, because a change of
+// source would discard that log. It then waits until the candidate has the same transactions,
+// because a source refuses a replica that is ahead of it.
 func planEarlyRepointToCandidate(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
 	if !shouldReplicateFromCandidateEarly(in, in.Self, in.LocalFact) || len(in.Host.Blocked) > 0 {

@@ -40,10 +40,10 @@ func planLostTransactionRecovery(in Input, lost gtid.Set, plan *Plan) bool {
 	return true
 }
 
-// chooseSourceOfLostTransactions returns a replica that has applied this server's lost transactions and
-// everything that this server has, or "" if there is none. It keeps the current source if possible.
-// Otherwise it prefers a member of the ack set, because the primary removes failed nodes from that
-// set.
+// chooseSourceOfLostTransactions returns a replica that has applied this server's lost transactions
+// and everything that this server has, or "" if there is none. It keeps the current source if
+// possible. Otherwise it prefers a member of the ack set, because the primary removes failed nodes
+// from that set.
 func chooseSourceOfLostTransactions(in Input, lost gtid.Set) cluster.NodeName {
 	r, srv := in.Record, in.LocalFact.Server
 	members := r.CurrentAckQuorum().Members

@@ -69,10 +69,10 @@ func planPrimary(in Input, plan *Plan) {
 	planWaitForCandidateCatchUp(in, plan)
 }
 
-// hasServerRestartedInEpoch reports whether this primary's server has restarted since the epoch started. A
-// killed server may lack transactions that its replicas have received. So the epoch must end, an
-// election must compare all nodes, and the old GTID sequence numbers must not be reused (see
-// mustSkipGTIDSequenceNumbers).
+// hasServerRestartedInEpoch reports whether this primary's server has restarted since the epoch
+// started. A killed server may lack transactions that its replicas have received. So the epoch must
+// end, an election must compare all nodes, and the old GTID sequence numbers must not be reused
+// (see mustSkipGTIDSequenceNumbers).
 //
 // A restart during a promotion counts too. The server may have had writes acknowledged before it
 // wrote the epoch marker (the transaction that marks a new epoch), and Record.Required does not
@@ -157,8 +157,8 @@ func planPromotion(in Input, plan *Plan) bool {
 	return true
 }
 
-// planVIPProbeDuringPromotion checks whether another host has the VIPs, before a new primary binds them.
-// Usually this probe was started during the election, and simply continues.
+// planVIPProbeDuringPromotion checks whether another host has the VIPs, before a new primary binds
+// them. Usually this probe was started during the election, and simply continues.
 func planVIPProbeDuringPromotion(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && !hasProbedVIPs(in) {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
@@ -230,8 +230,8 @@ func planServingClients(in Input, plan *Plan) {
 	}
 }
 
-// planOpeningGateUntilLeaseExpiry opens the firewall gate (Baton's rules for client connections) until the
-// lease expires. It reports whether the gate is already open.
+// planOpeningGateUntilLeaseExpiry opens the firewall gate (Baton's rules for client connections)
+// until the lease expires. It reports whether the gate is already open.
 func planOpeningGateUntilLeaseExpiry(in Input, plan *Plan) bool {
 	r := in.Record
 	if !in.Lease.IsValid(r.Epoch, in.Now) {

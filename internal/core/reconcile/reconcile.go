@@ -45,7 +45,8 @@ func planWithoutClusterRecord(in Input, plan *Plan) {
 	planFirewallGateOfNonPrimary(in, plan)
 }
 
-// planFirewallGateOfNonPrimary opens or closes the firewall gate of a server that must not accept writes.
+// planFirewallGateOfNonPrimary opens or closes the firewall gate of a server that must not accept
+// writes.
 func planFirewallGateOfNonPrimary(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
 	// Admit no readers while the VIPs are bound here, even if this host no longer answers ARP for

@@ -23,9 +23,9 @@ const (
 	DiscardRelayLog RelayLogAction = "discard"
 )
 
-// chooseRelayLogAction decides what a lagging replica does with its relay log, so that it can replicate
-// from the primary and acknowledge commits before it has applied its backlog. The zero value means
-// that the replica must apply the backlog first.
+// chooseRelayLogAction decides what a lagging replica does with its relay log, so that it can
+// replicate from the primary and acknowledge commits before it has applied its backlog. The zero
+// value means that the replica must apply the backlog first.
 func chooseRelayLogAction(in Input) RelayLogAction {
 	r, srv := in.Record, in.LocalFact.Server
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server

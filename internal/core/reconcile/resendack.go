@@ -56,10 +56,10 @@ func countReplicasResendingEarlier(in Input) int {
 	return max(first, 0)
 }
 
-// findRunningReconnectStep returns the running step that reconnects the replica to the same source, if
-// there is one. Replication appears stopped during that step, so planning a new StepReplicate would
-// interrupt the step again and again. In maintenance the step is never canceled, because Baton
-// would then assume that the operator has stopped replication.
+// findRunningReconnectStep returns the running step that reconnects the replica to the same source,
+// if there is one. Replication appears stopped during that step, so planning a new StepReplicate
+// would interrupt the step again and again. In maintenance the step is never canceled, because
+// Baton would then assume that the operator has stopped replication.
 func findRunningReconnectStep(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.MaintenanceOf(in.Self) != nil
 	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {

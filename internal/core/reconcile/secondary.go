@@ -49,9 +49,9 @@ func planNonPrimary(in Input, plan *Plan) {
 	}
 }
 
-// planVIPProbeIfLeaseRenewalIsLate checks whether another host responds for the VIPs, once half of the
-// primary's lease has passed without a renewal. If the lease then expires, the next primary already
-// has the probe's result. The probe has no side effects.
+// planVIPProbeIfLeaseRenewalIsLate checks whether another host responds for the VIPs, once half of
+// the primary's lease has passed without a renewal. If the lease then expires, the next primary
+// already has the probe's result. The probe has no side effects.
 func planVIPProbeIfLeaseRenewalIsLate(in Input, plan *Plan) {
 	next := in.Record.Epoch + 1
 	if in.Record.Phase != cluster.PhaseSteady || in.VoteGrantedUntil == 0 || in.Host.BoundCount == in.Host.AddressCount ||
@@ -120,10 +120,10 @@ func isDemotedBySwitchover(in Input) bool {
 		(r.Phase == cluster.PhasePromoting || r.Phase == cluster.PhaseSteady)
 }
 
-// mustKeepClientsBlocked reports whether the old primary of a switchover must still block its clients,
-// and if so sets the plan's wake-up time. Clients stay blocked until the new primary serves and the
-// VIPs have moved, but for at most one grace period. Without the block, accounts that bypass
-// read_only would write here, and new clients would find no writable server.
+// mustKeepClientsBlocked reports whether the old primary of a switchover must still block its
+// clients, and if so sets the plan's wake-up time. Clients stay blocked until the new primary
+// serves and the VIPs have moved, but for at most one grace period. Without the block, accounts
+// that bypass read_only would write here, and new clients would find no writable server.
 func mustKeepClientsBlocked(in Input, plan *Plan) bool {
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
 	served := in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && in.Host.BoundCount == 0
@@ -208,8 +208,8 @@ func mayElectDivergedServer(in Input) bool {
 		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
 
-// planVIPProbeBeforePromotion checks whether another host has the VIPs. It starts before the new primary is
-// chosen, because the probe takes longer than the promotion.
+// planVIPProbeBeforePromotion checks whether another host has the VIPs. It starts before the new
+// primary is chosen, because the probe takes longer than the promotion.
 func planVIPProbeBeforePromotion(in Input, plan *Plan) {
 	if in.Host.BoundCount < in.Host.AddressCount && in.Host.CompletedSteps[StepProbeAddresses] != in.Record.Epoch {
 		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
@@ -355,17 +355,17 @@ func planReplication(in Input, plan *Plan) {
 	}
 }
 
-// isStoppedWithUnappliedRelayLog reports whether a replica has received transactions that it is not applying,
-// as after a restart of its server.
+// isStoppedWithUnappliedRelayLog reports whether a replica has received transactions that it is not
+// applying, as after a restart of its server.
 func isStoppedWithUnappliedRelayLog(srv cluster.ServerFact) bool {
 	rep := srv.Replica
 	return !rep.Started && !rep.Applier && rep.Delay == 0 && !srv.Executed.Contains(rep.Received)
 }
 
-// isReplicationStoppedForMaintenance reports whether the operator has stopped replication on this node during
-// maintenance. The result is false if this agent stopped replication for an election, which leaves
-// a firewall block on the source. It is also false if the primary has changed, so that the replica
-// needs a new source.
+// isReplicationStoppedForMaintenance reports whether the operator has stopped replication on this
+// node during maintenance. The result is false if this agent stopped replication for an election,
+// which leaves a firewall block on the source. It is also false if the primary has changed, so that
+// the replica needs a new source.
 func isReplicationStoppedForMaintenance(in Input) bool {
 	srv, p := in.LocalFact.Server, in.LocalFact.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoFirewall && p != nil && p.Epoch == in.Record.Epoch
@@ -373,9 +373,9 @@ func isReplicationStoppedForMaintenance(in Input) bool {
 		(in.Settings.IsValidSource(in.Self, srv.Replica.Source, in.Record.Primary) || srv.Replica.Source == "")
 }
 
-// isAckOutsideAckSetForbidden reports whether a node outside the ack set must keep semi-sync off, because the
-// primary would count its acknowledgements. Those acknowledgements are harmless only while commits
-// do not wait for any.
+// isAckOutsideAckSetForbidden reports whether a node outside the ack set must keep semi-sync off,
+// because the primary would count its acknowledgements. Those acknowledgements are harmless only
+// while commits do not wait for any.
 func isAckOutsideAckSetForbidden(in Input) bool {
 	return CommitsNeedAck(in.Record, in.Settings)
 }

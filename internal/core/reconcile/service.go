@@ -34,8 +34,8 @@ func keepsVIPsWhileServiceStopped(in Input) bool {
 	return in.Settings.Service && in.Record.Paused != nil && in.Record.Phase == cluster.PhaseSteady
 }
 
-// planSwitchoverOnActiveNode pauses the clients of the active node in a switchover, once the candidate
-// has reported that it is ready.
+// planSwitchoverOnActiveNode pauses the clients of the active node in a switchover, once the
+// candidate has reported that it is ready.
 func planSwitchoverOnActiveNode(in Input, plan *Plan) {
 	r := in.Record
 	final, ready := in.LocalFact.FinalPosition, in.Peers[r.Candidate].Promise
@@ -49,9 +49,9 @@ func planSwitchoverOnActiveNode(in Input, plan *Plan) {
 	}
 }
 
-// planSwitchoverOnStandbyNode prepares the candidate of a service's switchover while the active node still
-// serves clients. The candidate probes the VIPs, which is the slowest step, and then reports that
-// it is ready.
+// planSwitchoverOnStandbyNode prepares the candidate of a service's switchover while the active
+// node still serves clients. The candidate probes the VIPs, which is the slowest step, and then
+// reports that it is ready.
 func planSwitchoverOnStandbyNode(in Input, plan *Plan) {
 	r := in.Record
 	if in.Self != r.Candidate {
@@ -80,8 +80,8 @@ func whyNotHealthyStandby(f cluster.Fact) string {
 	return ""
 }
 
-// DescriptionForCluster describes the step for the operator of a cluster with the given settings. In a
-// service cluster, some steps do less and so have a different description.
+// DescriptionForCluster describes the step for the operator of a cluster with the given settings.
+// In a service cluster, some steps do less and so have a different description.
 func (s Step) DescriptionForCluster(settings cluster.Settings) string {
 	forService := map[StepKind]string{
 		StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",

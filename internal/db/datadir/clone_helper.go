@@ -139,7 +139,7 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 // CopyChangedHostFiles adds the host-specific files that the temporary clone server has changed or
 // created to the copy of the donor's data. This is needed because a clone encrypts the tablespace
 // keys with a master key, which it may add to the temporary server's keyring. Call it after
-// Dir.KeepHostFiles.
+// Dir.CopyHostFilesToStaging.
 func (s *CloneHelper) CopyChangedHostFiles() error {
 	return s.files.copyAll(s.dir.cloneServerDataDir(), s.dir.StagedCopyPath(), overwriteIfNewer)
 }

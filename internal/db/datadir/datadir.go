@@ -114,8 +114,8 @@ func (p Dir) BeginCopy(dirInfo DirInfo, createCopyDir bool) error {
 	return nil
 }
 
-// createPrivateDir creates a private directory with the owner, default ACL and SELinux label of the data
-// directory.
+// createPrivateDir creates a private directory with the owner, default ACL and SELinux label of the
+// data directory.
 func (p Dir) createPrivateDir(dir string, dirInfo DirInfo) error {
 	err := os.Mkdir(dir, 0o700)
 	if err == nil {

@@ -13,9 +13,9 @@ import (
 	"strings"
 )
 
-// HostFilePatterns selects the host-specific files in a data directory, such as certificates and keyrings.
-// The donor does not send these files, so a reclone must keep the local ones. The elements are the
-// operator's file name patterns, which apply in addition to defaultHostFiles.
+// HostFilePatterns selects the host-specific files in a data directory, such as certificates and
+// keyrings. The donor does not send these files, so a reclone must keep the local ones. The
+// elements are the operator's file name patterns, which apply in addition to defaultHostFiles.
 //
 // A pattern with a slash matches the path below the data directory. Any other pattern matches the
 // file's name in any directory.
@@ -49,8 +49,8 @@ func (h HostFilePatterns) includes(file string) bool {
 	return !serverFilePattern.MatchString(name) && (slices.ContainsFunc(defaultHostFiles, matches) || slices.ContainsFunc(h, matches))
 }
 
-// CopyHostFilesToStaging copies the host-specific files, such as certificates and keyrings, from the data
-// directory into the copy of the donor's data.
+// CopyHostFilesToStaging copies the host-specific files, such as certificates and keyrings, from
+// the data directory into the copy of the donor's data.
 func (p Dir) CopyHostFilesToStaging(h HostFilePatterns) error {
 	return h.copyAll(string(p), p.StagedCopyPath(), overwriteAlways)
 }

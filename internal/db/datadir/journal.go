@@ -40,8 +40,8 @@ func (s RecloneState) HasUnusableCopy() bool {
 // reclone installs its copy.
 func (s RecloneState) ReplacedDataPath() string { return cmp.Or(s.UnfinishedCopyPath, s.OldDataPath) }
 
-// IsDataDirUnmounted reports whether the data directory was a mount point when the reclone began, but is
-// not mounted now.
+// IsDataDirUnmounted reports whether the data directory was a mount point when the reclone began,
+// but is not mounted now.
 func (s RecloneState) IsDataDirUnmounted() bool {
 	return filepath.Dir(s.OldDataPath) == s.Dir.workDirPath() && !s.Dir.IsMountPoint()
 }

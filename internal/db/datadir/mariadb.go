@@ -85,7 +85,7 @@ func (t BackupTool) SendBackup(ctx context.Context, login BackupLogin, tempDir s
 	return t.run(cmd, "copy the data with mariadb-backup")
 }
 
-// ReceiveBackup unpacks the stream from Send into dir.
+// ReceiveBackup unpacks the stream from SendBackup into dir.
 func (t BackupTool) ReceiveBackup(ctx context.Context, r io.Reader, dir string) error {
 	cmd := exec.CommandContext(ctx, t.UnpackProgram, "-x", "-C", dir)
 	// mbstream cannot tell a read error from the normal end of its input, so record how the stream
@@ -125,8 +125,8 @@ func (w *streamEndRecorder) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// PrepareBackup makes the unpacked copy consistent, so that a server can start from it, and returns the
-// copy's GTID position.
+// PrepareBackup makes the unpacked copy consistent, so that a server can start from it, and returns
+// the copy's GTID position.
 func (t BackupTool) PrepareBackup(ctx context.Context, dir string) (gtid string, err error) {
 	// The copy's own option file contains its table encryption settings.
 	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),

@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// TestServer_StartsFromCopyAfterPreparedTransactionsAreRolledBack checks that a server starts from a copy with prepared
-// transactions. Every copy of a parallel replica has some, and does not include the binary log that
-// decides their outcome.
+// TestServer_StartsFromCopyAfterPreparedTransactionsAreRolledBack checks that a server starts from
+// a copy with prepared transactions. Every copy of a parallel replica has some, and does not
+// include the binary log that decides their outcome.
 func TestServer_StartsFromCopyAfterPreparedTransactionsAreRolledBack(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{})
 	s.Exec(t, "SET GLOBAL read_only = OFF", "GRANT ALL ON *.* TO writer@'%' IDENTIFIED BY 'of-the-writer'", "CREATE DATABASE shop",

@@ -24,10 +24,10 @@ func (r replicaStatus) hasLargePartialTransaction(position db.ReplicaPosition) b
 	return r.usingGTID && r.IsApplierRunning() && position.Executed.Contains(position.Received) && received > largePartialTransactionBytes
 }
 
-// startApplierRollback sends STOP SLAVE SQL_THREAD, which rolls back the applier's partial transaction. It
-// does not wait for the rollback, so the rollback runs during the election. It does wait until the
-// server is executing the statement, so that the statement cannot run after a later START SLAVE. A
-// failure only costs time, because the next step stops the applier in any case.
+// startApplierRollback sends STOP SLAVE SQL_THREAD, which rolls back the applier's partial
+// transaction. It does not wait for the rollback, so the rollback runs during the election. It does
+// wait until the server is executing the statement, so that the statement cannot run after a later
+// START SLAVE. A failure only costs time, because the next step stops the applier in any case.
 func (s *session) startApplierRollback(ctx context.Context) error {
 	l, err := s.server.DialWithAgentAccount(ctx)
 	if err != nil {

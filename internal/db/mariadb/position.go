@@ -125,8 +125,8 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	return nil
 }
 
-// storeStateIfContinuous stores the given gtid_binlog_state if it has the same domains as the previous state and
-// contains all its transactions. It reports whether it stored the state.
+// storeStateIfContinuous stores the given gtid_binlog_state if it has the same domains as the
+// previous state and contains all its transactions. It reports whether it stored the state.
 func (o *binlogStartCache) storeStateIfContinuous(state string) (bool, error) {
 	domains := newestGTIDByDomain(state)
 	continues := o.loaded && len(domains) == len(o.domains)

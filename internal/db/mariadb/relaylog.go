@@ -192,7 +192,8 @@ func relayLogNumber(file string) uint64 {
 	return sqlbase.ParseNumber(file[strings.LastIndexByte(file, '.')+1:])
 }
 
-// moveToNextFile moves the scan to the next file. If the current file is missing, the scan is complete.
+// moveToNextFile moves the scan to the next file. If the current file is missing, the scan is
+// complete.
 func (c *relayScan) moveToNextFile(currentFileMissing bool) {
 	if currentFileMissing {
 		c.done = true

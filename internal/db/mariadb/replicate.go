@@ -122,8 +122,8 @@ func (s *session) setReceiverOptions(ctx context.Context, source db.Source) erro
 	return err
 }
 
-// advanceGTIDSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
-// of which server wrote it. The change writes to a table, so a backup lock blocks it.
+// advanceGTIDSlavePos sets gtid_slave_pos to the server's newest transaction in each domain,
+// regardless of which server wrote it. The change writes to a table, so a backup lock blocks it.
 func (s *session) advanceGTIDSlavePos(ctx context.Context) error {
 	slavePos, binlogPos, err := s.readGTIDPositions(ctx)
 	if err != nil {

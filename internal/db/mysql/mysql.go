@@ -1,5 +1,5 @@
 // Package mysql implements the interfaces of package db for Oracle MySQL. It is tested on 5.7, 8.0,
-// 8.4 and 9.7. Its statements use the newest keywords and variable names, which flavor.Names
+// 8.4 and 9.7. Its statements use the newest keywords and variable names, which flavor.NameTranslator
 // translates for older versions.
 //
 // The package makes no failover decisions. It ensures that no client receives OK for a commit that

@@ -27,8 +27,9 @@ var driver = dbtest.Driver{
 	},
 }
 
-// TestServer_PassesDriverConformanceSuite runs the suite. On the versions that have both kinds of semi-sync plugins, the
-// cluster is mixed: on 8.0 the first primary has the old plugins, and on 8.4 its replica.
+// TestServer_PassesDriverConformanceSuite runs the suite. On the versions that have both kinds of
+// semi-sync plugins, the cluster is mixed: on 8.0 the first primary has the old plugins, and on 8.4
+// its replica.
 func TestServer_PassesDriverConformanceSuite(t *testing.T) {
 	_, version := dbtest.RequireServer(t, flavor.MySQL)
 	d := driver

@@ -28,10 +28,10 @@ func (s *session) readVariable(ctx context.Context, name string) (value string, 
 	return value, err
 }
 
-// runWithVersionSpecificNames calls run with the keywords and variable names of the server's version. If the server
-// does not know a variable, it calls run again with the variable names of the old semi-sync
-// plugins. The driver does not cache which plugins the server has, because an operator can replace
-// them without a restart.
+// runWithVersionSpecificNames calls run with the keywords and variable names of the server's
+// version. If the server does not know a variable, it calls run again with the variable names of
+// the old semi-sync plugins. The driver does not cache which plugins the server has, because an
+// operator can replace them without a restart.
 func (s *session) runWithVersionSpecificNames(run func(flavor.NameTranslator) error) error {
 	names := flavor.TranslatorForVersion(s.Conn.Version)
 	err := run(names)

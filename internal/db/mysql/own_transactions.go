@@ -10,8 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// avoidSkippingOwnTransactions gives the server a temporary server_id if replication could otherwise skip
-// a transaction in the relay log or in incoming. It must run before a replication thread starts.
+// avoidSkippingOwnTransactions gives the server a temporary server_id if replication could
+// otherwise skip a transaction in the relay log or in incoming. It must run before a replication
+// thread starts.
 //
 // Both replication threads silently skip events that have the server's own server_id. After a power
 // loss or a restore, however, the server may lack those events. MySQL 5.7 cannot turn the skipping
@@ -53,20 +54,20 @@ func (s *session) avoidSkippingOwnTransactions(ctx context.Context, incoming gti
 	return nil
 }
 
-// serverIDChange records a temporary server_id that acceptOwnTransactions has set, and the original
-// ID.
+// serverIDChange records a temporary server_id that avoidSkippingOwnTransactions has set, and the
+// original ID.
 type serverIDChange struct{ original, temporary uint32 }
 
-// readServerID returns the server_id, and whether it is the temporary ID that acceptOwnTransactions
-// has set.
+// readServerID returns the server_id, and whether it is the temporary ID that
+// avoidSkippingOwnTransactions has set.
 func (s *session) readServerID(ctx context.Context) (id uint32, isTemporary bool, err error) {
 	value, err := s.readVariable(ctx, "server_id")
 	id, change := uint32(sqlbase.ParseNumber(value)), s.server.serverIDChange.Load()
 	return id, change != nil && change.temporary == id, err
 }
 
-// restoreServerID restores the server_id that acceptOwnTransactions replaced, so that a primary
-// writes with its configured ID. After an agent restart, the original ID is unknown and the
+// restoreServerID restores the server_id that avoidSkippingOwnTransactions replaced, so that a
+// primary writes with its configured ID. After an agent restart, the original ID is unknown and the
 // temporary ID stays, which is equally safe.
 func (s *session) restoreServerID(ctx context.Context) error {
 	change := s.server.serverIDChange.Load()

@@ -91,10 +91,10 @@ func (s *Server) trustSuperReadOnlyAgainWithin(d time.Duration) {
 	}
 }
 
-// EnableScheduledEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26, it also restarts the event
-// scheduler. In those versions, the scheduler exits if an event is due while super_read_only is on,
-// although event_scheduler stays ON. Later versions restart the scheduler themselves, and on 5.7 it
-// keeps running.
+// EnableScheduledEvents implements db.PrimaryOps. On MySQL 8.0 before 8.0.26, it also restarts the
+// event scheduler. In those versions, the scheduler exits if an event is due while super_read_only
+// is on, although event_scheduler stays ON. Later versions restart the scheduler themselves, and on
+// 5.7 it keeps running.
 func (s *session) EnableScheduledEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	enabled, unknown, err = s.Session.EnableScheduledEvents(ctx)
 	if err != nil || !flavor.IsMySQL80Before8026(s.Conn.Version) {
@@ -109,9 +109,9 @@ func (s *session) EnableScheduledEvents(ctx context.Context) (enabled, unknown [
 	})
 }
 
-// DisableScheduledEvents implements db.PrimaryOps. Scheduled events cannot be altered while super_read_only
-// is on, so DisableEvents temporarily turns super_read_only off and leaves only read_only on.
-// During that time the agent and other administrators can write.
+// DisableScheduledEvents implements db.PrimaryOps. Scheduled events cannot be altered while
+// super_read_only is on, so DisableScheduledEvents temporarily turns super_read_only off and leaves
+// only read_only on. During that time the agent and other administrators can write.
 func (s *session) DisableScheduledEvents(ctx context.Context) (disabled []string, err error) {
 	super, err := s.isSuperReadOnly(ctx)
 	if err != nil {
@@ -237,9 +237,10 @@ func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) 
 	return len(killed), err
 }
 
-// maxSemiSyncOffDuration returns how long semi-sync may stay off while killed sessions end. The time is
-// limited because other sessions could meanwhile commit without an acknowledgement. On MySQL 5.7
-// the limit is reached in practice, because some killed statements may roll back for minutes.
+// maxSemiSyncOffDuration returns how long semi-sync may stay off while killed sessions end. The
+// time is limited because other sessions could meanwhile commit without an acknowledgement. On
+// MySQL 5.7 the limit is reached in practice, because some killed statements may roll back for
+// minutes.
 func (s *session) maxSemiSyncOffDuration() time.Duration {
 	if flavor.IsMySQL57(s.Conn.Version) {
 		return 10 * time.Millisecond

@@ -220,10 +220,10 @@ func (s *session) applyBacklog(ctx context.Context) error {
 	return s.waitUntilApplied(ctx, held.Received, nil)
 }
 
-// switchReceiverToSource connects the receiver to another source while the applier keeps running on the
-// same relay log. This is faster, which matters because clients are waiting for the first replica:
-// with a stopped applier, the server creates a new relay log (15 ms instead of 1.5 ms on 9.7).
-// Unapplied transactions stay in the relay log. The applier rolls back a partially received
+// switchReceiverToSource connects the receiver to another source while the applier keeps running on
+// the same relay log. This is faster, which matters because clients are waiting for the first
+// replica: with a stopped applier, the server creates a new relay log (15 ms instead of 1.5 ms on
+// 9.7). Unapplied transactions stay in the relay log. The applier rolls back a partially received
 // transaction when it reaches the new source's first event.
 //
 // It returns false in two cases, in which the caller must stop the applier. First, the server may

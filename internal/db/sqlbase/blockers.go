@@ -28,10 +28,10 @@ func (c processEntry) isKillable() bool {
 	return !c.isInternal && !strings.HasPrefix(c.state, strings.TrimSuffix(AckWaitState, "%"))
 }
 
-// ListBlockingSessions implements db.Server. The server reports which sessions wait for a lock, but reports
-// the holder only for row locks. For other locks, the method returns the sessions that could hold
-// the lock; for a global lock there are few of them. If the caller asks for all possible holders,
-// it returns every client session for these other locks.
+// ListBlockingSessions implements db.Server. The server reports which sessions wait for a lock, but
+// reports the holder only for row locks. For other locks, the method returns the sessions that
+// could hold the lock; for a global lock there are few of them. If the caller asks for all possible
+// holders, it returns every client session for these other locks.
 func (s *Server) ListBlockingSessions(ctx context.Context, all bool) (db.BlockingSessions, error) {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {

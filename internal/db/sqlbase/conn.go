@@ -32,8 +32,8 @@ type Connection struct {
 // Close closes the connection.
 func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.Close()) }
 
-// TranslateForServerVersion replaces the keywords and variable names in a statement with those that the server's
-// version accepts.
+// TranslateForServerVersion replaces the keywords and variable names in a statement with those that
+// the server's version accepts.
 func (l *Connection) TranslateForServerVersion(statement string) string {
 	return flavor.TranslatorForVersion(l.Version).Translate(statement)
 }

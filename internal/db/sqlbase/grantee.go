@@ -72,7 +72,8 @@ func quoteStatement(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
-// dynamicSQLStatements returns the statements that evaluate an expression and execute the resulting SQL text.
+// dynamicSQLStatements returns the statements that evaluate an expression and execute the resulting
+// SQL text.
 func dynamicSQLStatements(expression string) []string {
 	return []string{"SET @baton = " + expression, "PREPARE baton FROM @baton", "EXECUTE baton"}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// GroupCommit implements db.GroupCommitter.
+// GroupCommit implements db.GroupCommitConfigurer.
 func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommitSettings, error) {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommitSettings, error
 	return db.GroupCommitSettings{Wait: time.Duration(ParseNumber(rows[0]["wait_us"])) * time.Microsecond, Count: ParseNumber(rows[0]["size"])}, nil
 }
 
-// SetGroupCommit implements db.GroupCommitter.
+// SetGroupCommit implements db.GroupCommitConfigurer.
 func (s *Server) SetGroupCommit(ctx context.Context, g db.GroupCommitSettings) error {
 	l, err := s.DialWithAgentAccount(ctx)
 	if err != nil {

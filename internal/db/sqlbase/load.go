@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// LoadCounters implements db.Observer: it reads the server's connection counts and lock waits. It uses the
-// read probe's connection, so that a long process list does not delay Observe.
+// LoadCounters implements db.Observer: it reads the server's connection counts and lock waits. It
+// uses the read probe's connection, so that a long process list does not delay Observe.
 func (s *Server) LoadCounters(ctx context.Context) (db.LoadCounters, error) {
 	var load db.LoadCounters
 	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {

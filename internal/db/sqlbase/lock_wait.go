@@ -122,7 +122,8 @@ func tablesInUse(ctx context.Context, l *Connection) []string {
 	return tables
 }
 
-// joinFirstFewItems formats the first maxListedItems items, followed by the number of remaining items.
+// joinFirstFewItems formats the first maxListedItems items, followed by the number of remaining
+// items.
 func joinFirstFewItems[T any](all []T) string {
 	var names []string
 	for _, one := range all[:min(len(all), maxListedItems)] {

@@ -42,8 +42,8 @@ func (o StartOptions) RestartOptions(readOnlyOption string) db.RestartOptions {
 	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnlyOption, "_", "-"))
 }
 
-// PredictOptions predicts the start options from the server's option files, command line and persisted
-// variables.
+// PredictOptions predicts the start options from the server's option files, command line and
+// persisted variables.
 func (n StartOptionsPredictor) PredictOptions() (o StartOptions, err error) {
 	command, err := ReadCommandLine(n.PID)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// redactedError is a server error whose message contains no row values. ErrorCode and VerdictOf
+// redactedError is a server error whose message contains no row values. ErrorCode and ProbeOutcomeOf
 // still see the original error.
 type redactedError struct{ original *mysql.MySQLError }
 

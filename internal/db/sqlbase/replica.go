@@ -38,8 +38,8 @@ type ReplicaColumns struct {
 	Replica string // prefix of the replica's columns: "Slave" or "Replica"
 }
 
-// ParseReplicaStatus parses the replication status, which has one row per channel. It also returns the
-// row of the default channel, or nil if there is none.
+// ParseReplicaStatus parses the replication status, which has one row per channel. It also returns
+// the row of the default channel, or nil if there is none.
 func ParseReplicaStatus(rows []map[string]string, c ReplicaColumns) (r Replica, defaultRow map[string]string) {
 	for _, row := range rows {
 		host, port := row[c.Source+"_Host"], int(ParseNumber(row[c.Source+"_Port"]))

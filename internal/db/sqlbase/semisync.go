@@ -13,9 +13,9 @@ import (
 // sets one year.
 const minSemiSyncTimeout = 24 * time.Hour
 
-// DescribeUnsafeSemiSyncSettings describes the source-side semi-sync settings that allow a commit to return
-// before acks replicas have acknowledged it. It accepts the variable names of MySQL and MariaDB. It
-// returns "" if all settings are safe or semi-sync is disabled.
+// DescribeUnsafeSemiSyncSettings describes the source-side semi-sync settings that allow a commit
+// to return before acks replicas have acknowledged it. It accepts the variable names of MySQL and
+// MariaDB. It returns "" if all settings are safe or semi-sync is disabled.
 func DescribeUnsafeSemiSyncSettings(enabled bool, settings map[string]string, acks int) string {
 	if !enabled {
 		return ""

@@ -13,7 +13,8 @@ func ReceiverTimeoutSeconds(source db.Source) int {
 	return int(max(2, math.Ceil(durationOrDefault(source.NetTimeout, 4*time.Second).Seconds())))
 }
 
-// HeartbeatIntervalSeconds returns the interval, in seconds, at which an idle source sends heartbeats.
+// HeartbeatIntervalSeconds returns the interval, in seconds, at which an idle source sends
+// heartbeats.
 func HeartbeatIntervalSeconds(source db.Source) float64 {
 	return durationOrDefault(source.Heartbeat, 500*time.Millisecond).Seconds()
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// ParseChannelTLS reads the TLS options from a row of the replication status. prefix is the start of the
-// column names: "Master" or "Source".
+// ParseChannelTLS reads the TLS options from a row of the replication status. prefix is the start
+// of the column names: "Master" or "Source".
 func ParseChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	column := func(name string) string { return row[prefix+"_SSL_"+name] }
 	if column("Allowed") != "Yes" {
@@ -30,8 +30,8 @@ func ParseChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	return t
 }
 
-// ChangeMasterTLSOptions returns the CHANGE MASTER options that configure t. Each option name starts with
-// prefix.
+// ChangeMasterTLSOptions returns the CHANGE MASTER options that configure t. Each option name
+// starts with prefix.
 func ChangeMasterTLSOptions(t cluster.ChannelTLS, prefix string) []string {
 	options := []string{
 		fmt.Sprintf("%s_SSL = %d", prefix, BoolToInt(t.Enabled)),

@@ -49,9 +49,9 @@ type HostedZone interface {
 // An atomicZone is a DNS zone that changes a name's records and its epoch TXT record in one
 // conditional request. It can also read both in one request.
 type atomicZone interface {
-	// listNameAndEpochRecords lists the records of the name and its epoch TXT record in one request. The
-	// result may also contain other records. If isComplete is false, some of the wanted records may
-	// be missing.
+	// listNameAndEpochRecords lists the records of the name and its epoch TXT record in one
+	// request. The result may also contain other records. If isComplete is false, some of the
+	// wanted records may be missing.
 	listNameAndEpochRecords(ctx context.Context, name string) (all []Record, isComplete bool, err error)
 }
 
@@ -79,8 +79,8 @@ type Record struct {
 	raw any // the DNS record in the vendor's own format
 }
 
-// ZoneChanges describes the changes to make in a DNS zone. Every record ID in it identifies an existing
-// record.
+// ZoneChanges describes the changes to make in a DNS zone. Every record ID in it identifies an
+// existing record.
 type ZoneChanges struct {
 	// ToDelete lists the address and CNAME records of the name that must be deleted.
 	ToDelete []Record
@@ -98,7 +98,7 @@ type ZoneChanges struct {
 }
 
 // DNSEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
-// endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.MeteredEndpoint.
+// endpoint.Endpoint, endpoint.PeriodicMaintainer and endpoint.QuotaLimitedEndpoint.
 //
 // It reads the name from the vendor's API, not from a resolver, and does not wait until a change
 // has reached all of the vendor's name servers. An older epoch must not overwrite a name that a
@@ -110,10 +110,10 @@ type DNSEndpoint struct {
 	record.ManagedName
 	endpointName string // the endpoint's name in the configuration
 	options      DNSOptions
-	// observed holds the result of the last Observe call until Maintain or Set is called.
+	// observed holds the result of the last Observe call until DoPeriodicWork or Set is called.
 	observed atomic.Pointer[record.Records]
-	// isListTooLong is true if unrelated records have filled the response of listNameAndEpoch. The
-	// name and its epoch TXT record are then read separately.
+	// isListTooLong is true if unrelated records have filled the response of
+	// listNameAndEpochRecords. The name and its epoch TXT record are then read separately.
 	isListTooLong atomic.Bool
 }
 
@@ -148,14 +148,14 @@ func (e *DNSEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return e.Name.TargetFromRecords(current)
 }
 
-// Set implements endpoint.Endpoint. Unlike Maintain, it always reads the records again instead of
-// using the result of the last Observe call.
+// Set implements endpoint.Endpoint. Unlike DoPeriodicWork, it always reads the records again
+// instead of using the result of the last Observe call.
 func (e *DNSEndpoint) Set(ctx context.Context, target endpoint.Target) error {
 	e.observed.Store(nil)
 	return e.ManagedName.Set(ctx, target)
 }
 
-// RecheckDelays implements endpoint.MeteredEndpoint. A zone without conditional updates gets an
+// RecheckDelays implements endpoint.QuotaLimitedEndpoint. A zone without conditional updates gets an
 // additional check after 2 s, because a delayed write of the old primary can succeed in such a
 // zone.
 func (e *DNSEndpoint) RecheckDelays() []time.Duration {
@@ -265,9 +265,9 @@ func summarizeRecords(have zoneRecords) record.Records {
 	return h
 }
 
-// planZoneChanges returns the changes that turn the existing records into the desired ones. It updates
-// existing records where possible, because deleting and adding would leave a moment without a
-// record.
+// planZoneChanges returns the changes that turn the existing records into the desired ones. It
+// updates existing records where possible, because deleting and adding would leave a moment without
+// a record.
 func planZoneChanges(name string, have zoneRecords, want record.DesiredRecords) ZoneChanges {
 	kind := "A"
 	if want.Address.Is6() {
@@ -295,9 +295,9 @@ func planZoneChanges(name string, have zoneRecords, want record.DesiredRecords) 
 	return p
 }
 
-// chooseRecordToReuse chooses the existing record to update to want, preferably one with the same value,
-// and stores its ID in want. It returns the remaining records, and whether the chosen record is
-// already up to date. The TTL is compared only for address records.
+// chooseRecordToReuse chooses the existing record to update to want, preferably one with the same
+// value, and stores its ID in want. It returns the remaining records, and whether the chosen record
+// is already up to date. The TTL is compared only for address records.
 func chooseRecordToReuse(existing []Record, want *Record) (rest []Record, upToDate bool) {
 	kept := slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) && r.Value == want.Value })
 	if kept < 0 {

@@ -17,8 +17,8 @@ type Route53 struct {
 	Zone string // hosted zone ID
 }
 
-// resourceRecordSet is a Route 53 resource record set. It keeps its original XML, because a request to delete
-// the set must repeat that XML.
+// resourceRecordSet is a Route 53 resource record set. It keeps its original XML, because a request
+// to delete the set must repeat that XML.
 type resourceRecordSet struct {
 	Inner           string `xml:",innerxml"`
 	Name            string
@@ -35,8 +35,8 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	return recordsNamed(all, name), err
 }
 
-// listNameAndEpochRecords implements atomicZone. Route 53 sorts names by their labels from right to left,
-// so the subdomains of NAME, including _baton.NAME, are listed directly after NAME.
+// listNameAndEpochRecords implements atomicZone. Route 53 sorts names by their labels from right to
+// left, so the subdomains of NAME, including _baton.NAME, are listed directly after NAME.
 func (z *Route53) listNameAndEpochRecords(ctx context.Context, name string) ([]Record, bool, error) {
 	var answer struct {
 		NextRecordName string              // the first name of the next page; empty on the last page

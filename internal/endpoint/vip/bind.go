@@ -230,9 +230,9 @@ func (b *bindOperation) addAddress(parent link) (l link, err error) {
 	return l, nil
 }
 
-// sendFirstAnnouncement sends the first announcement of the VIP. Run sends the later ones. announce first checks
-// again that the VIP has not expired, because this process may have been paused and another host
-// may have the VIP now.
+// sendFirstAnnouncement sends the first announcement of the VIP. Run sends the later ones. announce
+// first checks again that the VIP has not expired, because this process may have been paused and
+// another host may have the VIP now.
 func (b *bindOperation) sendFirstAnnouncement(l link) error {
 	s := b.set
 	s.mu.Lock()

@@ -123,9 +123,9 @@ func unusableReason(ip netip.Addr) string {
 	return ""
 }
 
-// qualifiedSetName returns the name that identifies this set of VIPs: CLUSTER or CLUSTER.GROUP. It is used
-// in the names of firewall tables and in the ownership mark of the addresses. It is unambiguous
-// because a configured cluster name never contains a dot.
+// qualifiedSetName returns the name that identifies this set of VIPs: CLUSTER or CLUSTER.GROUP. It
+// is used in the names of firewall tables and in the ownership mark of the addresses. It is
+// unambiguous because a configured cluster name never contains a dot.
 func (c Config) qualifiedSetName() string {
 	if c.Group == "" {
 		return c.Cluster

@@ -225,8 +225,8 @@ func (e *EchoListener) readEchoes(conn net.PacketConn, v6 bool, tokens []string)
 	}
 }
 
-// WaitForEchoRequest reports whether an echo request with the token, sent to ip, has arrived. It waits for
-// the request until ctx ends.
+// WaitForEchoRequest reports whether an echo request with the token, sent to ip, has arrived. It
+// waits for the request until ctx ends.
 func (e *EchoListener) WaitForEchoRequest(ctx context.Context, token string, ip netip.Addr) bool {
 	for {
 		e.mu.Lock()

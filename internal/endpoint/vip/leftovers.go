@@ -39,8 +39,8 @@ func (l HostResource) BelongsTo(cluster string, groups ...string) bool {
 	})
 }
 
-// listMarkedResources returns the addresses with the cluster's ownership mark, followed by the macvlan
-// interfaces of VIPs with a virtual MAC.
+// listMarkedResources returns the addresses with the cluster's ownership mark, followed by the
+// macvlan interfaces of VIPs with a virtual MAC.
 func (k *kernelClient) listMarkedResources() (found []HostResource, err error) {
 	addresses, err := k.listAddresses()
 	if err != nil {
@@ -127,8 +127,8 @@ func RemoveStaleDevices(cfg Config) ([]HostResource, error) {
 	return removed, err
 }
 
-// HostResourceList lists the VIPs and macvlan interfaces of all clusters on this host. The caller must
-// close it.
+// HostResourceList lists the VIPs and macvlan interfaces of all clusters on this host. The caller
+// must close it.
 type HostResourceList struct {
 	All    []HostResource
 	kernel *kernelClient

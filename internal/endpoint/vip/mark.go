@@ -33,10 +33,10 @@ func ownerMarkForCluster(cluster string) ownerMark {
 	return ownerMark{metric: addressProtocol<<24 | (sum>>24^sum)&0xffffff, hash: fmt.Sprintf("%08x", sum)}
 }
 
-// addressLabel returns the label of an IPv4 address, with at most 15 characters: the interface name, a
-// colon and part of the cluster's hash. The label starts with the interface name because ifconfig
-// and the Java library use the label to find the interface. If the name leaves no room for a
-// suffix, the label is only the name, which is the kernel's default.
+// addressLabel returns the label of an IPv4 address, with at most 15 characters: the interface
+// name, a colon and part of the cluster's hash. The label starts with the interface name because
+// ifconfig and the Java library use the label to find the interface. If the name leaves no room for
+// a suffix, the label is only the name, which is the kernel's default.
 func (m ownerMark) addressLabel(ifname string) string {
 	room := unix.IFNAMSIZ - 1 - len(ifname) - 1
 	if room < 3 {

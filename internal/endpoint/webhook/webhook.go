@@ -56,7 +56,7 @@ type Endpoint struct {
 	mu    sync.Mutex
 	guard endpoint.EpochGuard
 	// mustResendReplicas is true if the last Observe call could not read the list of replicas, and
-	// hasJustSent is true if the requests were sent since the last Maintain call.
+	// hasJustSent is true if the requests were sent since the last DoPeriodicWork call.
 	mustResendReplicas, hasJustSent atomic.Bool
 }
 
@@ -142,9 +142,9 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.sendAll(ctx, target)
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. If the observe URL returns only the primary, the
-// list of replicas cannot be verified. Maintain then sends the requests again, because an earlier
-// request may have been lost or delayed.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. If the observe URL returns only the
+// primary, the list of replicas cannot be verified. Maintain then sends the requests again, because
+// an earlier request may have been lost or delayed.
 func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	if e.hasJustSent.Swap(false) || !target.Replicas.IsPublished() || !e.mustResendReplicas.Load() {
 		return nil

@@ -2,8 +2,8 @@
 // reset their connections. A host that has died cannot notify its clients itself.
 //
 // The primary scans its sockets periodically (Table.BeginScan) and sends the other nodes one full
-// snapshot, followed by changes (Publisher, Frame). Each of those nodes keeps a copy (Mirror). The
-// package reads no socket and no clock, and writes nothing to the store. Its memory must stay
+// snapshot, followed by changes (Publisher, Frame). Each of those nodes keeps a copy (TableMirror).
+// The package reads no socket and no clock, and writes nothing to the store. Its memory must stay
 // within the configured limit, regardless of what the kernel or another node reports. Beyond the
 // limit, the newest connections are omitted and counted.
 //

@@ -14,8 +14,8 @@ import (
 // The check functions in this file do not block. Each returns a wait step and true if its condition
 // is not met yet, and false otherwise.
 
-// waitStepUntilStoreUsable returns a wait step until the agent can read and change the cluster record in the
-// store.
+// waitStepUntilStoreUsable returns a wait step until the agent can read and change the cluster
+// record in the store.
 func waitStepUntilStoreUsable(st api.Status) (step, bool) {
 	switch {
 	case st.Store.Unreachable:
@@ -47,8 +47,8 @@ func waitStepUntilSteady(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// waitStepUntilEndpointsUpdated returns a wait step until all endpoints point to the expected node. It ignores the
-// endpoints that are local to the hosts of the ignored nodes.
+// waitStepUntilEndpointsUpdated returns a wait step until all endpoints point to the expected node.
+// It ignores the endpoints that are local to the hosts of the ignored nodes.
 func waitStepUntilEndpointsUpdated(st api.Status, ignored []cluster.NodeName) (step, bool) {
 	for _, e := range st.Endpoints {
 		if !e.Settled && !e.Unverifiable && e.Wanted != "" && !slices.Contains(ignored, e.On) {
@@ -58,8 +58,8 @@ func waitStepUntilEndpointsUpdated(st api.Status, ignored []cluster.NodeName) (s
 	return step{}, false
 }
 
-// waitStepUntilServerUp returns a wait step until the node's agent responds and its database server or
-// service is up.
+// waitStepUntilServerUp returns a wait step until the node's agent responds and its database server
+// or service is up.
 func waitStepUntilServerUp(st api.Status, n api.NodeStatus) (step, bool) {
 	switch {
 	case n.RuntimeRole == api.RoleUnreachable:
@@ -73,8 +73,8 @@ func waitStepUntilServerUp(st api.Status, n api.NodeStatus) (step, bool) {
 	return step{}, false
 }
 
-// waitStepUntilNodeHealthy returns a wait step until the node is healthy. A replica must also be replicating, with
-// a lag of at most maxLag plus its configured delay.
+// waitStepUntilNodeHealthy returns a wait step until the node is healthy. A replica must also be
+// replicating, with a lag of at most maxLag plus its configured delay.
 func waitStepUntilNodeHealthy(st api.Status, n api.NodeStatus, maxLag time.Duration) (step, bool) {
 	if s, waits := waitStepUntilServerUp(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
 		return s, waits
@@ -98,7 +98,7 @@ func waitStepUntilNodeHealthy(st api.Status, n api.NodeStatus, maxLag time.Durat
 	return step{}, false
 }
 
-// waitStepUntilNodesHealthy is like awaitNode for all nodes for which matches is true.
+// waitStepUntilNodesHealthy is like waitStepUntilNodeHealthy for all nodes for which matches is true.
 func waitStepUntilNodesHealthy(st api.Status, maxLag time.Duration, matches func(api.NodeStatus) bool) (step, bool) {
 	for _, n := range st.Nodes {
 		if s, waits := waitStepUntilNodeHealthy(st, n, maxLag); waits && matches(n) {
@@ -108,8 +108,9 @@ func waitStepUntilNodesHealthy(st api.Status, maxLag time.Duration, matches func
 	return step{}, false
 }
 
-// waitStepUntilReplicaAcks returns a wait step until at least one replica acknowledges commits (semi-sync). This
-// applies only if the cluster is in lossless mode and has a replica that could acknowledge.
+// waitStepUntilReplicaAcks returns a wait step until at least one replica acknowledges commits
+// (semi-sync). This applies only if the cluster is in lossless mode and has a replica that could
+// acknowledge.
 func waitStepUntilReplicaAcks(st api.Status) (step, bool) {
 	if !st.Service && st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) == 0 && switchoverPreview(st).Candidate != "" {
 		return waitStep("no replica acknowledges commits"), true
@@ -117,8 +118,9 @@ func waitStepUntilReplicaAcks(st api.Status) (step, bool) {
 	return step{}, false
 }
 
-// waitStepUntilLossSurvivable returns a wait step until the forecast f shows that the cluster would keep serving
-// without f.Nodes. If these nodes include the primary, a switchover is assumed to happen first.
+// waitStepUntilLossSurvivable returns a wait step until the forecast f shows that the cluster would
+// keep serving without f.Nodes. If these nodes include the primary, a switchover is assumed to
+// happen first.
 func waitStepUntilLossSurvivable(f cluster.LossForecast) (step, bool) {
 	// Consider only the reasons that mean that too few nodes remain. Other reasons, such as a pause
 	// or a site with manual failover, block an automatic failover but not a switchover.
@@ -134,8 +136,8 @@ func waitStepUntilLossSurvivable(f cluster.LossForecast) (step, bool) {
 	return step{}, false
 }
 
-// waitStepUntilOtherReplicaAcks returns a wait step while commits would stall without f.Nodes for one reason
-// only: another replica has not yet joined the ack set (the replicas whose semi-sync
+// waitStepUntilOtherReplicaAcks returns a wait step while commits would stall without f.Nodes for
+// one reason only: another replica has not yet joined the ack set (the replicas whose semi-sync
 // acknowledgements count).
 func waitStepUntilOtherReplicaAcks(f cluster.LossForecast) (step, bool) {
 	if f.Outcome == cluster.LossCommitsStall && hasReason(f, cluster.AckSetLeft) {
@@ -163,8 +165,8 @@ func switchoverPreview(st api.Status) api.SwitchPlan {
 	return st.Preview.Switchover
 }
 
-// waitStepForMissingCandidate returns the step for a cluster in which no node, except the excluded ones, could take
-// over in a switchover.
+// waitStepForMissingCandidate returns the step for a cluster in which no node, except the excluded
+// ones, could take over in a switchover.
 func waitStepForMissingCandidate(st api.Status, excluded []cluster.NodeName) step {
 	preview := switchoverPreview(st)
 	var reasons []string
@@ -179,8 +181,8 @@ func waitStepForMissingCandidate(st api.Status, excluded []cluster.NodeName) ste
 	return waitStep("%s", appendReason("no remaining node can take over from "+string(st.Primary), strings.Join(reasons, "; ")))
 }
 
-// canMatchNodesToSiteOrHost reports whether the status shows which nodes are in the site or on the host that
-// place names. An agent of an earlier version reports no node addresses.
+// canMatchNodesToSiteOrHost reports whether the status shows which nodes are in the site or on the
+// host that place names. An agent of an earlier version reports no node addresses.
 func canMatchNodesToSiteOrHost(st api.Status, place fleet.Filter) bool {
 	return place.CanEvaluateSiteAndHost(fleet.Observation{Status: st})
 }

@@ -81,8 +81,8 @@ func (c *clusterRun) plan(ctx context.Context) error {
 	return c.checkNoUnexpectedEpochChange()
 }
 
-// checkNoUnexpectedEpochChange returns an error if the cluster had a failover or switchover that this run did not
-// request.
+// checkNoUnexpectedEpochChange returns an error if the cluster had a failover or switchover that
+// this run did not request.
 func (c *clusterRun) checkNoUnexpectedEpochChange() error {
 	st := c.latest.Status
 	if _, isChanging := waitStepUntilSteady(st); c.epoch == 0 && !isChanging {

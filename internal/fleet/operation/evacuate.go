@@ -25,8 +25,8 @@ type Evacuation struct {
 	Why           string
 }
 
-// evacuationReasonPrefix returns the prefix of the maintenance reason that an evacuation sets. The prefix
-// identifies the nodes that this evacuation has put in maintenance mode.
+// evacuationReasonPrefix returns the prefix of the maintenance reason that an evacuation sets. The
+// prefix identifies the nodes that this evacuation has put in maintenance mode.
 func evacuationReasonPrefix(place fleet.Filter) string {
 	marker := "baton fleet evacuate"
 	if place.Site != "" {
@@ -39,7 +39,7 @@ func evacuationReasonPrefix(place fleet.Filter) string {
 }
 
 // hasReasonPrefix reports whether reason is the prefix alone, or the prefix followed by the text that
-// withReason appends.
+// appendReason appends.
 func hasReasonPrefix(reason, prefix string) bool {
 	return reason == prefix || strings.HasPrefix(reason, prefix+": ")
 }
@@ -122,8 +122,8 @@ func (e Evacuation) checkSurvival(v statusWithForecasts) (step, bool) {
 	return s, waits
 }
 
-// verifyEvacuation returns a wait step until clients reach the primary and commits no longer depend on
-// the evacuated site or host.
+// verifyEvacuation returns a wait step until clients reach the primary and commits no longer depend
+// on the evacuated site or host.
 func (e Evacuation) verifyEvacuation(v statusWithForecasts, selected []cluster.NodeName) step {
 	s, waits := waitStepUntilEndpointsUpdated(v.Status, selected)
 	if !waits {
@@ -209,9 +209,9 @@ func describeRemainingRedundancy(st api.Status, without []cluster.NodeName, prim
 	return fmt.Sprintf("%s, with %s %s", text, role, api.JoinNames(others))
 }
 
-// cleanupRequests returns the requests that end the maintenance started by this run, if the run stopped
-// because of a conflict with another operator's work. After any other problem the nodes stay in
-// maintenance mode, so that repeating the command continues the evacuation.
+// cleanupRequests returns the requests that end the maintenance started by this run, if the run
+// stopped because of a conflict with another operator's work. After any other problem the nodes
+// stay in maintenance mode, so that repeating the command continues the evacuation.
 func (e Evacuation) cleanupRequests(st api.Status, p clusterProgress) (requests []api.OperationRequest) {
 	for _, m := range st.Maintenance {
 		if p.hasConflict && slices.Contains(p.added, m.Node) && hasReasonPrefix(m.Why, evacuationReasonPrefix(e.Place)) {

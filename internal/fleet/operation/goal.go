@@ -25,13 +25,13 @@ type Goal interface {
 	nextStep(v statusWithForecasts, p clusterProgress) step
 	// describeRemainingSteps returns what the remaining steps would do.
 	describeRemainingSteps(v statusWithForecasts, p clusterProgress) Plan
-	// cleanupRequests returns the requests that undo or mark unfinished work in the cluster after a run has
-	// stopped early.
+	// cleanupRequests returns the requests that undo or mark unfinished work in the cluster after a
+	// run has stopped early.
 	cleanupRequests(st api.Status, p clusterProgress) []api.OperationRequest
 }
 
-// statusWithForecasts is the input from which a Goal decides the next step: a cluster's status, and the forecasts
-// of node loss that the Goal requested.
+// statusWithForecasts is the input from which a Goal decides the next step: a cluster's status, and
+// the forecasts of node loss that the Goal requested.
 type statusWithForecasts struct {
 	api.Status
 	// forecasts is empty if the agent is too old to compute them.
@@ -105,8 +105,8 @@ func (s step) withExpectedWait(isExpected bool) step {
 	return s
 }
 
-// beginMaintenanceStep returns the step that puts a node in maintenance mode. If st shows that the node
-// is already in maintenance mode, the step replaces the reason text.
+// beginMaintenanceStep returns the step that puts a node in maintenance mode. If st shows that the
+// node is already in maintenance mode, the step replaces the reason text.
 func beginMaintenanceStep(st api.Status, n cluster.NodeName, why string) step {
 	expect := cluster.ExpectNoEntry
 	if m := maintenanceOf(st, n); m != nil {

@@ -19,9 +19,9 @@ import (
 // of an abandoned roll could cause a later roll to skip nodes.
 const journalLifetime = 24 * time.Hour
 
-// A RollJournal records the nodes for which a roll's command has succeeded, in files on the operator's
-// machine. A roll needs a Journal if the cluster status does not show which nodes are done. A nil
-// Journal records nothing.
+// A RollJournal records the nodes for which a roll's command has succeeded, in files on the
+// operator's machine. A roll needs a Journal if the cluster status does not show which nodes are
+// done. A nil Journal records nothing.
 type RollJournal struct {
 	Dir     string
 	Command string

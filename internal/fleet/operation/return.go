@@ -10,8 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/fleet"
 )
 
-// ReturnFromEvacuation is a Goal that ends the evacuation of a site or host, and waits until the nodes there are
-// healthy. It ends only the maintenance that the evacuation started, and moves no primary.
+// ReturnFromEvacuation is a Goal that ends the evacuation of a site or host, and waits until the
+// nodes there are healthy. It ends only the maintenance that the evacuation started, and moves no
+// primary.
 type ReturnFromEvacuation struct {
 	Place  fleet.Filter
 	MaxLag time.Duration // the replication lag at which a replica has caught up

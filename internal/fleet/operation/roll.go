@@ -33,8 +33,8 @@ type Roll struct {
 	HasEnded func(RollProcess) bool
 }
 
-// HasVersionOrRestartTarget reports whether UntilVersion or RestartedSince is set. In that case, a node's status
-// shows whether the node still needs the command.
+// HasVersionOrRestartTarget reports whether UntilVersion or RestartedSince is set. In that case, a
+// node's status shows whether the node still needs the command.
 func (r Roll) HasVersionOrRestartTarget() bool {
 	return r.UntilVersion != "" || !r.RestartedSince.IsZero()
 }
@@ -179,8 +179,8 @@ func (r Roll) waitStepUntilClusterHealthy(st api.Status) (step, bool) {
 	return waitStepUntilReplicaAcks(st)
 }
 
-// nextStepForNodeInMaintenance returns the next step for a node in maintenance mode. Either this roll or an
-// earlier, interrupted roll has started that maintenance.
+// nextStepForNodeInMaintenance returns the next step for a node in maintenance mode. Either this
+// roll or an earlier, interrupted roll has started that maintenance.
 func (r Roll) nextStepForNodeInMaintenance(st api.Status, n api.NodeStatus, p clusterProgress) (s step) {
 	m := *maintenanceOf(st, n.Name)
 	hasRun := p.command.node == n.Name && p.command.hasSucceeded
@@ -246,9 +246,9 @@ func (r Roll) describeRemainingSteps(v statusWithForecasts, p clusterProgress) P
 	return plan
 }
 
-// cleanupRequests returns the requests for the nodes that this roll has left in maintenance mode. If a
-// node's command has not started, its maintenance ends. Otherwise its maintenance reason is marked
-// as stopped, so that a later roll from any machine may continue.
+// cleanupRequests returns the requests for the nodes that this roll has left in maintenance mode.
+// If a node's command has not started, its maintenance ends. Otherwise its maintenance reason is
+// marked as stopped, so that a later roll from any machine may continue.
 func (r Roll) cleanupRequests(st api.Status, p clusterProgress) (requests []api.OperationRequest) {
 	for _, m := range st.Maintenance {
 		switch {

@@ -18,8 +18,8 @@ const (
 
 var rollOwnerPattern = regexp.MustCompile(`^` + rollMarker + ` \(process (\d+) on (.*?)\)(?:$|: )`)
 
-// RollProcess identifies the process that runs a roll. The roll's maintenance reasons name this process,
-// so that another process can distinguish a running roll from an interrupted one.
+// RollProcess identifies the process that runs a roll. The roll's maintenance reasons name this
+// process, so that another process can distinguish a running roll from an interrupted one.
 type RollProcess struct {
 	Host string
 	PID  int

@@ -30,8 +30,8 @@ const (
 
 var errNoTokenCluster = errors.New("this server accepts no tokens: start it with --token-cluster NAME")
 
-// clusterTokenService authenticates users with the API tokens of one cluster of the fleet, by asking that
-// cluster to verify each token. It keeps the browser sessions in memory. It implements
+// clusterTokenService authenticates users with the API tokens of one cluster of the fleet, by
+// asking that cluster to verify each token. It keeps the browser sessions in memory. It implements
 // auth.TokenService.
 type clusterTokenService struct {
 	// identify asks the cluster who owns a token. It is nil if no cluster is configured for tokens.
@@ -110,7 +110,8 @@ func (t *clusterTokenService) authenticateToken(ctx context.Context, secret stri
 	return auth.Principal{}, auth.ErrUnknownToken
 }
 
-// cachedCheckResult returns the last answer about a token, and whether the cluster must be asked again.
+// cachedCheckResult returns the last answer about a token, and whether the cluster must be asked
+// again.
 func (t *clusterTokenService) cachedCheckResult(secret string) (known checkedToken, needsRecheck bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,8 +119,8 @@ func (t *clusterTokenService) cachedCheckResult(secret string) (known checkedTok
 	return known, !t.now().Before(known.recheckAt)
 }
 
-// verifyWithCluster asks the cluster to verify a token, and caches the result. If the cluster does not
-// respond, it returns the previously cached result.
+// verifyWithCluster asks the cluster to verify a token, and caches the result. If the cluster does
+// not respond, it returns the previously cached result.
 func (t *clusterTokenService) verifyWithCluster(ctx context.Context, secret string) (checkedToken, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()

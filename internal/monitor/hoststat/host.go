@@ -34,8 +34,8 @@ func (c CPUTimes) UsagePercent(before CPUTimes) (percent float64, ok bool) {
 	return (c.Busy - before.Busy) * 100 / (c.Total - before.Total), true
 }
 
-// MemoryUsagePercent returns the percentage of the host's memory that is in use and cannot be reclaimed
-// (proc_meminfo(5)).
+// MemoryUsagePercent returns the percentage of the host's memory that is in use and cannot be
+// reclaimed (proc_meminfo(5)).
 func MemoryUsagePercent() (float64, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {

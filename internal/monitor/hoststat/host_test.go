@@ -20,6 +20,6 @@ func TestCPUTimes_ComputesUsagePercent(t *testing.T) {
 
 func TestMemoryUsagePercent_ReturnsValidPercentage(t *testing.T) {
 	if got, err := MemoryUsagePercent(); err != nil || got <= 0 || got > 100 {
-		t.Errorf("MemoryPercent() = %g, %v", got, err)
+		t.Errorf("MemoryUsagePercent() = %g, %v", got, err)
 	}
 }

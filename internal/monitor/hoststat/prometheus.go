@@ -20,8 +20,8 @@ var ErrNoData = errors.New("the query returned no data")
 // maxResponseSize is the maximum number of bytes that are read from a response.
 const maxResponseSize = 1 << 20
 
-// QueryWorstPrometheusValue runs a Prometheus query, with $node replaced by the node's name. It returns the
-// highest value of the result, or the lowest value if isLowerBound is true.
+// QueryWorstPrometheusValue runs a Prometheus query, with $node replaced by the node's name. It
+// returns the highest value of the result, or the lowest value if isLowerBound is true.
 func QueryWorstPrometheusValue(ctx context.Context, server, query, node string, isLowerBound bool) (float64, error) {
 	values, err := QueryPrometheus(ctx, server, strings.ReplaceAll(query, "$node", node))
 	switch {

@@ -23,8 +23,8 @@ type RunQueue struct {
 // long.
 const maxRunnablePerCPU = 3
 
-// IsPersistentlyLong takes a new sample and reports whether the run queue was long in at least half of the
-// recent samples. A single spike does not count.
+// IsPersistentlyLong takes a new sample and reports whether the run queue was long in at least half
+// of the recent samples. A single spike does not count.
 func (q *RunQueue) IsPersistentlyLong() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

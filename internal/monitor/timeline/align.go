@@ -108,8 +108,8 @@ func chooseReferenceTimeline(sources []*singleBootTimeline, first cluster.Revisi
 	return best
 }
 
-// estimateClockOffset estimates how far the clock of src is ahead of the clock of ref, and returns the
-// accuracy of the estimate. ok is false if no estimate is possible.
+// estimateClockOffset estimates how far the clock of src is ahead of the clock of ref, and returns
+// the accuracy of the estimate. ok is false if no estimate is possible.
 func estimateClockOffset(sources []*singleBootTimeline, ref, src *singleBootTimeline) (offset, accuracy time.Duration, ok bool) {
 	atMost, least := tightestClockOffsetBound(sources, ref, src), tightestClockOffsetBound(sources, src, ref)
 	switch {
@@ -133,8 +133,8 @@ func estimateClockOffset(sources []*singleBootTimeline, ref, src *singleBootTime
 	return atLeast + width/2, (width / 2).Abs(), true
 }
 
-// tightestClockOffsetBound returns the tightest upper bound on how far b's clock is ahead of a's, either
-// directly or through one other node.
+// tightestClockOffsetBound returns the tightest upper bound on how far b's clock is ahead of a's,
+// either directly or through one other node.
 func tightestClockOffsetBound(sources []*singleBootTimeline, a, b *singleBootTimeline) time.Duration {
 	best := directClockOffsetUpperBound(a, b)
 	for _, via := range sources {

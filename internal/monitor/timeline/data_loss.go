@@ -19,9 +19,9 @@ func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 	}
 }
 
-// DescribeDataLoss describes whether the failover or switchover lost acknowledged writes. It reports "none"
-// only if the recorded history proves that, and returns "" for a service and for the first epoch
-// of a cluster.
+// DescribeDataLoss describes whether the failover or switchover lost acknowledged writes. It
+// reports "none" only if the recorded history proves that, and returns "" for a service and for the
+// first epoch of a cluster.
 func (s Switch) DescribeDataLoss() string {
 	risks, allChecked := s.dataLossRisks()
 	switch {

@@ -32,9 +32,9 @@ type eventWithEpoch struct {
 	epoch cluster.Epoch
 }
 
-// MergeNodeTimelines combines the per-node timelines of one failover or switchover into a single timeline. The
-// result depends neither on their order nor on the offsets between the nodes' clocks. It returns
-// false if none of them contains a cluster record change.
+// MergeNodeTimelines combines the per-node timelines of one failover or switchover into a single
+// timeline. The result depends neither on their order nor on the offsets between the nodes' clocks.
+// It returns false if none of them contains a cluster record change.
 func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
 	for _, p := range timelines {
 		timelines = append(timelines[:len(timelines):len(timelines)], p.EarlierBoots...)

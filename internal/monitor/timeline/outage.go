@@ -96,8 +96,8 @@ func (s Switch) fencedTime() Millis {
 	return Millis(maxDuration)
 }
 
-// isStepStoppingWrites reports whether the step shows that the old primary stopped accepting writes when
-// the step started.
+// isStepStoppingWrites reports whether the step shows that the old primary stopped accepting writes
+// when the step started.
 func (s Switch) isStepStoppingWrites(sp Span) bool {
 	if sp.Node != s.From || sp.Outcome == OutcomeFalseAlarm {
 		return false
@@ -131,9 +131,9 @@ func (s Switch) stepShowsPrimaryUnreachable(sp Span) bool {
 	return sp.Node != s.From && sp.Step == StepDetectFailure && sp.Outcome != OutcomeFalseAlarm && sp.Took > 0
 }
 
-// isPrimaryUnreachableReason reports whether why means that the primary was replaced because other nodes
-// could not reach it. In that case, clients may have lost contact too, even if the primary still
-// accepted writes.
+// isPrimaryUnreachableReason reports whether why means that the primary was replaced because other
+// nodes could not reach it. In that case, clients may have lost contact too, even if the primary
+// still accepted writes.
 func isPrimaryUnreachableReason(why cluster.Reason) bool {
 	return why == cluster.LeaseExpired || why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 }

@@ -56,8 +56,8 @@ type epochTimeline struct {
 	savedSeq uint64
 }
 
-// recordedEvent is an Event with its recording state. The timeline that contains the event and the
-// RunningStep that ends the event point to the same recordedEvent.
+// recordedEvent is an StepEvent with its recording state. The timeline that contains the event and
+// the RunningStep that ends the event point to the same recordedEvent.
 type recordedEvent struct {
 	StepEvent
 	ended bool

@@ -37,8 +37,8 @@ func SwitchoverDuration(s Switch) (Millis, bool) {
 	return s.durationUntilServing() + s.firstCommitWait(), s.Kind == KindSwitchover && s.Ended && s.Serving != nil
 }
 
-// durationUntilServing returns the time from the start of the failover or switchover until the new primary
-// was serving.
+// durationUntilServing returns the time from the start of the failover or switchover until the new
+// primary was serving.
 func (s Switch) durationUntilServing() Millis {
 	if s.Serving == nil {
 		return 0

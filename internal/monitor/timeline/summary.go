@@ -34,8 +34,8 @@ func (s Switch) summaryFields() []summaryField {
 	return fields
 }
 
-// WriteShortReport writes a report of one failover or switchover that fits on one screen. It shortens long
-// values; WriteWaterfallReport shows them in full.
+// WriteShortReport writes a report of one failover or switchover that fits on one screen. It
+// shortens long values; WriteFullReport shows them in full.
 func (t TextRenderer) WriteShortReport(w io.Writer, s Switch) error {
 	t.Width = min(t.width(), maxSummaryWidth)
 	var b strings.Builder

@@ -8,7 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// PrimaryChangeKind is the type of a primary change: bootstrap, switchover, rolled-back switchover or failover.
+// PrimaryChangeKind is the type of a primary change: bootstrap, switchover, rolled-back switchover
+// or failover.
 type PrimaryChangeKind string
 
 // The kinds of primary changes.

@@ -87,7 +87,8 @@ func (s Switch) Title() string {
 	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.newPrimaryText(), "-"))
 }
 
-// WriteFullReport writes the full report of one failover or switchover, including its waterfall chart.
+// WriteFullReport writes the full report of one failover or switchover, including its waterfall
+// chart.
 func (t TextRenderer) WriteFullReport(w io.Writer, s Switch) error {
 	var b strings.Builder
 	fmt.Fprintln(&b, t.colorize(ansiBold, s.Title()))
@@ -264,8 +265,8 @@ func FormatReason[R ~string](r R, detail string) string {
 	return ReplaceControlChars(string(r)) + ": " + ReplaceControlChars(detail)
 }
 
-// ReplaceControlChars replaces control characters with spaces, so that text from a server's error message
-// cannot move the cursor or change the colours of a terminal.
+// ReplaceControlChars replaces control characters with spaces, so that text from a server's error
+// message cannot move the cursor or change the colours of a terminal.
 func ReplaceControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || r == utf8.RuneError {

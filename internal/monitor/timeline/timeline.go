@@ -3,8 +3,8 @@
 //
 // It makes no decisions, sends no messages and has no clock of its own: the caller passes one to
 // the Recorder. Invariant: the clocks of two nodes are never compared directly. Every node records
-// with its own monotonic clock, and Merge aligns the nodes on the cluster record changes that they
-// all observed. Wall-clock times are used only for display.
+// with its own monotonic clock, and MergeNodeTimelines aligns the nodes on the cluster record
+// changes that they all observed. Wall-clock times are used only for display.
 package timeline
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Schema is the format version of the per-node timelines (NodePart) that this build writes.
+// Schema is the format version of the per-node timelines (NodeTimeline) that this build writes.
 const Schema = 1
 
 // Step names an action that a node performs or waits for during a failover or switchover. Any name
@@ -131,10 +131,10 @@ func SummarizeClusterRecord(r cluster.Record) ClusterRecordSummary {
 	}
 }
 
-// ClockSyncPoint is a reference point for aligning the nodes' clocks. It is the time at which a node saw a
-// store change shortly before the epoch began. The change is one that all nodes watch, such as a
-// lease renewal. These points are needed for a partitioned node, because that node sees the cluster
-// record changes much later than the other nodes.
+// ClockSyncPoint is a reference point for aligning the nodes' clocks. It is the time at which a
+// node saw a store change shortly before the epoch began. The change is one that all nodes watch,
+// such as a lease renewal. These points are needed for a partitioned node, because that node sees
+// the cluster record changes much later than the other nodes.
 type ClockSyncPoint struct {
 	Rev         cluster.Revision `json:"rev"`
 	At          cluster.Instant  `json:"at"`
@@ -191,8 +191,8 @@ func EncodeNodeTimeline(p NodeTimeline) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeNodeTimeline parses a node's stored timeline. For a timeline from a newer version, it returns the
-// fields that it could read together with cluster.ErrNewerSchema.
+// DecodeNodeTimeline parses a node's stored timeline. For a timeline from a newer version, it
+// returns the fields that it could read together with cluster.ErrNewerSchema.
 func DecodeNodeTimeline(b []byte) (NodeTimeline, error) {
 	var p NodeTimeline
 	if err := json.Unmarshal(b, &p); err != nil {

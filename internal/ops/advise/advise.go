@@ -143,8 +143,8 @@ const (
 	SysctlFile      = "90-database-client.conf"
 )
 
-// jvmAndSysctlFiles returns the JVM security file and the sysctl file for the client's host. They contain
-// the settings that the application's code cannot apply reliably.
+// jvmAndSysctlFiles returns the JVM security file and the sysctl file for the client's host. They
+// contain the settings that the application's code cannot apply reliably.
 func jvmAndSysctlFiles(a ClientAdvice) (all []ConfigSnippet) {
 	// A separate file is needed, because the alternatives are unreliable: the JDK's java.security
 	// file overrides -Dsun.net.inetaddr.negative.ttl, and Security.setProperty has no effect after

@@ -50,8 +50,8 @@ func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 	}
 }
 
-// TestClientConfigSnippet_MakesClientRejectReadOnlyServer checks that the snippets contain the initial statement. `make
-// bench-clients` tests its effect on real servers.
+// TestClientConfigSnippet_MakesClientRejectReadOnlyServer checks that the snippets contain the
+// initial statement. `make bench-clients` tests its effect on real servers.
 func TestClientConfigSnippet_MakesClientRejectReadOnlyServer(t *testing.T) {
 	const statement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 	for kind, line := range map[string]string{"hikari": "connection-init-sql: " + statement, "druid": "connection-init-sqls: " + statement,
@@ -83,8 +83,8 @@ func TestClientAdvice_ResolvesDriverAliases(t *testing.T) {
 	}
 }
 
-// TestRecommendedTimeouts_PoolClosesConnectionsBeforeServerWaitTimeout checks the order of the pool's limits for a wide range
-// of wait_timeout values.
+// TestRecommendedTimeouts_PoolClosesConnectionsBeforeServerWaitTimeout checks the order of the
+// pool's limits for a wide range of wait_timeout values.
 func TestRecommendedTimeouts_PoolClosesConnectionsBeforeServerWaitTimeout(t *testing.T) {
 	for _, wait := range []time.Duration{40 * time.Second, time.Minute, 10 * time.Minute, time.Hour, 8 * time.Hour, 365 * 24 * time.Hour} {
 		r := deriveTimeouts(ClusterInfo{WaitTimeout: wait})
@@ -121,7 +121,8 @@ func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
 	}
 }
 
-// TestClientConfigSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets all settings.
+// TestClientConfigSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets
+// all settings.
 func TestClientConfigSnippet_ContainsAllSettings(t *testing.T) {
 	for _, k := range ClientKinds() {
 		a, err := RecommendClientSettings(k.Name, typicalFacts())

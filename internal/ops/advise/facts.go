@@ -90,9 +90,9 @@ func (f ClusterInfo) ForAddress(host string, port int) ClusterInfo {
 	return f
 }
 
-// canResetConnectionsAfterHostLoss reports whether the client's open connections are reset after the old
-// primary's host is lost. That is possible only if the new primary takes over the IP address that
-// the client connects to.
+// canResetConnectionsAfterHostLoss reports whether the client's open connections are reset after
+// the old primary's host is lost. That is possible only if the new primary takes over the IP
+// address that the client connects to.
 func (f ClusterInfo) canResetConnectionsAfterHostLoss() bool {
 	return !f.preferredAddress().Name && !f.HasSiteVIPs
 }
@@ -106,7 +106,8 @@ func (f ClusterInfo) dnsNameWithShortestTTL() (ConnectAddress, bool) {
 	return slices.MinFunc(names, func(a, b ConnectAddress) int { return int(a.TTL - b.TTL) }), true
 }
 
-// describeAssumedDefaults describes the values that are assumed for the unknown properties of the cluster.
+// describeAssumedDefaults describes the values that are assumed for the unknown properties of the
+// cluster.
 func (f ClusterInfo) describeAssumedDefaults() (all []string) {
 	assume := func(known bool, format string, args ...any) {
 		if !known {

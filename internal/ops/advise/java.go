@@ -168,8 +168,8 @@ public class PoolPostProcessor implements BeanPostProcessor {
 `, "loop", renderJavaRetryLoop(a, "super.getConnection()", 16))}
 }
 
-// renderJavaRetryLoop renders the body of a Java method that retries the expression connectExpr until it
-// returns a connection.
+// renderJavaRetryLoop renders the body of a Java method that retries the expression connectExpr
+// until it returns a connection.
 func renderJavaRetryLoop(a ClientAdvice, connectExpr string, indent int) string {
 	var b strings.Builder
 	for line := range strings.Lines(renderCode(a, "// ", `long start = System.nanoTime();

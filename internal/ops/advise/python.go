@@ -78,17 +78,17 @@ func renderPythonSetsockoptCalls(a ClientAdvice, socketVar string) string {
 	return text
 }
 
-// renderPythonDriverSnippets renders a Python module with a function named connect, which calls the database
-// driver directly, without a pool.
+// renderPythonDriverSnippets renders a Python module with a function named connect, which calls the
+// database driver directly, without a pool.
 func renderPythonDriverSnippets(module, exceptionClass, fdExpr string, a ClientAdvice) []ConfigSnippet {
 	return renderPythonSnippets(a, "import "+module+"\n\ndef connect():\n", module+`.connect(
                 host="{host}", port={port}, user="app", password=os.environ["DB_PASSWORD"], database="shop",
 {args}            )`, exceptionClass, fdExpr, "args", formatSettings(pythonConnectArgs(a), "                %s=%s,"))
 }
 
-// renderPythonSnippets renders a Python module that begins with header. The last line of header must declare
-// a function. The generated function body retries connectExpr while it raises exceptionClass, and
-// then sets the socket options on the file descriptor fdExpr.
+// renderPythonSnippets renders a Python module that begins with header. The last line of header
+// must declare a function. The generated function body retries connectExpr while it raises
+// exceptionClass, and then sets the socket options on the file descriptor fdExpr.
 func renderPythonSnippets(a ClientAdvice, header, connectExpr, exceptionClass, fdExpr string, replacements ...string) []ConfigSnippet {
 	return []ConfigSnippet{{"database.py", "python", renderCode(a, "# ", "{caveats}import os, random, socket, time\n"+header+
 		`    end, pause = time.monotonic() + {for_s}, {first_s}

@@ -18,8 +18,8 @@ const (
 // recommended value of net.ipv4.tcp_retries2.
 const sysctlRetransmissionTime = 25 * time.Second
 
-// recommendedTimeouts holds the recommended time limits for the clients of a cluster. All client kinds take
-// their values from it.
+// recommendedTimeouts holds the recommended time limits for the clients of a cluster. All client
+// kinds take their values from it.
 type recommendedTimeouts struct {
 	connect, acquireConnection, pingTimeout durationWithReason // timeouts of client operations
 	read, write                             durationWithReason // statement timeouts; zero unless the user passes --longest
@@ -107,8 +107,8 @@ func deriveTimeouts(f ClusterInfo) (r recommendedTimeouts) {
 	return r
 }
 
-// newDurationWithReason returns a recommended timeout with its explanation. If the optional duration is
-// given, the explanation is a format string into which that duration is inserted.
+// newDurationWithReason returns a recommended timeout with its explanation. If the optional
+// duration is given, the explanation is a format string into which that duration is inserted.
 func newDurationWithReason(value time.Duration, why string, formatArgs ...time.Duration) durationWithReason {
 	for _, d := range formatArgs {
 		why = fmt.Sprintf(why, formatDuration(d))
@@ -116,9 +116,9 @@ func newDurationWithReason(value time.Duration, why string, formatArgs ...time.D
 	return durationWithReason{value: value, reason: why}
 }
 
-// serverWaitTimeoutSetting returns the recommended wait_timeout of the servers. The value must be long enough
-// for connection pools. It must not be too long, because an abandoned session holds its locks until
-// the timeout.
+// serverWaitTimeoutSetting returns the recommended wait_timeout of the servers. The value must be
+// long enough for connection pools. It must not be too long, because an abandoned session holds its
+// locks until the timeout.
 func (r recommendedTimeouts) serverWaitTimeoutSetting() Setting {
 	wait := min(max(r.waitTimeout, time.Hour), 8*time.Hour)
 	l := newDurationWithReason(wait, "long enough for pools, and abandoned sessions are still closed")

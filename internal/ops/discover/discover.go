@@ -49,8 +49,8 @@ func (s Server) String() string {
 // ListensAt reports whether the server's socket is at path, which may contain symbolic links.
 func (s Server) ListensAt(path string) bool { return isSameFile(s.Socket, path) }
 
-// FindRunningServers returns the servers that listen on a unix socket in this network namespace. Without root
-// privileges, it finds only the servers of the current user.
+// FindRunningServers returns the servers that listen on a unix socket in this network namespace.
+// Without root privileges, it finds only the servers of the current user.
 func FindRunningServers() (all []Server) {
 	sockets, ports := listeningUnixSockets(), listeningPorts()
 	entries, _ := os.ReadDir("/proc") // without /proc, no server is found

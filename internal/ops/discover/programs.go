@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// FindInstalledProgram returns the path of the first of the named programs that was installed with the
-// server, or "". It looks beside the server's binary and in the directory bin of the server's
+// FindInstalledProgram returns the path of the first of the named programs that was installed with
+// the server, or "". It looks beside the server's binary and in the directory bin of the server's
 // basedir, which is the parent of bin, sbin or libexec.
 //
 // Any user can start a process named mysqld, and the caller runs the result as root. So the program

@@ -38,8 +38,8 @@ func (l clientSample) connectionCount(n cluster.NodeName, user, host string) (co
 	return max(count, 0), true
 }
 
-// trackClientReconnects returns the clients that were connected to the primary before the fault, with the
-// time at which each reconnected.
+// trackClientReconnects returns the clients that were connected to the primary before the fault,
+// with the time at which each reconnected.
 func trackClientReconnects(before clientSample, after []clientSample, faultAt time.Time) (all []ClientReconnectResult, errorText string) {
 	if before.errText != "" {
 		return nil, before.errText

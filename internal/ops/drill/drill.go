@@ -237,9 +237,9 @@ func (d *drill) completeReport(faultAt time.Time) {
 	r.Advice = buildAdvice(r, d.fault.OutageScenario, budget)
 }
 
-// checkForLostWrites checks that the primary has every row whose INSERT was acknowledged to the drill. If
-// no row is missing, it deletes the rows. Otherwise it keeps them, so that the operator can examine
-// them.
+// checkForLostWrites checks that the primary has every row whose INSERT was acknowledged to the
+// drill. If no row is missing, it deletes the rows. Otherwise it keeps them, so that the operator
+// can examine them.
 func (d *drill) checkForLostWrites() LostWriteCheck {
 	if d.WriteTable == "" {
 		return LostWriteCheck{NotCheckedWhy: "pass --connect and --write-table to check"}

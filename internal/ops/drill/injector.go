@@ -101,8 +101,8 @@ func (o faultSpec) revert(ctx context.Context) error {
 	return nil
 }
 
-// ensureServerRunning waits until the database server listens. It runs the start command if neither Baton
-// nor systemd starts the server in time.
+// ensureServerRunning waits until the database server listens. It runs the start command if neither
+// Baton nor systemd starts the server in time.
 func (o faultSpec) ensureServerRunning(ctx context.Context) error {
 	var failed error
 	for next := time.Now().Add(o.StartGrace); ctx.Err() == nil; {

@@ -71,7 +71,8 @@ type ErrorCount struct {
 	Times int    `json:"times"`
 }
 
-// ClientReconnectResult is a database account that connects from one host. It may stand for several programs.
+// ClientReconnectResult is a database account that connects from one host. It may stand for several
+// programs.
 type ClientReconnectResult struct {
 	User   string `json:"user"`
 	Host   string `json:"host"`

@@ -57,8 +57,8 @@ func writeList(b *strings.Builder, title string, lines []string) {
 	}
 }
 
-// summarizeOutage describes the application's outage in one phrase. If the application was not monitored,
-// it describes the outage of the database address.
+// summarizeOutage describes the application's outage in one phrase. If the application was not
+// monitored, it describes the outage of the database address.
 func (r *Report) summarizeOutage() string {
 	w, ok := r.probeResult(targetApplication)
 	if !ok {
@@ -90,8 +90,8 @@ func (r *Report) describeFault() string {
 // of what the duration includes.
 type durationRow struct{ Name, Value, Meaning string }
 
-// durationTableRows returns the rows of the report's table of durations: the outage of the servers, of the
-// database address and of the application, and then the duration of the whole drill.
+// durationTableRows returns the rows of the report's table of durations: the outage of the servers,
+// of the database address and of the application, and then the duration of the whole drill.
 func (r *Report) durationTableRows() (all []durationRow) {
 	if len(r.Switches) > 0 {
 		meaning := "between the writes that the agents saw on the old and the new primary"
@@ -115,8 +115,8 @@ func (r *Report) durationTableRows() (all []durationRow) {
 
 func formatMillis(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) }
 
-// noteOnClientTable returns the note below the report's table of clients. The note explains the rows, or
-// why the table is empty.
+// noteOnClientTable returns the note below the report's table of clients. The note explains the
+// rows, or why the table is empty.
 func (r *Report) noteOnClientTable() string {
 	switch {
 	case r.ClientsWhy != "":

@@ -48,8 +48,8 @@ func (c LostWriteCheck) Verdict() string {
 	return text
 }
 
-// countPossiblyLostTransactions counts the lost transactions that may have been acknowledged to clients. It
-// uses only the `baton lost` reports that were created since the fault.
+// countPossiblyLostTransactions counts the lost transactions that may have been acknowledged to
+// clients. It uses only the `baton lost` reports that were created since the fault.
 func countPossiblyLostTransactions(reports []api.LostReport, faultAt time.Time) (n int) {
 	for _, r := range reports {
 		at, err := time.Parse(time.RFC3339, r.At)

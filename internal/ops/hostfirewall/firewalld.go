@@ -185,9 +185,9 @@ func containsTCPPort(entries []string, port int) bool {
 	})
 }
 
-// CommandsToOpenPorts returns two firewall-cmd commands: one for the runtime configuration and one for the
-// permanent configuration. This avoids a reload, which would discard the operator's other runtime
-// rules.
+// CommandsToOpenPorts returns two firewall-cmd commands: one for the runtime configuration and one
+// for the permanent configuration. This avoids a reload, which would discard the operator's other
+// runtime rules.
 func (f *firewalldConfig) CommandsToOpenPorts(from RemoteHost, ports []int) [][]string {
 	command := []string{"firewall-cmd", "--zone=" + f.zoneOf(from).name}
 	for _, port := range ports {

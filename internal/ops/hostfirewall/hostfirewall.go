@@ -19,8 +19,8 @@ type Firewall interface {
 	Name() string
 	// EvaluateConnection returns what the firewall does with a TCP connection from another host.
 	EvaluateConnection(from RemoteHost, port int) ConnectionResult
-	// CommandsToOpenPorts returns the commands that allow a remote host to connect to the ports, both now
-	// and after a reboot.
+	// CommandsToOpenPorts returns the commands that allow a remote host to connect to the ports,
+	// both now and after a reboot.
 	CommandsToOpenPorts(from RemoteHost, ports []int) [][]string
 }
 
@@ -46,12 +46,13 @@ const (
 // CommandRunner runs a command and returns its output.
 type CommandRunner func(ctx context.Context, args ...string) (string, error)
 
-// RunCommand is the Runner for this host.
+// RunCommand is the CommandRunner for this host.
 func RunCommand(ctx context.Context, args ...string) (string, error) {
 	return runcmd.Command{Args: args, Timeout: time.Minute}.Output(ctx)
 }
 
-// DetectActiveFirewalls returns the active firewall managers. Reading their rules requires root privileges.
+// DetectActiveFirewalls returns the active firewall managers. Reading their rules requires root
+// privileges.
 func DetectActiveFirewalls(ctx context.Context, run CommandRunner) (active []Firewall) {
 	for _, read := range []func(context.Context, CommandRunner) (Firewall, bool){readFirewalld, readUFW} {
 		if f, isActive := read(ctx, run); isActive {

@@ -83,8 +83,8 @@ func (r ufwRule) coversDestination(from RemoteHost, port int) bool {
 	return true
 }
 
-// CommandsToOpenPorts returns a ufw command that inserts an allow rule at the top of the list, so that it
-// precedes any deny rule.
+// CommandsToOpenPorts returns a ufw command that inserts an allow rule at the top of the list, so
+// that it precedes any deny rule.
 func (ufwConfig) CommandsToOpenPorts(from RemoteHost, ports []int) [][]string {
 	var list []string
 	for _, port := range ports {

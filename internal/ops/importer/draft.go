@@ -91,8 +91,8 @@ func newConfigDraft(o Options) *configDraft {
 		secrets: map[string]config.Secret{}, instances: o.Instances, readerInstances: o.ReaderInstances, acceptsChanges: o.AcceptChanges}
 }
 
-// findOrAddNodeByHost returns the node for a host name or IP address from an imported file, and creates it
-// if necessary.
+// findOrAddNodeByHost returns the node for a host name or IP address from an imported file, and
+// creates it if necessary.
 func (d *configDraft) findOrAddNodeByHost(host string) *node {
 	host = strings.TrimSpace(host)
 	ip := parseIP(host)
@@ -212,8 +212,8 @@ func (d *configDraft) addMailTarget(server, from string, to []string) {
 	}
 }
 
-// addMailTargetsToConfig adds the email targets to the configuration. If the imported mail settings are
-// too incomplete for any target, it marks those settings as not converted in the import report.
+// addMailTargetsToConfig adds the email targets to the configuration. If the imported mail settings
+// are too incomplete for any target, it marks those settings as not converted in the import report.
 func (d *configDraft) addMailTargetsToConfig() {
 	for i, t := range d.mailTargets {
 		name := "mail"

@@ -71,8 +71,8 @@ func (d *configDraft) mergeNode(given config.Node) {
 
 var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// deriveValidName derives a valid Baton name from a host or cluster name. It returns "" if that is not
-// possible.
+// deriveValidName derives a valid Baton name from a host or cluster name. It returns "" if that is
+// not possible.
 func deriveValidName(text string) string {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return ""

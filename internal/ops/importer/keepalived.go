@@ -175,8 +175,8 @@ func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 	}
 }
 
-// nodeWithSourceIP returns the node that has the VRRP instance's unicast_src_ip or mcast_src_ip, or nil
-// if the instance sets neither.
+// nodeWithSourceIP returns the node that has the VRRP instance's unicast_src_ip or mcast_src_ip, or
+// nil if the instance sets neither.
 func (k *keepalivedImporter) nodeWithSourceIP(instance keepalivedStatement) (self *node) {
 	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
 		if ip := parseIP(instance.childArguments(name)); ip.IsValid() {
@@ -186,8 +186,8 @@ func (k *keepalivedImporter) nodeWithSourceIP(instance keepalivedStatement) (sel
 	return self
 }
 
-// findOrAddNodeByIP returns the node with the given IP address, and creates the node if necessary. A new
-// node gets no host name, because keepalived does not pass host names to its scripts.
+// findOrAddNodeByIP returns the node with the given IP address, and creates the node if necessary.
+// A new node gets no host name, because keepalived does not pass host names to its scripts.
 func (k *keepalivedImporter) findOrAddNodeByIP(ip string) *node {
 	known := len(k.nodes)
 	n := k.findOrAddNodeByHost(ip)

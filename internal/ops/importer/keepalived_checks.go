@@ -56,8 +56,8 @@ func (w vrrpPriorityWeight) withOptions(words []string) vrrpPriorityWeight {
 	return w
 }
 
-// describeIgnoredWeight returns a note for the operator: Baton ignores this keepalived weight, and moves
-// the VIPs whenever the given event occurs. It returns "" if the weight is 0.
+// describeIgnoredWeight returns a note for the operator: Baton ignores this keepalived weight, and
+// moves the VIPs whenever the given event occurs. It returns "" if the weight is 0.
 func (w vrrpPriorityWeight) describeIgnoredWeight(event string) string {
 	if w.value == 0 {
 		return ""
@@ -65,8 +65,8 @@ func (w vrrpPriorityWeight) describeIgnoredWeight(event string) string {
 	return fmt.Sprintf("weight %d is dropped: %s moves the VIPs to a healthy standby node, whatever the priorities are", w.value, event)
 }
 
-// importTrackedScriptOrProcess imports one entry of keepalived's track_script or track_process, together with
-// the block that defines that script or process.
+// importTrackedScriptOrProcess imports one entry of keepalived's track_script or track_process,
+// together with the block that defines that script or process.
 func (k *serviceImporter) importTrackedScriptOrProcess(settingName, keyword string, tracked keepalivedStatement) {
 	one := Setting{File: tracked.file, Line: tracked.line, Name: settingName, Value: strings.Join(tracked.words, " "), Outcome: NoEquivalent}
 	definitions := k.host.statementsWithKeyword(definitionKeywords[keyword])

@@ -30,8 +30,8 @@ func (s keepalivedStatement) findChild(keyword string) (keepalivedStatement, boo
 	return keepalivedStatement{words: []string{keyword}}, false
 }
 
-// childArguments returns the arguments of the statement with the given keyword in this keepalived block, or
-// "" if there is no such statement.
+// childArguments returns the arguments of the statement with the given keyword in this keepalived
+// block, or "" if there is no such statement.
 func (s keepalivedStatement) childArguments(keyword string) string {
 	one, _ := s.findChild(keyword)
 	return one.arguments()

@@ -50,9 +50,9 @@ func (h *keepalivedHost) scriptUser(words []string) string {
 	return strings.Join(words[:min(len(words), 2)], ":")
 }
 
-// commandPrefixToRunAsUser returns the `chroot --userspec` prefix that runs a command as the given user, or
-// nil for root. It uses chroot because runuser and sudo log every run, and setpriv does not look up
-// the user's group.
+// commandPrefixToRunAsUser returns the `chroot --userspec` prefix that runs a command as the given
+// user, or nil for root. It uses chroot because runuser and sudo log every run, and setpriv does
+// not look up the user's group.
 func commandPrefixToRunAsUser(user string) []string {
 	if user == "" || user == "root" || user == "root:root" {
 		return nil
@@ -60,8 +60,8 @@ func commandPrefixToRunAsUser(user string) []string {
 	return []string{"chroot", "--userspec=" + user, "/"}
 }
 
-// describeScriptUser returns a note for the operator about which user runs an imported script. It returns
-// "" if the script is explicitly configured to run as root.
+// describeScriptUser returns a note for the operator about which user runs an imported script. It
+// returns "" if the script is explicitly configured to run as root.
 func describeScriptUser(user string) string {
 	switch {
 	case user == "":

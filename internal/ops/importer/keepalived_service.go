@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// addServiceQuestionsForOperator adds questions for the operator about service settings that are missing
-// from the keepalived files, differ between them, or would not work in Baton.
+// addServiceQuestionsForOperator adds questions for the operator about service settings that are
+// missing from the keepalived files, differ between them, or would not work in Baton.
 func (d *configDraft) addServiceQuestionsForOperator() {
 	if len(d.service.ports) == 0 {
 		d.requireOperatorDecision("service.ports", "keepalived does not know the TCP ports of the service", "pass them, such as --service 80,443")

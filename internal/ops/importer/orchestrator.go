@@ -251,8 +251,8 @@ func checkAutoRecoveryFilters(d *configDraft, s *Setting) {
 	}
 }
 
-// newPolicyChangeAction returns a rule action for a failover restriction that Baton cannot import. The
-// action reports a policy change if the setting is enabled.
+// newPolicyChangeAction returns a rule action for a failover restriction that Baton cannot import.
+// The action reports a policy change if the setting is enabled.
 func newPolicyChangeAction(change, advice string) func(*configDraft, *Setting) {
 	return func(d *configDraft, s *Setting) {
 		if s.Outcome, s.Why = BuiltIn, "it is disabled or empty"; !isFalseOrEmpty(s.Value) {

@@ -29,8 +29,8 @@ func (d *configDraft) reportPolicyChange(s *Setting, key, change, advice string)
 	}
 }
 
-// reportChangeToAutomaticFailover records a policy change: Baton fails over automatically, but the old tool
-// may not have done so. cause describes the value of the old setting.
+// reportChangeToAutomaticFailover records a policy change: Baton fails over automatically, but the
+// old tool may not have done so. cause describes the value of the old setting.
 func (d *configDraft) reportChangeToAutomaticFailover(s *Setting, cause string) {
 	d.reportPolicyChange(s, "automation", cause+", but Baton fails over automatically",
 		"To keep failovers manual, run `baton pause` as soon as Baton is active")
@@ -44,9 +44,9 @@ func (d *configDraft) reportMissingAutoFailoverSetting(f inputFile, name string)
 	d.recordSetting(s)
 }
 
-// reportNamedReplicationChannel is the rule action for the setting that names the old tool's replication
-// channel. It reports a policy change if a name is set, because Baton uses only the default
-// channel.
+// reportNamedReplicationChannel is the rule action for the setting that names the old tool's
+// replication channel. It reports a policy change if a name is set, because Baton uses only the
+// default channel.
 func reportNamedReplicationChannel(d *configDraft, s *Setting) {
 	if s.Value == "" {
 		s.Outcome, s.Why = BuiltIn, "Baton also uses the default channel"
@@ -63,7 +63,8 @@ func (d *configDraft) rejectValue(s *Setting, key, expected string) {
 	d.requireOperatorDecision(key, fmt.Sprintf("%s: %s: %s", s.Location(), s.Name, s.Why), "put the real value into a copy of the file, and import that")
 }
 
-// rejectValueAndSetPlaceholder is like rejectValue, and also marks the key as missing in the configuration.
+// rejectValueAndSetPlaceholder is like rejectValue, and also marks the key as missing in the
+// configuration.
 func (d *configDraft) rejectValueAndSetPlaceholder(s *Setting, key, expected string) {
 	d.rejectValue(s, key, expected)
 	d.keys[key] = Placeholder

@@ -208,8 +208,8 @@ func (a virtualIP) renderYAML() string {
 	return text + "}"
 }
 
-// renderHooksYAML renders the imported scripts as hooks. A disabled hook is rendered as a comment with
-// the reason.
+// renderHooksYAML renders the imported scripts as hooks. A disabled hook is rendered as a comment
+// with the reason.
 func (d *configDraft) renderHooksYAML() string {
 	if len(d.hooks) == 0 {
 		return ""

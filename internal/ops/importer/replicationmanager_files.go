@@ -109,9 +109,10 @@ func (d *configDraft) isSelectedCluster(section string) bool {
 	return d.flagValues.Cluster != "" && (strings.EqualFold(section, d.flagValues.Cluster) || deriveValidName(section) == d.flagValues.Cluster)
 }
 
-// mergeSettingsSavedByWebUI adds to effective the settings that were saved from replication-manager's web
-// UI, unless effective already has them. Those duplicates are only reported, because the version of
-// replication-manager determines which of two different values applies.
+// mergeSettingsSavedByWebUI adds to effective the settings that were saved from
+// replication-manager's web UI, unless effective already has them. Those duplicates are only
+// reported, because the version of replication-manager determines which of two different values
+// applies.
 func (d *configDraft) mergeSettingsSavedByWebUI(effective, saved tomlSection) {
 	for _, s := range saved.inFileOrder() {
 		key := cmp.Or(repmanLegacyNames[s.Name], s.Name)

@@ -95,7 +95,8 @@ func (s *Setting) markImported(key, value string) {
 	}
 }
 
-// isFalseOrEmpty reports whether text is empty, or one of the values that the imported tools accept as false.
+// isFalseOrEmpty reports whether text is empty, or one of the values that the imported tools accept
+// as false.
 func isFalseOrEmpty(text string) bool {
 	return slices.Contains([]string{"", "0", "false", "off", "no"}, strings.ToLower(text))
 }

@@ -170,8 +170,8 @@ func hasConfigFile(dir string) bool {
 	return err == nil
 }
 
-// ManualStepsForNewNode returns the steps for a new node that no agent can perform, such as firewall and
-// endpoint changes. The operator must perform them.
+// ManualStepsForNewNode returns the steps for a new node that no agent can perform, such as
+// firewall and endpoint changes. The operator must perform them.
 func ManualStepsForNewNode(c *config.Config, n config.Node) []string {
 	var notes []string
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }

@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// serverGreetingRecorder captures a server's greeting (the initial handshake packet), which contains the
-// server version. This is the only way to read the version of a server that is too old to have
-// Baton's accounts.
+// serverGreetingRecorder captures a server's greeting (the initial handshake packet), which
+// contains the server version. This is the only way to read the version of a server that is too old
+// to have Baton's accounts.
 type serverGreetingRecorder struct {
 	mu     sync.Mutex
 	packet []byte

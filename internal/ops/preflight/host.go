@@ -70,8 +70,8 @@ func (h HostInspector) Inspect(ctx context.Context) (config.HostInfo, error) {
 	return seen, err
 }
 
-// missingReclonePrerequisites returns what this host lacks for a reclone. It returns nil if server.stop is not
-// configured.
+// missingReclonePrerequisites returns what this host lacks for a reclone. It returns nil if
+// server.stop is not configured.
 func missingReclonePrerequisites(s config.Server) (problems []string) {
 	if len(s.Stop) == 0 {
 		return nil
@@ -145,7 +145,8 @@ func (h HostInspector) clockSource() string {
 
 func (h HostInspector) pathUnderRoot(p string) string { return filepath.Join("/", h.root, p) }
 
-// firewallTrafficScope returns the database ports and the node addresses that the firewall gate applies to.
+// firewallTrafficScope returns the database ports and the node addresses that the firewall gate
+// applies to.
 func firewallTrafficScope(c *config.Config) fence.TrafficScope {
 	own := c.ServerConfigOf(c.Node)
 	s := fence.TrafficScope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.LocalNode().Address},

@@ -15,8 +15,8 @@ import (
 )
 
 // InspectKernel checks which of the kernel features that this node uses are available. gateErr is
-// set if Baton's firewall rules for the database port cannot be used (see fence.CheckGateSupport).
-// k is valid even then.
+// set if Baton's firewall rules for the database port cannot be used (see
+// fence.CheckFirewallGateSupport). k is valid even then.
 func InspectKernel(ctx context.Context, c *config.Config) (k cluster.Kernel, gateErr error) {
 	k = cluster.Kernel{Release: kernel.Release(), Mode: cluster.KernelModeNormal}
 	if c.IsWitness() || c.IsService() && len(c.WriterVIPsOf(c.Node)) == 0 {

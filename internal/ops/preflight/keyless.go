@@ -14,8 +14,8 @@ import (
 
 const userSchemasCondition = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
-// addTablesWithoutKey adds the local server's tables without a primary key or an equivalent unique key
-// to the ServerInfo.
+// addTablesWithoutKey adds the local server's tables without a primary key or an equivalent unique
+// key to the ServerInfo.
 func (s ServerInspector) addTablesWithoutKey(ctx context.Context, seen *config.ServerInfo) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

@@ -285,9 +285,9 @@ func queryRows(ctx context.Context, pool *sql.DB, q string) ([]map[string]string
 	return sqlbase.ScanRows(rows)
 }
 
-// wrapAsUnreachableUnlessDenied wraps err in config.ErrServerUnreachable, unless err is an "access denied" error.
-// Such a denial shows how the server is configured. Other errors show only that the server did not
-// respond.
+// wrapAsUnreachableUnlessDenied wraps err in config.ErrServerUnreachable, unless err is an "access
+// denied" error. Such a denial shows how the server is configured. Other errors show only that the
+// server did not respond.
 func wrapAsUnreachableUnlessDenied(err error) error {
 	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.ProbeOutcomeOf(err) == db.VerdictDenied {
 		return err

@@ -129,8 +129,8 @@ func (r *renewal) updateCAFile(file string) error {
 	return pki.UpdateCAFile(file, r.authority.Certificate())
 }
 
-// renewNodeCertificate signs a new certificate for a node and adds the result to the report. Unless this is a dry
-// run, it also passes the certificate to install.
+// renewNodeCertificate signs a new certificate for a node and adds the result to the report. Unless
+// this is a dry run, it also passes the certificate to install.
 func (r *renewal) renewNodeCertificate(result Result, old *x509.Certificate, vips []string, install func(*x509.Certificate) error) {
 	cert, err := r.authority.RenewNodeCert(old, result.Node, slices.Concat(vips, r.Names), r.Now, r.Lifetime)
 	if err == nil && !r.DryRun {

@@ -72,9 +72,9 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 	return nil
 }
 
-// checkLeftoverNetworkResources returns an error finding if a former agent has left network resources,
-// such as firewall rules, on this host. These resources keep clients from reaching the local
-// server. If the host has other clusters, only the resources of this cluster count.
+// checkLeftoverNetworkResources returns an error finding if a former agent has left network
+// resources, such as firewall rules, on this host. These resources keep clients from reaching the
+// local server. If the host has other clusters, only the resources of this cluster count.
 func (p *plan) checkLeftoverNetworkResources(ctx context.Context) config.Findings {
 	if own, _ := p.clusters.Find(p.cfg.Cluster); own.PID != 0 {
 		return nil // this cluster's agent is running, so its resources are not leftovers

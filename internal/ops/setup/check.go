@@ -19,7 +19,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	waitForNetworkChecks := startNetworkChecks(ctx, cfg)
 	general := preflight.Check(ctx, cfg)
 	p := newPlan(Options{Config: cfg.File})
-	adapted := *cfg // copy the configuration, because discoverLayout changes this node's entry
+	adapted := *cfg // copy the configuration, because adaptConfigToRunningServer changes this node's entry
 	adapted.Nodes = slices.Clone(cfg.Nodes)
 	p.cfg = &adapted
 	return slices.Concat(general, p.checkInstallation(ctx, general), waitForNetworkChecks())

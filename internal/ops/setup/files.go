@@ -113,8 +113,8 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 	return found
 }
 
-// isSourceConfigWithLayoutKeys reports whether the installed file is baton.yaml and equals source plus the
-// discovered server keys (see layoutKey). An earlier run of setup writes such a file.
+// isSourceConfigWithLayoutKeys reports whether the installed file is baton.yaml and equals source
+// plus the discovered server keys (see layoutKey). An earlier run of setup writes such a file.
 func (p *plan) isSourceConfigWithLayoutKeys(name string, installed, source []byte) bool {
 	if name != "baton.yaml" {
 		return false

@@ -118,8 +118,8 @@ func (p *plan) checkClientAccess(firewall hostfirewall.Firewall) config.Findings
 		"if no rule admits your clients yet, run: "+example)}
 }
 
-// firewallSourceOf returns the firewall source for a remote address: the address, and the local interface
-// through which this host reaches it.
+// firewallSourceOf returns the firewall source for a remote address: the address, and the local
+// interface through which this host reaches it.
 func firewallSourceOf(address netip.Addr) hostfirewall.RemoteHost {
 	from := hostfirewall.RemoteHost{Address: address}
 	if routes, err := netlink.RouteGet(address.AsSlice()); err == nil && len(routes) > 0 {

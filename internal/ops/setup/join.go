@@ -224,8 +224,8 @@ func (p *plan) planFormerNodeCleanup() {
 	planMove(filepath.Join(old.DataDir, old.Cluster), os.Rename)
 }
 
-// hasFilesOfInterruptedJoin reports whether the files in dir match those that the cluster sent, which means
-// that an earlier join was interrupted.
+// hasFilesOfInterruptedJoin reports whether the files in dir match those that the cluster sent,
+// which means that an earlier join was interrupted.
 func (j *joiningHost) hasFilesOfInterruptedJoin(dir string) bool {
 	return !slices.ContainsFunc(j.bundle.Files, func(f join.File) bool {
 		have, err := os.ReadFile(filepath.Join(dir, f.Path))
@@ -262,9 +262,9 @@ func (p *plan) checkExistingData() config.Findings {
 		"if the data is a copy of the cluster's, such as a backup, add --keep-data; to replace it with a copy, add --replace-data (the old data is kept until you delete it)")}
 }
 
-// versionRequiredForClone returns the part of a server version that must be equal on both servers for a clone.
-// Normally this is the release series, such as 11.8 for 11.8.3-MariaDB. On MySQL 8.0 before 8.0.37,
-// it is the exact release.
+// versionRequiredForClone returns the part of a server version that must be equal on both servers
+// for a clone. Normally this is the release series, such as 11.8 for 11.8.3-MariaDB. On MySQL 8.0
+// before 8.0.37, it is the exact release.
 func versionRequiredForClone(version string) string {
 	if strings.HasPrefix(version, "8.0.") && !flavor.IsVersionAtLeast(version, "8.0.37") {
 		release, _, _ := strings.Cut(version, "-")

@@ -27,8 +27,9 @@ type layoutKey struct {
 
 func (k layoutKey) String() string { return k.name + ": " + k.value }
 
-// adaptConfigToRunningServer finds this node's server among the running ones, and adapts the configuration in
-// memory to the server's socket, unit and programs. It keeps the values that the operator has chosen.
+// adaptConfigToRunningServer finds this node's server among the running ones, and adapts the
+// configuration in memory to the server's socket, unit and programs. It keeps the values that the
+// operator has chosen.
 func (p *plan) adaptConfigToRunningServer(ctx context.Context) config.Findings {
 	p.layoutKeys = nil
 	own := p.cfg.ServerConfigOf(p.cfg.Node)
@@ -123,7 +124,8 @@ func (p *plan) serverAt(socket string) discover.Server {
 	return discover.Server{}
 }
 
-// serversNotUsedByOtherClusters returns the running servers that belong to no other cluster of this host.
+// serversNotUsedByOtherClusters returns the running servers that belong to no other cluster of this
+// host.
 func (p *plan) serversNotUsedByOtherClusters() []discover.Server {
 	others := p.clusters.Without(p.cfg.Cluster).Configs()
 	return slices.DeleteFunc(slices.Clone(p.servers), func(s discover.Server) bool {
@@ -185,8 +187,8 @@ func (p *plan) withLayoutKeys(content []byte) (text string, err error) {
 	return text, nil
 }
 
-// formatLayoutKeysAsYAML returns the discovered server keys (see layoutKey) in YAML, as the operator would
-// write them in a node's entry.
+// formatLayoutKeysAsYAML returns the discovered server keys (see layoutKey) in YAML, as the
+// operator would write them in a node's entry.
 func (p *plan) formatLayoutKeysAsYAML() string {
 	var keys []string
 	for _, k := range p.layoutKeys {

@@ -113,10 +113,10 @@ func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	})
 }
 
-// accountsMatchingLogin returns the existing accounts that the server may choose when g.User logs in from
-// g.Host. An account with exactly that host takes precedence. Next come the accounts with the most
-// specific host pattern. Accounts with host names are returned only if nothing else matches,
-// because only the server resolves these names.
+// accountsMatchingLogin returns the existing accounts that the server may choose when g.User logs
+// in from g.Host. An account with exactly that host takes precedence. Next come the accounts with
+// the most specific host pattern. Accounts with host names are returned only if nothing else
+// matches, because only the server resolves these names.
 func accountsMatchingLogin(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
 	var best []account
 	bestRank := 0

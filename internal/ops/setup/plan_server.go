@@ -243,10 +243,10 @@ func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error
 // just made the server read-only again.
 const maxReadOnlyAttempts = 10
 
-// runWithReadOnlyRetries runs the statements, and retries them if super_read_only rejects one. On a MySQL
-// replica, a running agent turns super_read_only on again as soon as it sees that it is off. That
-// may happen before the last statement. All statements share one session, because some read the
-// variables that others set.
+// runWithReadOnlyRetries runs the statements, and retries them if super_read_only rejects one. On a
+// MySQL replica, a running agent turns super_read_only on again as soon as it sees that it is off.
+// That may happen before the last statement. All statements share one session, because some read
+// the variables that others set.
 func (p *plan) runWithReadOnlyRetries(ctx context.Context, statements []string) (err error) {
 	for range maxReadOnlyAttempts {
 		err = p.runOnceWithoutBinlog(ctx, statements...)

@@ -115,10 +115,10 @@ func (s serverState) optionsToWrite(options []generate.Option, previousFile stri
 	return lines
 }
 
-// optionsForAdditionalInstance returns the options for the option file of an additional server instance
-// on this host. Unlike optionsToWrite, it includes the values that the operator has chosen. The
-// instance also reads the default server's option file, so a later change or deletion of that file
-// could otherwise change these values.
+// optionsForAdditionalInstance returns the options for the option file of an additional server
+// instance on this host. Unlike optionsToWrite, it includes the values that the operator has
+// chosen. The instance also reads the default server's option file, so a later change or deletion
+// of that file could otherwise change these values.
 func (s serverState) optionsForAdditionalInstance(options []generate.Option) (lines []generate.Option) {
 	for _, o := range options {
 		switch {

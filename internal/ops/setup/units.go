@@ -142,9 +142,9 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	return found
 }
 
-// checkSwitchoverRunsBeforeStop warns if Baton's systemd drop-in cannot perform a switchover before the server's
-// unit stops the server. This is the case if the unit has its own ExecStop, which systemd runs
-// first, or if the unit has no main process.
+// checkSwitchoverRunsBeforeStop warns if Baton's systemd drop-in cannot perform a switchover before
+// the server's unit stops the server. This is the case if the unit has its own ExecStop, which
+// systemd runs first, or if the unit has no main process.
 func (p *plan) checkSwitchoverRunsBeforeStop(ctx context.Context, own config.Server) config.Findings {
 	unit := config.SystemdUnitOfCommand(own.Stop)
 	if unit == "" {

@@ -37,9 +37,9 @@ func (b *TokenStore) cachedToken(hash string) (Token, bool) {
 	return t, ok
 }
 
-// demoteToViewerIfCacheIsStale lowers a token's role to Viewer if the tokens could not be read from the
-// store recently. The other nodes may have revoked the token meanwhile. A revoked token would be
-// dangerous, because "baton recover" works without a quorum.
+// demoteToViewerIfCacheIsStale lowers a token's role to Viewer if the tokens could not be read from
+// the store recently. The other nodes may have revoked the token meanwhile. A revoked token would
+// be dangerous, because "baton recover" works without a quorum.
 func (b *TokenStore) demoteToViewerIfCacheIsStale(t Token, now time.Time) Token {
 	if b.refreshFailed && now.Sub(b.confirmedAt).Abs() > maxUnconfirmedAge && t.Role.Allows(Operator) {
 		t.Role, t.IsRestricted = Viewer, true

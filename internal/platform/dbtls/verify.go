@@ -71,9 +71,9 @@ func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip
 	return valid
 }
 
-// FindCertificateHostName returns a host name from the certificate that resolves to one of the addresses. It
-// returns "" if there is no such name, or if the certificate contains the address itself. If the
-// certificate has no DNS names, its common name is used, as the database servers do.
+// FindCertificateHostName returns a host name from the certificate that resolves to one of the
+// addresses. It returns "" if there is no such name, or if the certificate contains the address
+// itself. If the certificate has no DNS names, its common name is used, as the database servers do.
 func FindCertificateHostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Addr) string {
 	if hasAddress(cert, addresses) {
 		return ""

@@ -53,9 +53,9 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(b)
 }
 
-// isProofOfExit reports whether an error from reading a process's stat file proves that the process is
-// gone. A missing file alone is no proof, because /proc may hide processes (hidepid) or belong to
-// another PID namespace. In that case the function sends signal 0 to check whether the process
+// isProofOfExit reports whether an error from reading a process's stat file proves that the process
+// is gone. A missing file alone is no proof, because /proc may hide processes (hidepid) or belong
+// to another PID namespace. In that case the function sends signal 0 to check whether the process
 // exists.
 func isProofOfExit(err error, pid int) bool {
 	return errors.Is(err, unix.ESRCH) || errors.Is(err, os.ErrNotExist) && errors.Is(unix.Kill(pid, 0), unix.ESRCH)

@@ -30,8 +30,9 @@ var credentialPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)(` + credentialName + `=)([^\s'"&{][^\s'"&]*)`),
 }
 
-// RemoveCredentials replaces the credentials that can be recognized from their context: the password in a
-// URL, the value of an authorization header, and values such as password=… or "token": "…".
+// RemoveCredentials replaces the credentials that can be recognized from their context: the
+// password in a URL, the value of an authorization header, and values such as password=… or
+// "token": "…".
 func RemoveCredentials(text string) string {
 	for _, pattern := range credentialPatterns {
 		for _, m := range slices.Backward(pattern.FindAllStringSubmatchIndex(text, -1)) {
@@ -41,10 +42,10 @@ func RemoveCredentials(text string) string {
 	return text
 }
 
-// HasCredentials reports whether Credentials would change the text.
+// HasCredentials reports whether RemoveCredentials would change the text.
 func HasCredentials(text string) bool { return RemoveCredentials(text) != text }
 
-// Secrets replaces the given secrets and all credentials that Credentials recognizes.
+// Secrets replaces the given secrets and all credentials that RemoveCredentials recognizes.
 func Secrets(text string, secrets []string) string {
 	// Replace the longest secret first, because one secret may contain another.
 	byLength := slices.SortedFunc(slices.Values(secrets), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
@@ -61,8 +62,8 @@ func Secrets(text string, secrets []string) string {
 // up to its first literal or comment.
 var statementHead = regexp.MustCompile("^(?s:\\s*/\\*.*?\\*/)*((?:[\\pL_][\\pL\\pN_$]*|`[^`]*`|[\\s.,()*=<>@])*)")
 
-// StatementWithoutLiterals returns the start of an SQL statement on one line, up to its first literal or
-// comment: "UPDATE shop.orders SET note = …".
+// StatementWithoutLiterals returns the start of an SQL statement on one line, up to its first
+// literal or comment: "UPDATE shop.orders SET note = …".
 func StatementWithoutLiterals(sql string) string {
 	const maxRunes = 100
 	m := statementHead.FindStringSubmatch(sql)

@@ -118,7 +118,8 @@ func Exists(name string) bool {
 	return err == nil && unix.Access(path, unix.X_OK) == nil
 }
 
-// ResolvesToFile reports whether the command name, looked up in defaultPathEnv, refers to the given file.
+// ResolvesToFile reports whether the command name, looked up in defaultPathEnv, refers to the given
+// file.
 func ResolvesToFile(name, file string) bool {
 	path, _ := lookPath(name) // On error, path is empty and Stat fails below.
 	a, err := os.Stat(path)

@@ -66,8 +66,8 @@ func TestDatabaseDrivers_EachHasATestProgram(t *testing.T) {
 	}
 }
 
-// TestAdvice_BenchmarkRunsEveryRecommendedClientFile fails for a kind of client or a printed file that make
-// bench-clients would not run.
+// TestAdvice_BenchmarkRunsEveryRecommendedClientFile fails for a kind of client or a printed file
+// that make bench-clients would not run.
 func TestAdvice_BenchmarkRunsEveryRecommendedClientFile(t *testing.T) {
 	byName := advise.ClusterInfo{PrimaryAddresses: []advise.ConnectAddress{{Host: "db.example.org", Port: 3306, Name: true, TTL: time.Second}}}
 	for _, k := range advise.ClientKinds() {

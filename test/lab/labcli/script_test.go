@@ -16,7 +16,8 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// TestScripts_LabCommandsGiveExpectedOutput runs the command lines as users type them, so they go through the baton command.
+// TestScripts_LabCommandsGiveExpectedOutput runs the command lines as users type them, so they go
+// through the baton command.
 func TestScripts_LabCommandsGiveExpectedOutput(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true, ContinueOnError: true})
 }

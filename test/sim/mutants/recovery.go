@@ -33,7 +33,7 @@ func recoveryMutants() []Mutant {
 		mutant(5, "two recovered sites get the same generation", "cluster/generation.go",
 			"Generation(max(rank, 0))", "Generation(min(rank, 0))"),
 		mutant(8, "local replica acknowledges in strict mode", "decide/remoteacks.go",
-			"return slices.Contains(w.Settings.ForbiddenAckMembers(q), n)", "return false").withEdit("if w.Settings.IsStrictAcrossSites() {", "if false {"),
+			"return slices.Contains(w.Settings.LocalAckMembersForbiddenByStrictMode(q), n)", "return false").withEdit("if w.Settings.IsStrictAcrossSites() {", "if false {"),
 		mutant(8, "commits continue without a replica in strict mode", "cluster/sites.go",
 			"EmptyAckSetWait || s.IsStrictAcrossSites()", "EmptyAckSetWait"),
 	}

@@ -71,8 +71,8 @@ func (m *Member) hashAtRevision(ctx context.Context, n cluster.NodeName, rev int
 	}
 }
 
-// describeHashMismatch names the members whose hash differs from the most common one. It returns "" if
-// all hashes are equal.
+// describeHashMismatch names the members whose hash differs from the most common one. It returns ""
+// if all hashes are equal.
 func describeHashMismatch(membersByHash map[uint32][]string) string {
 	if len(membersByHash) < 2 {
 		return ""

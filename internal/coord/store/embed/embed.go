@@ -49,8 +49,8 @@ type Options struct {
 	CA, Cert, Key string // PEM files: cluster CA, node certificate (common name Self), node key
 
 	// RunDir is where the member creates a private subdirectory (mode 0700) with a Unix socket for
-	// tools such as etcdctl (see Socket). If RunDir is empty, the etcd member listens only for its
-	// peers.
+	// tools such as etcdctl (see SocketPath). If RunDir is empty, the etcd member listens only for
+	// its peers.
 	RunDir string
 
 	HeartbeatInterval time.Duration // Raft heartbeat; 0 means 50 ms

@@ -32,7 +32,8 @@ var (
 	ErrUnreadable = errors.New("the log cannot be read")
 )
 
-// MissingTransactions describes the transactions at the end of a binary log that the receiving server lacks.
+// MissingTransactions describes the transactions at the end of a binary log that the receiving
+// server lacks.
 type MissingTransactions struct {
 	Transactions uint64   `json:"transactions"` // number of complete transactions
 	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of the complete transactions

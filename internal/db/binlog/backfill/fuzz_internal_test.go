@@ -110,8 +110,8 @@ func FuzzFind(f *testing.F) {
 	})
 }
 
-// FuzzReceive checks that Receive returns either a complete result or an error for any input from
-// another agent.
+// FuzzReceive checks that NewTransactionReceiver returns either a complete result or an error for
+// any input from another agent.
 func FuzzReceive(f *testing.F) {
 	for _, input := range []string{
 		"{\"looked\":5}\n{\"found\":{\"transactions\":1,\"set\":\"0-3-6..6\",\"bytes\":9}}\nevents",

@@ -29,9 +29,9 @@ type TransactionReceiver struct {
 	events *bufio.Reader
 }
 
-// NewTransactionReceiver reads the status messages that precede the events in r, and returns a TransactionReceiver
-// for the events. If the sender reported ErrDiverged, ErrPurged or ErrUnreadable, the returned
-// error wraps the same error.
+// NewTransactionReceiver reads the status messages that precede the events in r, and returns a
+// TransactionReceiver for the events. If the sender reported ErrDiverged, ErrPurged or
+// ErrUnreadable, the returned error wraps the same error.
 func NewTransactionReceiver(r io.Reader) (*TransactionReceiver, error) {
 	in := &TransactionReceiver{events: bufio.NewReaderSize(r, 64<<10)}
 	for {

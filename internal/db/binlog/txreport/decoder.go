@@ -95,8 +95,8 @@ func (t *truncatingBuffer) String() string {
 	return strings.Join(strings.Fields(t.Buffer.String()), " ")
 }
 
-// filesWithErrantGTIDs returns the log files that can contain any of the errant transactions. It uses the
-// list of previous GTIDs at the start of each file.
+// filesWithErrantGTIDs returns the log files that can contain any of the errant transactions. It
+// uses the list of previous GTIDs at the start of each file.
 func (j ReportJob) filesWithErrantGTIDs(ctx context.Context) (files, notes []string, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, known, err := j.gtidsBeforeFile(ctx, j.Files[i])

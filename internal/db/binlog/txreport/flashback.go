@@ -20,7 +20,7 @@ const maxUndoStatementBytes = 256 << 20
 // ForEachUndoStatement calls do with each statement that undoes the errant transactions, newest
 // transaction first. The statements are BINLOG statements with row events from mariadb-binlog
 // --flashback. The errant transactions must be the last ones in the log. If they are not,
-// UndoInfo.Blocker is set and UndoStatements returns an error.
+// UndoInfo.Blocker is set and ForEachUndoStatement returns an error.
 func (j ReportJob) ForEachUndoStatement(ctx context.Context, u UndoInfo, do func(statement string) error) error {
 	first := slices.IndexFunc(j.Files, func(f string) bool { return filepath.Base(f) == u.File })
 	switch {

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestIsHarmlessStatement_ClassifiesStatementsOnSystemTables checks that a server's own statements on system tables are
-// harmless, and that similar statements from a user are not. The statements come from the logs of
-// real servers.
+// TestIsHarmlessStatement_ClassifiesStatementsOnSystemTables checks that a server's own statements
+// on system tables are harmless, and that similar statements from a user are not. The statements
+// come from the logs of real servers.
 func TestIsHarmlessStatement_ClassifiesStatementsOnSystemTables(t *testing.T) {
 	c := &transactionCollector{tableCache: map[string]*namedTable{}, job: ReportJob{DescribeTable: func(_ context.Context, _, table string) (Table, error) {
 		return Table{Engine: map[string]string{"t": "InnoDB", "old": "MyISAM"}[table]}, nil

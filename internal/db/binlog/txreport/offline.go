@@ -82,8 +82,8 @@ func (j ReportJob) LogFilesAfterGTIDs(ctx context.Context, knownGTIDs gtid.Set) 
 	return j.Files, false, nil
 }
 
-// LoggedTransactions describes the complete transactions that Job.TransactionsAfterGTIDs found in the
-// binary logs.
+// LoggedTransactions describes the complete transactions that ReportJob.TransactionsAfterGTIDs
+// found in the binary logs.
 type LoggedTransactions struct {
 	Complete gtid.Set // the transactions that are complete in the logs
 	Count    int

@@ -52,8 +52,8 @@ func (w *reportWriter) writeReplayTransactionStart(t *transaction) {
 	w.inTransaction = false
 }
 
-// writeStartTransactionOnce writes START TRANSACTION before the first row. DDL statements are not wrapped in
-// a transaction.
+// writeStartTransactionOnce writes START TRANSACTION before the first row. DDL statements are not
+// wrapped in a transaction.
 func (w *reportWriter) writeStartTransactionOnce() {
 	if !w.inTransaction {
 		w.replayFile.printf("START TRANSACTION;\n")

@@ -134,7 +134,7 @@ func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 	return set
 }
 
-// jobSince returns a Job for the transactions that were written after since.
+// jobSince returns a ReportJob for the transactions that were written after since.
 func (s *testServer) jobSince(t testing.TB, since gtid.Set) ReportJob {
 	t.Helper()
 	return ReportJob{

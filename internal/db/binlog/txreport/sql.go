@@ -41,8 +41,8 @@ func (v DecodedValue) sqlLiteral(c *Column) (sql string, exact bool) {
 	return textLiteral(v.textWithBinaryPadding(c), c), true
 }
 
-// textWithBinaryPadding returns the bytes of a string value. For BINARY(n), it restores the trailing zero
-// bytes that the log omits.
+// textWithBinaryPadding returns the bytes of a string value. For BINARY(n), it restores the
+// trailing zero bytes that the log omits.
 func (v DecodedValue) textWithBinaryPadding(c *Column) string {
 	if c == nil || c.Type != "binary" {
 		return v.text

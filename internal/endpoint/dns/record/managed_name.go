@@ -27,8 +27,8 @@ func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
 	return l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool { return have.Matches(want) })
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. It updates the record's TTL to the value that applies
-// now, and checks that the resolvers return the target.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It updates the record's TTL to the value
+// that applies now, and checks that the resolvers return the target.
 func (l *ManagedName) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	err := l.writeRecords(ctx, target, func(have Records, want DesiredRecords) bool {
 		// After a failover within a site, the name still points to the same site VIP, so the TTL

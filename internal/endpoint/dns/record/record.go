@@ -108,8 +108,8 @@ type Name struct {
 	SiteVIPs SiteVIPs
 }
 
-// TargetFromRecords returns the target that the given DNS records point to. A name that does not exist has an
-// empty target. Records that Baton did not write result in an *UnmanagedRecordError.
+// TargetFromRecords returns the target that the given DNS records point to. A name that does not
+// exist has an empty target. Records that Baton did not write result in an *UnmanagedRecordError.
 func (n Name) TargetFromRecords(have Records) (endpoint.Target, error) {
 	foreign := func(t endpoint.Target, format string, args ...any) (endpoint.Target, error) {
 		return t, &UnmanagedRecordError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}

@@ -17,8 +17,8 @@ type SiteVIPs struct {
 	Self cluster.NodeName
 }
 
-// withPublishedAddress returns target with the address to publish in DNS: the site VIP of the target's
-// node, if the node has one.
+// withPublishedAddress returns target with the address to publish in DNS: the site VIP of the
+// target's node, if the node has one.
 func (s SiteVIPs) withPublishedAddress(target endpoint.Target) endpoint.Target {
 	if vip, ok := s.ByNode[target.Node]; ok {
 		target.Addresses = []netip.Addr{vip}
@@ -26,9 +26,9 @@ func (s SiteVIPs) withPublishedAddress(target endpoint.Target) endpoint.Target {
 	return target
 }
 
-// nodeReachedAtVIP returns the node that clients reach at a site VIP. For the VIP of the local site, it
-// returns the local node. For the VIP of another site, it returns lastWriter, the node that last
-// wrote the DNS records, if that node uses this VIP.
+// nodeReachedAtVIP returns the node that clients reach at a site VIP. For the VIP of the local
+// site, it returns the local node. For the VIP of another site, it returns lastWriter, the node
+// that last wrote the DNS records, if that node uses this VIP.
 func (s SiteVIPs) nodeReachedAtVIP(address netip.Addr, lastWriter cluster.NodeName) (cluster.NodeName, bool) {
 	for _, n := range []cluster.NodeName{s.Self, lastWriter} {
 		if s.ByNode[n] == address {

@@ -117,8 +117,8 @@ func (w *Checker) StatusText() string {
 	return strings.Join(all, "; ")
 }
 
-// describeResolverProblem queries one resolver and describes what is wrong with its response. It returns ""
-// if the response is correct.
+// describeResolverProblem queries one resolver and describes what is wrong with its response. It
+// returns "" if the response is correct.
 func (w *Checker) describeResolverProblem(ctx context.Context, resolver netip.AddrPort, want netip.Addr) string {
 	kind := dns.TypeA
 	if !want.Is4() {
@@ -169,8 +169,8 @@ func addressOf(rr dns.RR) netip.Addr {
 	return a.Unmap()
 }
 
-// queryLikeClient sends a DNS query to a resolver in the same way as clients do. It uses UDP first, and then
-// TCP if the response is missing or truncated.
+// queryLikeClient sends a DNS query to a resolver in the same way as clients do. It uses UDP first,
+// and then TCP if the response is missing or truncated.
 func queryLikeClient(ctx context.Context, resolver netip.AddrPort, name string, recordType uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), recordType)

@@ -43,8 +43,8 @@ func Open(name string, o Options) *Endpoint {
 	return e
 }
 
-// Read implements endpoint.CASValue. It uses Consul's "consistent" read mode, in which the leader
-// first verifies that it is still the leader. A missing key has revision 0.
+// Read implements endpoint.CompareAndSwapKey. It uses Consul's "consistent" read mode, in which the
+// leader first verifies that it is still the leader. A missing key has revision 0.
 func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	answer, err := e.request(ctx, http.MethodGet, "consistent", nil)
 	var status *httpclient.StatusError
@@ -65,7 +65,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, entries[0].Value...), entries[0].ModifyIndex, nil
 }
 
-// CompareAndSwap implements endpoint.CASValue.
+// CompareAndSwap implements endpoint.CompareAndSwapKey.
 func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	answer, err := e.request(ctx, http.MethodPut, "cas="+strconv.FormatInt(revision, 10), text)
 	if err != nil {

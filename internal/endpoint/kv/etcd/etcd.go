@@ -87,7 +87,7 @@ func (e *Endpoint) Close() error {
 	return nil
 }
 
-// Read implements endpoint.CASValue. A missing key has revision 0.
+// Read implements endpoint.CompareAndSwapKey. A missing key has revision 0.
 func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	client, err := e.getClient(ctx)
 	if err != nil {
@@ -100,7 +100,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, got.Kvs[0].Value...), got.Kvs[0].ModRevision, nil
 }
 
-// CompareAndSwap implements endpoint.CASValue.
+// CompareAndSwap implements endpoint.CompareAndSwapKey.
 func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	client, err := e.getClient(ctx)
 	if err != nil {

@@ -42,8 +42,8 @@ func Open(name string, o Options) *Endpoint {
 	return e
 }
 
-// Read implements endpoint.CASValue. It first makes the ZooKeeper server sync with the ZooKeeper
-// leader, to avoid reading a stale value.
+// Read implements endpoint.CompareAndSwapKey. It first makes the ZooKeeper server sync with the
+// ZooKeeper leader, to avoid reading a stale value.
 func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err error) {
 	version = noNodeVersion
 	err = e.withSession(ctx, func(s *session) error {
@@ -64,9 +64,9 @@ func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err er
 	return text, version, err
 }
 
-// CompareAndSwap implements endpoint.CASValue. It creates a missing znode and its parents, if the user has
-// permission. If a user is configured, a new znode is readable by anyone and writable only by that
-// user. Otherwise anyone has all permissions.
+// CompareAndSwap implements endpoint.CompareAndSwapKey. It creates a missing znode and its parents,
+// if the user has permission. If a user is configured, a new znode is readable by anyone and
+// writable only by that user. Otherwise anyone has all permissions.
 func (e *Endpoint) CompareAndSwap(ctx context.Context, text []byte, version int64) (done bool, err error) {
 	err = e.withSession(ctx, func(s *session) error {
 		if version == noNodeVersion {

@@ -150,9 +150,9 @@ func (e *Endpoint) currentBackendTarget(servers map[string]serverState) (endpoin
 	return endpoint.Target{}, endpoint.WrongTargetErrorf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
-// nodesWithManagedServers returns the nodes whose HAProxy servers the endpoint enables or disables. These are
-// the cluster's nodes, and any lost nodes that have a server. It applies to a backend with one
-// server per node.
+// nodesWithManagedServers returns the nodes whose HAProxy servers the endpoint enables or disables.
+// These are the cluster's nodes, and any lost nodes that have a server. It applies to a backend
+// with one server per node.
 func (e *Endpoint) nodesWithManagedServers(servers map[string]serverState) []cluster.NodeName {
 	nodes := slices.Sorted(maps.Keys(e.o.Nodes))
 	for _, n := range e.o.LostNodes {
@@ -239,7 +239,8 @@ func (e *Endpoint) enableOnlyTargetServer(ctx context.Context, socket string, se
 	return e.applySettingToServers(ctx, socket, "state ready", on)
 }
 
-// applySettingToServers applies the same setting to several servers. It does nothing for an empty list.
+// applySettingToServers applies the same setting to several servers. It does nothing for an empty
+// list.
 func (e *Endpoint) applySettingToServers(ctx context.Context, socket, setting string, servers []string) error {
 	if len(servers) == 0 {
 		return nil

@@ -25,8 +25,8 @@ func (w serverIdentity) String() string {
 	return fmt.Sprintf("server_id %d of %s, port %d,", w.id, w.host, w.port)
 }
 
-// verifyServerReachedViaRouter checks that a connection through MySQL Router reaches the database server of
-// the given node.
+// verifyServerReachedViaRouter checks that a connection through MySQL Router reaches the database
+// server of the given node.
 func (e *Endpoint) verifyServerReachedViaRouter(ctx context.Context, node cluster.NodeName) error {
 	routed, err := e.queryIdentity(ctx, e.o.Listen.String(), e.o.RouterTLS)
 	if err != nil {

@@ -19,9 +19,9 @@ func findMaster(pidFile string) (masterProcess, error) {
 	return masterProcess{p.PID}, err
 }
 
-// classifyWorkersByStartTime inspects the nginx workers that accept connections. It returns the PIDs of those that
-// started at or before the given time, and the number of those that started later. It ignores
-// workers of an earlier configuration that are only finishing their connections.
+// classifyWorkersByStartTime inspects the nginx workers that accept connections. It returns the
+// PIDs of those that started at or before the given time, and the number of those that started
+// later. It ignores workers of an earlier configuration that are only finishing their connections.
 func (m masterProcess) classifyWorkersByStartTime(sinceTicks uint64) (olderPIDs []int, newerCount int, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", m.pid, m.pid))
 	if err != nil {

@@ -41,8 +41,8 @@ func upstreamTemplate(name string, o Options) string {
 	return b.String() + "}\n"
 }
 
-// serverDirectiveTemplate returns the template of the server directive for a tmpl.Server, without the final
-// semicolon.
+// serverDirectiveTemplate returns the template of the server directive for a tmpl.Server, without
+// the final semicolon.
 func (p ServerParameters) serverDirectiveTemplate() string {
 	var b strings.Builder
 	b.WriteString("    server {{.HostPort}}")

@@ -115,8 +115,8 @@ func (a *adminConn) exec(ctx context.Context, statement string) error {
 	return nil
 }
 
-// queryAllRows runs a query and reads all rows of its result. scanTargets returns the pointers into which
-// one row is scanned.
+// queryAllRows runs a query and reads all rows of its result. scanTargets returns the pointers into
+// which one row is scanned.
 func queryAllRows[T any](ctx context.Context, a *adminConn, statement string, scanTargets func(*T) []any) ([]T, error) {
 	rows, err := a.db.QueryContext(ctx, statement)
 	if err != nil {

@@ -139,8 +139,8 @@ func (e *Endpoint) hostgroups() []int {
 	return []int{e.o.WriterHostgroup, e.o.Readers}
 }
 
-// writerHostgroupTarget returns the target to which the writer hostgroup routes clients, according to the
-// given rows of runtime_mysql_servers.
+// writerHostgroupTarget returns the target to which the writer hostgroup routes clients, according
+// to the given rows of runtime_mysql_servers.
 func (e *Endpoint) writerHostgroupTarget(rows []serverRow) (endpoint.Target, error) {
 	var in []serverRow
 	var names []string
@@ -199,9 +199,9 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.forEachAdminConn(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. It saves to disk any changes that were loaded to
-// runtime but not saved. It returns an error if ProxySQL's monitor also manages the endpoint's
-// hostgroups.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It saves to disk any changes that were
+// loaded to runtime but not saved. It returns an error if ProxySQL's monitor also manages the
+// endpoint's hostgroups.
 func (e *Endpoint) DoPeriodicWork(ctx context.Context, target endpoint.Target) error {
 	if err := e.validateTarget(ctx, target); err != nil {
 		return err

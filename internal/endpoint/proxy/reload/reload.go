@@ -118,12 +118,12 @@ func PollUntil(ctx context.Context, cond func() (bool, error)) error {
 // ConfigWriteTimeFile records on disk when a configuration file was last written.
 type ConfigWriteTimeFile struct{ File string }
 
-// NewConfigWriteTimeFile returns the TimestampFile that belongs to an endpoint's state file.
+// NewConfigWriteTimeFile returns the ConfigWriteTimeFile that belongs to an endpoint's state file.
 func NewConfigWriteTimeFile(stateFile string) ConfigWriteTimeFile {
 	return ConfigWriteTimeFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
 }
 
-// writeTimeEntry is the content of a TimestampFile.
+// writeTimeEntry is the content of a ConfigWriteTimeFile.
 type writeTimeEntry struct {
 	Boot  string `json:"boot"`
 	Ticks uint64 `json:"ticks"` // clock ticks since the boot that the Boot field identifies

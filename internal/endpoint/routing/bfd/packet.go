@@ -115,8 +115,8 @@ func readMicroseconds(b []byte) time.Duration {
 	return time.Duration(binary.BigEndian.Uint32(b)) * time.Microsecond
 }
 
-// AppendEncoded appends the encoded packet to b. The encoded packet always says that this host accepts no
-// BFD echo packets.
+// AppendEncoded appends the encoded packet to b. The encoded packet always says that this host
+// accepts no BFD echo packets.
 func (p Packet) AppendEncoded(b []byte) []byte {
 	flags := byte(p.State)<<6 | flagIf(p.Poll, flagPoll) | flagIf(p.Final, flagFinal) | flagIf(p.Demand, flagDemand)
 	b = append(b, version<<5|byte(p.Diagnostic)&0x1f, flags, p.Multiplier, packetSize)

@@ -80,8 +80,8 @@ func (l *listener) readQueuedPackets(handle packetHandler) {
 	})
 }
 
-// receiveOnePacket passes one queued packet, if there is one, to the handler. After a socket error, only
-// that packet is lost, and the socket stays in use.
+// receiveOnePacket passes one queued packet, if there is one, to the handler. After a socket error,
+// only that packet is lost, and the socket stays in use.
 func receiveOnePacket(fd int, handle packetHandler) bool {
 	var b, control [256]byte
 	n, m, _, from, err := unix.Recvmsg(fd, b[:], control[:], unix.MSG_DONTWAIT)

@@ -88,8 +88,9 @@ func (e *Endpoint) checkAdvertised() error {
 	return nil
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable router out
-// of several does not misroute clients, but the operator should know about it.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It reports session problems. One
+// unreachable router out of several does not misroute clients, but the operator should know about
+// it.
 func (e *Endpoint) DoPeriodicWork(context.Context, endpoint.Target) error {
 	return e.checkSessions(true)
 }

@@ -175,8 +175,8 @@ func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.
 	}
 }
 
-// setProvisionalIfEmpty sets a provisional reason why the BGP session is down, unless a reason is already
-// known.
+// setProvisionalIfEmpty sets a provisional reason why the BGP session is down, unless a reason is
+// already known.
 func (w *sessionDownReason) setProvisionalIfEmpty(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

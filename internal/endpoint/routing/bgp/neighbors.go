@@ -150,8 +150,8 @@ func (s *Speaker) addSession(ctx context.Context, neighbor netip.Addr) {
 	}
 }
 
-// restartSessionsAfterHoldDown restarts the sessions that were closed because the router sent too many
-// routes, once FloodHoldDown has passed.
+// restartSessionsAfterHoldDown restarts the sessions that were closed because the router sent too
+// many routes, once FloodHoldDown has passed.
 func (s *Speaker) restartSessionsAfterHoldDown(ctx context.Context, heldDown map[netip.Addr]<-chan time.Time) {
 	for at, due := range heldDown {
 		select {

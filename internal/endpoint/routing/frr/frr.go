@@ -152,8 +152,9 @@ func (e *Endpoint) explainNotAnnounced(a netip.Addr) error {
 	return fmt.Errorf("FRR does not announce %s: it has not detected the address on this host yet", a)
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. It reports session problems. One unreachable neighbour
-// out of several does not misroute clients, but the operator should know about it.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It reports session problems. One
+// unreachable neighbour out of several does not misroute clients, but the operator should know
+// about it.
 func (e *Endpoint) DoPeriodicWork(ctx context.Context, _ endpoint.Target) error {
 	v, err := e.queryStatus(ctx)
 	if err != nil {

@@ -176,8 +176,9 @@ func readAnnouncement(answers *json.Decoder) (found announcement, err error) {
 	return found, nil
 }
 
-// readRouteProtocol decodes FRR's routes for one prefix, and returns the protocol that provides the route.
-// It returns "" if there is no route to exactly that prefix, or only one learned through BGP.
+// readRouteProtocol decodes FRR's routes for one prefix, and returns the protocol that provides the
+// route. It returns "" if there is no route to exactly that prefix, or only one learned through
+// BGP.
 func readRouteProtocol(answers *json.Decoder) (protocol string, err error) {
 	var shown map[string][]struct {
 		Protocol string `json:"protocol"`

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// InstalledObjects lists the routes and nexthop objects that Baton created on this host, for any endpoint
-// of any cluster, so that they can be removed. The caller must call Close.
+// InstalledObjects lists the routes and nexthop objects that Baton created on this host, for any
+// endpoint of any cluster, so that they can be removed. The caller must call Close.
 type InstalledObjects struct {
 	Routes   []InstalledRoute
 	Nexthops []uint32
@@ -29,9 +29,9 @@ func (r InstalledRoute) String() string {
 	return text
 }
 
-// FindInstalledObjects lists Baton's routes and nexthop objects of all clusters on this host. It omits a
-// nexthop object that another program's route or group uses, because removing the object would also
-// delete that route or group.
+// FindInstalledObjects lists Baton's routes and nexthop objects of all clusters on this host. It
+// omits a nexthop object that another program's route or group uses, because removing the object
+// would also delete that route or group.
 func FindInstalledObjects() (*InstalledObjects, error) {
 	t, err := openRoutingTables(0)
 	if err != nil {
@@ -103,8 +103,8 @@ func (l *InstalledObjects) FilterByEndpoints(endpoints []Options) {
 	})
 }
 
-// listBatonAndNexthopRoutes returns Baton's routes from all tables, and all other routes that use a nexthop
-// object.
+// listBatonAndNexthopRoutes returns Baton's routes from all tables, and all other routes that use a
+// nexthop object.
 func (t *routingTables) listBatonAndNexthopRoutes(family uint8) ([]hostRoute, error) {
 	all, err := dumpNetlink(t, unix.RTM_GETROUTE, routeHeader(family, 0, unix.RT_TABLE_UNSPEC, 0, 0, 0),
 		func(data []byte) (hostRoute, bool, error) {

@@ -164,7 +164,8 @@ func (g *nexthopGroupManager) createWithFreeID(create func(id uint32) error) (ui
 	return 0, fmt.Errorf("all %d nexthop IDs starting at %d are in use", idBlockSize, g.firstID)
 }
 
-// ensureGatewayNexthop returns the ID of the nexthop object for a hop, and creates the object if needed.
+// ensureGatewayNexthop returns the ID of the nexthop object for a hop, and creates the object if
+// needed.
 func (g *nexthopGroupManager) ensureGatewayNexthop(h hop) (uint32, error) {
 	for id, n := range g.nexthops {
 		if g.isOwned(n) && n.group == nil && n.gateway == h.gateway && n.ifIndex == h.ifIndex {

@@ -92,8 +92,8 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
 }
 
-// DoPeriodicWork implements endpoint.PeriodicMaintainer. It restores next hops that the kernel removed while
-// their interface was down.
+// DoPeriodicWork implements endpoint.PeriodicMaintainer. It restores next hops that the kernel
+// removed while their interface was down.
 func (e *Endpoint) DoPeriodicWork(_ context.Context, target endpoint.Target) error {
 	return e.applyRoutes(target.Node)
 }
