@@ -29,7 +29,7 @@ func recoveryMutants() []Mutant {
 		mutant(1, "lost node ignores a higher generation", "node/generation.go",
 			"if g <= n.Cache.NewestEpoch.Generation() {", "if g <= n.Cache.NewestEpoch.Generation() || n.Cache.Record.HasPrimary() {"),
 		mutant(2, "primary ignores a higher generation in an endpoint", "node/generation.go",
-			"if r.Primary != n.Self || observed", "if r.Primary == n.Self || observed"),
+			"if r.Primary != n.Self || endpointEpoch", "if r.Primary == n.Self || endpointEpoch"),
 		mutant(5, "two recovered sites get the same generation", "cluster/generation.go",
 			"Generation(max(rank, 0))", "Generation(min(rank, 0))"),
 		mutant(8, "local replica acknowledges in strict mode", "decide/remoteacks.go",
