@@ -25,7 +25,7 @@ const configPackage = module + "internal/config"
 // do nothing else, so their reads do not count.
 var (
 	validatingPackages  = []string{"config/generate", "ops/importer", "ops/join", "ops/preflight"}
-	validatingFunctions = []string{"Check", "CheckFiles", "CheckStart", "Load", "LoadWithSettings", "Parse", "PreviewSharedSettings",
+	validatingFunctions = []string{"Check", "CheckFiles", "CheckAtStartup", "Load", "LoadWithSettings", "Parse", "PreviewSharedSettings",
 		"KeysSendingSecretsToNewHosts", "Reload"}
 	validatingTypes = []string{"checker", "loader"} // all their methods
 )

@@ -87,7 +87,7 @@ func issueFakeCertificates(name string, nodes []config.Node, vips []netip.Addr) 
 	return c, nil
 }
 
-// TestCommandTree_PassScriptTests runs the scripts in testdata/script. Each has a healthy fake
+// TestScripts_CommandsGiveExpectedOutput runs the scripts in testdata/script. Each has a healthy fake
 // cluster named shop at $SOCKET and can use these commands:
 //
 //	cluster STATE    set the cluster's state (see the cases below), or an apitest.RequestBehaviour
@@ -95,7 +95,7 @@ func issueFakeCertificates(name string, nodes []config.Node, vips []netip.Addr) 
 //	one-screen       expect the last stdout to fit 24 lines of 100 columns
 //	code N command…  expect the command to exit with code N
 //	application      see startFakeApplication
-func TestCommandTree_PassScriptTests(t *testing.T) {
+func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		UpdateScripts:       os.Getenv("UPDATE_GOLDEN") != "",

@@ -76,7 +76,6 @@ func TestImportFiles_NormalizesEncodings(t *testing.T) {
 	}
 }
 
-// This test covers every VIP syntax in the keepalived manual.
 func TestKeepalived_ManyIncludesAreNotMistakenForIncludeLoop(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", strings.Repeat("include part.conf\n", maxIncludeDepth+1)+"include last.conf\n",
 		"part.conf", "global_defs { }\n", "last.conf", "vrrp_instance A {\n interface eth0\n virtual_ipaddress {\n 10.77.0.50\n }\n}\n")
@@ -85,6 +84,7 @@ func TestKeepalived_ManyIncludesAreNotMistakenForIncludeLoop(t *testing.T) {
 	}
 }
 
+// This test covers every VIP syntax in the keepalived manual.
 func TestKeepalived_ParsesEveryVIPSyntax(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", `
 ! shared settings

@@ -117,7 +117,7 @@ func All() []Mutant {
 		{"one vote is enough to hold the lease", "lease/voter.go",
 			"return all[len(all)-Majority(voters)]", "return all[len(all)-1]", 0, nil},
 		{"restarted voter ignores its earlier grants", "lease/voter.go",
-			"	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, key.LongestLeaseDuration()), s))\n", "", 0, nil},
+			"	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, leaseKey.LongestLeaseDuration()), s))\n", "", 0, nil},
 		{"voter's grant expires before the lease", "lease/voter.go",
 			"now.Add(SafeExpiryWait(q.Length, s)))", "now.Add(q.Length/2))", 0, nil},
 		{"voter grants an older lease after a newer one", "lease/voter.go",

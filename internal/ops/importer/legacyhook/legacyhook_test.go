@@ -19,7 +19,7 @@ func newEvent(phase cluster.Phase, planned bool) Event {
 		[]Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12"), server("db3", "10.77.0.13")}}
 }
 
-// The arguments of MHAOptions scripts before a promotion depend on whether the old host is
+// The arguments of MHA scripts before a promotion depend on whether the old host is
 // reachable over ssh.
 func TestMHAOptions_StopCommandDependsOnSSHReachability(t *testing.T) {
 	orig := []string{"--orig_master_host=db1", "--orig_master_ip=10.77.0.11", "--orig_master_port=3306"}

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// MHAOptions holds the values that are passed to MHAOptions scripts in addition to the hosts.
+// MHAOptions holds the values that are passed to MHA scripts in addition to the hosts.
 type MHAOptions struct {
 	SSHUser, SSHOptions string
 	// SSHPort is the port of the nodes that SSHPorts does not list.
@@ -27,12 +27,12 @@ type MHAOptions struct {
 	IsReachable func(address string) bool
 }
 
-// MHAScriptNames returns the names of the supported MHAOptions script parameters.
+// MHAScriptNames returns the names of the supported MHA script parameters.
 func MHAScriptNames() []string {
 	return []string{"master_ip_failover_script", "master_ip_online_change_script", "report_script", "shutdown_script"}
 }
 
-// ScriptCalls returns the invocations of an MHAOptions script for an event.
+// ScriptCalls returns the invocations of an MHA script for an event.
 // master_ip_failover_script, report_script and shutdown_script run for failovers, and
 // master_ip_online_change_script runs for switchovers.
 func (m MHAOptions) ScriptCalls(e Event, parameter, script string) []ScriptCall {
@@ -91,7 +91,7 @@ func (m MHAOptions) ScriptCalls(e Event, parameter, script string) []ScriptCall 
 	return []ScriptCall{{Args: shellCommand(script, args...), AllowedExitCode: 10}}
 }
 
-// stopOldMasterArgs returns the arguments with which MHAOptions asks a script to stop the old
+// stopOldMasterArgs returns the arguments with which MHA asks a script to stop the old
 // master, over ssh if the host is reachable.
 func (m MHAOptions) stopOldMasterArgs(old Server) []string {
 	if _, ip, port := m.sshTarget(old); m.IsReachable(net.JoinHostPort(ip, strconv.Itoa(port))) {
@@ -107,7 +107,7 @@ func (m MHAOptions) sshTarget(s Server) (host, ip string, port int) {
 	return cmp.Or(m.SSHHosts[node], s.Host), cmp.Or(m.SSHIPs[node], m.SSHHosts[node], s.IP.String()), cmp.Or(m.SSHPorts[node], m.SSHPort, 22)
 }
 
-// sshArgs returns the script arguments for a server's ssh address and port. Like MHAOptions, it
+// sshArgs returns the script arguments for a server's ssh address and port. Like MHA, it
 // omits an argument that has the default value, because scripts may reject arguments that they do
 // not expect.
 func (m MHAOptions) sshArgs(s Server, prefix string) (args []string) {
