@@ -69,9 +69,12 @@ func DecodeSharedSettings(b []byte) (s Shared, err error) {
 	if err = json.Unmarshal(b, &s); err != nil {
 		return Shared{}, fmt.Errorf("decode the cluster settings: %w", err)
 	}
-	if s.Schema < 1 || s.Schema > schemaWithLostNodes || s.Version < 1 {
+	if s.Schema > schemaWithLostNodes {
 		return Shared{}, fmt.Errorf("the cluster settings use schema %d from a newer Baton; this version supports up to %d",
 			s.Schema, schemaWithLostNodes)
+	}
+	if s.Schema < 1 || s.Version < 1 {
+		return Shared{}, fmt.Errorf("the cluster settings are damaged: schema %d and version %d must both be at least 1", s.Schema, s.Version)
 	}
 	return s, nil
 }
