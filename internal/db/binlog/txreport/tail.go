@@ -139,7 +139,7 @@ func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset in
 	}
 	var header [binlog.HeaderLength]byte
 	for pos := int64(len(magic)); ; {
-		if pos&0x3ff == 0 && ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return 0, 0, ctx.Err()
 		}
 		if _, err := io.ReadFull(r, header[:]); err != nil {
