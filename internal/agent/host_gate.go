@@ -119,8 +119,20 @@ func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 			return
 		case <-poll.C:
 			poll.Reset(clock.TimeUntilNextTick(time.Second))
-		case t := <-tampered:
-			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.FirewallGateFlushed, fmt.Sprintf("%+v", t)) })
+		case change := <-tampered:
+			a.postEvent(func(l *mainLoop) { l.reportFirewallChange(a, change) })
 		}
 	}
+}
+
+// reportFirewallChange raises the condition for a change to Baton's firewall table. If the table
+// could not be restored, the condition stays.
+func (l *mainLoop) reportFirewallChange(a *Agent, change fence.ExternalFirewallChange) {
+	if change.RepairErr != nil {
+		l.raiseLastingCondition(cluster.FirewallGateFlushed,
+			fmt.Sprintf("another process (%s) changed Baton's firewall table, and Baton could not restore it: %v", change.By, change.RepairErr))
+		return
+	}
+	l.raiseTransientCondition(a, cluster.FirewallGateFlushed,
+		fmt.Sprintf("another process (%s) changed Baton's firewall table, and Baton restored it", change.By))
 }

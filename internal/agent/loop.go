@@ -51,10 +51,10 @@ type mainLoop struct {
 	preheater    *preheat.Preheater
 	clientLedger *clientconn.ConnectionTracker // nil if client connections are not tracked
 
-	readProbeErrors         map[cluster.NodeName]string // errors of server.business.read on other nodes
-	conditionSources        map[cluster.Reason]map[string]string
-	transientConditionCount int    // counts the calls of raiseTransientCondition, so that only the last timer clears it
-	onResigned              func() // called once a stopping node is no longer the primary
+	readProbeErrors      map[cluster.NodeName]string // errors of server.business.read on other nodes
+	conditionSources     map[cluster.Reason]map[string]string
+	conditionRaiseCounts map[cluster.Reason]int // lets only the newest timer clear a transient condition
+	onResigned           func()                 // called once a stopping node is no longer the primary
 
 	hooks                   *hooks.Set
 	endpoints               *endpointmgr.Manager

@@ -196,16 +196,25 @@ func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string
 // raiseTransientCondition raises a condition for a problem that is already fixed, and clears the
 // condition after a limited time.
 func (l *mainLoop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
-	l.Conditions.Set(reason, detail)
-	l.transientConditionCount++
-	seq := l.transientConditionCount
+	count := l.raiseLastingCondition(reason, detail)
 	time.AfterFunc(netcheck.ConditionDisplayTime, func() {
 		a.postEvent(func(l *mainLoop) {
-			if l.transientConditionCount == seq {
+			if l.conditionRaiseCounts[reason] == count {
 				l.Conditions.Set(reason, "")
 			}
 		})
 	})
+}
+
+// raiseLastingCondition raises a condition so that no earlier timer of raiseTransientCondition
+// clears it. It returns how often the condition has been raised.
+func (l *mainLoop) raiseLastingCondition(reason cluster.Reason, detail string) int {
+	if l.conditionRaiseCounts == nil {
+		l.conditionRaiseCounts = map[cluster.Reason]int{}
+	}
+	l.Conditions.Set(reason, detail)
+	l.conditionRaiseCounts[reason]++
+	return l.conditionRaiseCounts[reason]
 }
 
 // setConditionDetailOfSource sets the detail that one source reports for a condition. Several

@@ -14,6 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/kernel"
 	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/process"
 )
 
 // emulateKernel writes a wrapper script that runs baton as if the kernel lacked the given features.
@@ -43,6 +44,11 @@ func TestOldKernel_AdoptedClusterStaysWritable(t *testing.T) {
 	if err := activateAllAgents(t, l); err != nil {
 		t.Fatal(err)
 	}
+
+	t.Run("a flushed firewall table is restored and reported", func(t *testing.T) {
+		noError(t, process.Run(testContext(t), "ip", "netns", "exec", l.Network.Namespace("db3"), "nft", "flush", "ruleset"))
+		waitForConditionDetail(t, l, "db3", cluster.FirewallGateFlushed, "changed Baton's firewall table, and Baton restored it")
+	})
 
 	t.Run("status and config check show the mode", func(t *testing.T) {
 		want := cluster.Kernel{Release: "4.19.0-emulated", Mode: cluster.KernelModeFallback,
@@ -86,6 +92,10 @@ func TestOldKernel_AdoptedClusterStaysWritable(t *testing.T) {
 				t.Errorf("%s has no gate, or cannot watch its server", n)
 			}
 		}
+	})
+
+	t.Run("the report of the flushed table ends", func(t *testing.T) {
+		waitConditionClearedOnAllNodes(t, l, cluster.FirewallGateFlushed)
 	})
 }
 

@@ -159,6 +159,8 @@ var chineseAgentMessages = []bilingualText{
 	{"before the switchover, %s", "计划内切换之前，%s"},
 	{"its backlog, for at most %s while clients write; they are then blocked for at most %s", "它的积压，客户端可写入时最多等待 %s；之后客户端最多被阻塞 %s"},
 	{"%l raises %s", "%s 发出告警 %s"},
+	{"another process (%s) changed Baton's firewall table, and Baton restored it", "其他进程（%s）修改了 Baton 的防火墙规则表，Baton 已将其恢复"},
+	{"another process (%s) changed Baton's firewall table, and Baton could not restore it: %s", "其他进程（%s）修改了 Baton 的防火墙规则表，Baton 未能将其恢复：%s"},
 	{"%l was removed from this host by something other than Baton: it is bound again", "%s 被 Baton 以外的程序从本主机移除：已重新绑定"},
 	{"the write probe has been blocked by a lock for %s", "写入探测已被锁阻塞 %s"},
 	{"the schema %s is missing on the primary and could not be recreated: %s", "主库上缺少库 %s，且无法重新创建：%s"},

@@ -126,7 +126,7 @@ func nodeProblemReasons() []Entry {
 			"Check the replicas' lag and health in the status, and the log of the listed node. With readers.no_replica: primary, the primary takes the VIP in the meantime."},
 		{cluster.FirewallGateFlushed, Warning, "Another program removed Baton's firewall table.",
 			"The kernel reported that the table was removed, and the agent had not removed it. Usually the host's firewall was reloaded with `flush ruleset`.",
-			"Baton restores the table immediately. The database port was open while the table was missing, but a replica was still protected by read_only, and a primary had a valid lease.",
+			"Baton restores the table immediately. The database port was open while the table was missing, but a replica was still protected by read_only, and a primary had a valid lease. The condition is shown for one minute, or for longer if the table could not be restored.",
 			"Change the host's firewall so that it replaces only its own tables. `baton config check` names the file."},
 		{cluster.FirewallGateUnavailable, Warning, "Baton's firewall gate is not available on this host.",
 			"The kernel has no nf_tables, or the agent lacks permission to use it.",

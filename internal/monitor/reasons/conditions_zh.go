@@ -122,7 +122,7 @@ var conditionsZH = map[cluster.Reason]translation{
 		"在状态中查看各从库的延迟和健康状况，并查看所列节点的日志。设置了 `readers.no_replica: primary` 时，暂时由主库持有。"},
 	cluster.FirewallGateFlushed: {"Baton 的防火墙规则表被移除了。",
 		"内核通知 agent：规则表消失了，而 agent 没有移除它。多半是重新加载了含有 `flush ruleset` 的主机防火墙配置。",
-		"立即恢复规则表。在此期间端口是开放的；从库上仍有 `read_only` 保护，主库上租约仍有效。",
+		"立即恢复规则表。在此期间端口是开放的；从库上仍有 `read_only` 保护，主库上租约仍有效。该异常显示一分钟；如果规则表未能恢复，则持续显示。",
 		"修改主机的防火墙配置，让它只替换自己的规则表；`baton config check` 会指出是哪个文件。"},
 	cluster.FirewallGateUnavailable: {"这台主机上没有闸门。",
 		"内核没有 nf_tables，或者 agent 无权使用它。",
