@@ -34,7 +34,7 @@ func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) 
 			Password: a.activeConfig().passwords.Agent.Reveal()})
 		cancel()
 		if err != nil {
-			a.Log.Debug("failed to check whether the server is healthy enough to be the primary", "err", err)
+			a.Log.Debug("failed to check whether the server is suitable as the primary", "err", err)
 		} else if unfit != reported {
 			reported = unfit
 			a.postEvent(func(l *mainLoop) { l.UnfitReason, l.Filters = unfit, filters })
