@@ -253,3 +253,15 @@ func TestPreviewSharedSettings_ReportsChanges(t *testing.T) {
 		t.Errorf("timing.lease should require a restart: %v", changes)
 	}
 }
+
+func TestDecodeSharedSettings_DistinguishesDamagedFromNewerSettings(t *testing.T) {
+	for input, want := range map[string]string{
+		`{"schema":99,"version":1}`: "from a newer Baton",
+		`{"schema":0,"version":1}`:  "damaged",
+		`{"schema":1,"version":0}`:  "damaged",
+	} {
+		if _, err := DecodeSharedSettings([]byte(input)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("DecodeSharedSettings(%s) returned %v, want an error with %q", input, err, want)
+		}
+	}
+}

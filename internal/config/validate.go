@@ -243,10 +243,11 @@ func (l *loader) validateElectionTimeout(s Store) {
 	}
 	// An etcd leader election takes up to twice the election timeout. The primary's lease should
 	// stay valid during the whole election without a renewal.
-	if need := 2*s.Election + l.cfg.Timing.Renew + l.cfg.Timing.Call; need > l.cfg.Timing.storeLeaseDuration() {
-		l.reportWarning("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(l.cfg.Timing.Lease)),
+	lease := l.cfg.Timing.storeLeaseDuration()
+	if need := 2*s.Election + l.cfg.Timing.Renew + l.cfg.Timing.Call; need > lease {
+		l.reportWarning("store.election", fmt.Sprintf("if the store's leader fails, an election of up to %s can take longer than the lease of %s", FormatDuration(2*s.Election), FormatDuration(lease)),
 			fmt.Sprintf("use at most %s, or a lease of at least %s",
-				FormatDuration(max(0, (l.cfg.Timing.Lease-l.cfg.Timing.Renew-l.cfg.Timing.Call)/2).Truncate(time.Millisecond)),
+				FormatDuration(max(0, (lease-l.cfg.Timing.Renew-l.cfg.Timing.Call)/2).Truncate(time.Millisecond)),
 				FormatDuration(need)))
 	}
 }

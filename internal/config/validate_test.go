@@ -157,6 +157,8 @@ func TestParse_ReportsFindingForEachInvalidSetting(t *testing.T) {
 			[]string{"baton.yaml:11: store.election: 400ms is less than five heartbeats of 100ms; use at least 500ms, or a shorter heartbeat"}},
 		"an election that outlasts the lease": {"", "store: {election: 5s}",
 			[]string{"baton.yaml:11: warning: store.election: if the store's leader fails, an election of up to 10s can take longer than the lease of 2s; use at most 625ms, or a lease of at least 10.75s"}},
+		"an election that outlasts the lease in the store, which lasts for timing.pace": {"", "store: {election: 5s}\ntiming: {pace: 4s}",
+			[]string{"baton.yaml:11: warning: store.election: if the store's leader fails, an election of up to 10s can take longer than the lease of 4s; use at most 1.5s, or a lease of at least 11s"}},
 		"both an embedded and an external store": {"", "store: {peer_port: 7480, endpoints: [https://10.0.0.1:2379]}",
 			[]string{"baton.yaml:11: store.peer_port: applies only to the embedded store, but store.endpoints selects an external one; remove it, or remove store.endpoints"}},
 		"a password in an endpoint": {"", "store: {endpoints: [\"https://root:hunter2@10.0.0.1:2379\"]}",
