@@ -40,11 +40,11 @@ func bgpKeys() []Key {
 	return []Key{
 		newKey(block+".as", Integer).withRange("0", "4294967295").sameOnAllNodes().withExample("65001").
 			asRequiredWithHint("specify the AS number of the data nodes, such as 65001").
-			withDoc("The AS number of the data nodes. A BGP speaker in the agent announces the VIPs on lo, as /32 and /128, to the routers in neighbors: while this host holds them. The metric (MED) of an announcement is 4000000000 minus the epoch, so that routers prefer the newer of two announcements."),
+			withDoc("The AS number of the data nodes. A BGP speaker in the agent announces the VIPs on lo to the routers in the neighbors list. It announces each VIP as /32 or /128, and only while this host has the VIP. The metric (MED) of an announcement is 4000000000 minus the epoch, so that routers prefer the newer of two announcements."),
 		newKey(block+".router_id", IP).withExample("10.77.0.11").
 			withDoc("The BGP router ID, in the form of an IPv4 address. It must be different on every node. If empty, the node's own address is used, provided that it is IPv4."),
 		newKey(block+".listen", Integer).withDefault("0").withRange("0", "65535").sameOnAllNodes().
-			withDoc("The port on which the speaker accepts connections from routers, such as 179. With 0, it does not listen and only connects to them."),
+			withDoc("The port on which the speaker accepts connections from routers, such as 179. With 0, the speaker does not listen and only connects to the routers."),
 		newKey(block+".next_hops", StringList).withExample("[\"fd77::11\"]").
 			withFormat(isIPAddress, "is not an IP address", "use an address of this host, such as 10.77.0.11").
 			withDoc("The next hops of the announced routes, at most one for each address family. If empty, this host's address in the BGP session is used, which must be of the same family as the VIP."),
@@ -54,7 +54,7 @@ func bgpKeys() []Key {
 		newKey(block+".local_pref", Integer).withDefault("0").withRange("0", "4294967295").sameOnAllNodes().
 			withDoc("The local preference sent to neighbours in the same AS. 0 means the usual default of 100."),
 		newKey(block+".neighbors", BlockList).sameOnAllNodes().
-			withDoc("The routers to announce to. Clients can be routed as soon as one of them has the announcement. Each router without a session, or whose BFD session is down, is reported."),
+			withDoc("The routers to announce to. Clients can reach the VIP as soon as one router has the announcement. Each router without a session, or whose BFD session is down, is reported."),
 		newKey(router+".address", IP).asRequiredWithHint("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
 			withUniqueValues("list each router only once").
 			withDoc("The router's address."),
@@ -63,7 +63,7 @@ func bgpKeys() []Key {
 			withDoc("The router's AS number."),
 		newKey(router+".port", Integer).withDefault("179").withRange("1", "65535").sameOnAllNodes().withDoc("The port on which the router listens."),
 		newKey(router+".local_address", IP).withExample("10.77.0.11").
-			withDoc("This host's address in the BGP session. If empty, the source address of the route to the router."),
+			withDoc("This host's address in the BGP session. If empty, Baton uses the source address of the route to the router."),
 		newKey(router+".password_file", File).
 			withDoc("The file that contains the session password (TCP MD5, RFC 2385). If empty, no password is used."),
 		newKey(router+".hops", Integer).withDefault("0").withRange("0", "254").sameOnAllNodes().
@@ -71,9 +71,9 @@ func bgpKeys() []Key {
 		newKey(router+".ttl_security", Boolean).withDefault("false").sameOnAllNodes().
 			withDoc("Both ends reject packets that have travelled further than hops: allows (GTSM, RFC 5082). The router must enable it too."),
 		newKey(router+".hold_time", Duration).withDefault("9s").withRange("3s", "18h").sameOnAllNodes().
-			withDoc("The BGP hold time, in whole seconds. The session ends if nothing is received for this long; three keepalives are sent in that time. The lower value of the two ends applies. Without BFD, it is the only failure detection."),
+			withDoc("The BGP hold time, in whole seconds. The session ends if nothing is received for this long; three keepalives are sent in that time. The lower value of the two ends applies. Without BFD, only the hold time detects a failure."),
 		newKey(router+".bfd", Duration).withDefault("0s").withRange("0s", "10s").sameOnAllNodes().withExample("50ms").
-			withDoc("The interval at which BFD packets are sent and expected (RFC 5880, single hop). The longer interval of the two ends applies. 0s disables BFD. If it is enabled, no other BFD daemon, such as FRR's bfdd, may run on the host."),
+			withDoc("The interval at which BFD packets are sent and expected (RFC 5880, single hop). The longer interval of the two ends applies. 0s disables BFD. If BFD is enabled, no other BFD daemon, such as FRR's bfdd, may run on the host."),
 		newKey(router+".bfd_multiplier", Integer).withDefault("3").withRange("1", "255").sameOnAllNodes().
 			withDoc("The number of consecutive BFD packets that may be missed."),
 	}

@@ -91,11 +91,11 @@ func cloudAddressKinds() []cloudAddressKind {
 			specificKeys: func(block string) []Key {
 				return []Key{
 					newKey(block+".destination", Text).sameOnAllNodes().withExample("10.99.0.1/32").asRequiredWithExample().withValidator(validateRouteDestination).withDoc(
-						"The destination of an AWS route. Choose one outside the VPC's own ranges, so that it can move between subnets. Also list the address in `addresses:`, so that the host binds it."),
+						"The destination of an AWS route. Choose an address outside the VPC's own ranges, so that the address can move between subnets. Also list the address in `addresses:`, so that the host binds it."),
 					newKey(block+".tables", StringList).sameOnAllNodes().withExample("[rtb-0123456789abcdef0]").withUniqueValues("list each route table only once").
 						asRequiredWithHint("specify the route tables, such as [rtb-0123456789abcdef0]").
 						withFormat(idPrefixValidator("rtb-"), "is not a route table ID", "").withDoc(
-						"The route tables that contain the route. It is created in tables where it is missing."),
+						"The route tables that contain the route. Baton creates the route in each table that lacks it."),
 				}
 			},
 			permissions: "`ec2:DescribeRouteTables`, `ec2:ReplaceRoute` and `ec2:CreateRoute`", role: "instance's IAM role"},
@@ -103,7 +103,7 @@ func cloudAddressKinds() []cloudAddressKind {
 			url:               "https://vpc.cn-hangzhou.aliyuncs.com",
 			privateIPPrefixes: []string{"eni-"},
 			targetDoc:         " A network interface must be a secondary one, followed by the private address that the EIP maps to: eni-bp14v2sdd3v8htln/10.77.0.21.",
-			specificKeys:      resourceIDKey("The ID of an Alibaba Cloud elastic IP address (EIP). It must be unassociated from one instance before it is associated with the next, which takes several seconds.", "eip-", "eip-2zeerraiwb7uj6i0d0fo3"),
+			specificKeys:      resourceIDKey("The ID of an Alibaba Cloud elastic IP address (EIP). Baton must unassociate the EIP from one instance before it can associate the EIP with the next. This takes several seconds.", "eip-", "eip-2zeerraiwb7uj6i0d0fo3"),
 			permissions:       "`vpc:DescribeEipAddresses`, `vpc:AssociateEipAddress` and `vpc:UnassociateEipAddress`",
 			role:              "instance's RAM role"},
 		{kind: "aliyun_havip", exampleTarget: "i-bp67acfmxazb4ph0aaaa", targetPrefixes: []string{"i-", "eni-"}, region: "cn-hangzhou",
@@ -129,7 +129,7 @@ func (v cloudAddressKind) keys() []Key {
 	block := "endpoints[]." + v.kind
 	return append(v.specificKeys(block),
 		newKey(block+".to", StringList).sameOnAllNodes().withExample("[db1="+v.exampleTarget+"]").
-			withDoc("The cloud resource of each data node (of the endpoint's site, if it has one), listed once each as NODE=ID. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
+			withDoc("The cloud resource of each data node (of the endpoint's site, if it has one), as NODE=ID. List each node once. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
 		newKey(block+".region", Text).sameOnAllNodes().withExample(v.region).asRequiredWithExample().withFormat(regionPattern.MatchString, "is not a valid region", "").
 			withDoc("The cloud region."),
 		newKey(block+".keys_file", File).sameOnAllNodes().

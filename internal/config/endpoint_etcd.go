@@ -14,7 +14,7 @@ func etcdEndpointKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].etcd.endpoints", StringList).sameOnAllNodes().withExample("[https://10.0.0.1:2379]").
 			asRequiredWithHint("specify the etcd client URLs, such as [https://10.0.0.1:2379]").withValidator(urlValidator("an etcd server", "https://10.0.0.1:2379")).
-			withDoc("The client URLs of your own etcd cluster, in which Baton publishes the primary. The value is JSON: `{\"cluster\": …, \"epoch\": …, \"node\": …, \"address\": …, \"port\": …}`. It is written in one transaction that never overwrites a newer epoch."),
+			withDoc("The client URLs of your own etcd cluster, in which Baton publishes the primary. The value is JSON: `{\"cluster\": …, \"epoch\": …, \"node\": …, \"address\": …, \"port\": …}`. Baton writes the value in one transaction that never overwrites a newer epoch."),
 		newKey("endpoints[].etcd.key", Text).sameOnAllNodes().withExample("/services/shop/primary").
 			asRequiredWithHint("specify the key, such as /services/shop/primary").
 			withDoc("The etcd key."),

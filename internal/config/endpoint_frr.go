@@ -22,13 +22,13 @@ const loopbackInterface = "lo"
 func frrKeys() []Key {
 	return []Key{
 		newKey("endpoints[].frr.vtysh", StringList).sameOnAllNodes().withExample("[vtysh, -N, shop]").asCommand().
-			withDoc("The command that controls FRR. If empty, vtysh. FRR runs on every data node and announces the VIPs on lo by BGP. Baton adds a `network` statement for each VIP that has none, and FRR announces the VIP only while the host holds it. Configure sessions, passwords, timers and BFD in FRR itself."),
+			withDoc("The command that controls FRR. If empty, Baton runs vtysh. FRR runs on every data node and announces the VIPs on lo by BGP. Baton adds a `network` statement for each VIP that has none, and FRR announces the VIP only while the host holds it. Configure sessions, passwords, timers and BFD in FRR itself."),
 		newKey("endpoints[].frr.route_map", Text).sameOnAllNodes().withExample("SERVICE").
 			withFormat(routeMapPattern.MatchString, "is not a valid route-map name", "use the name from FRR's configuration").
 			withDoc("An FRR route-map that sets the communities, MED or local preference of the announcements. If empty, no route-map is used."),
 		newKey("endpoints[].frr.neighbors", StringList).sameOnAllNodes().withExample("[10.77.0.1, 10.77.0.2]").
 			withFormat(isIPAddress, "is not a valid router address", "use the address that `show bgp summary` prints, such as 10.77.0.1").
-			withDoc("The addresses of the routers that must receive the announcement. Clients can be routed as soon as one of them has it. Each router without a session, or whose BFD session is down, is reported. If empty, any one of FRR's neighbours is enough, and the others are not reported."),
+			withDoc("The addresses of the routers that must receive the announcement. Clients can reach the VIP as soon as one router has the announcement. Each router without a session, or whose BFD session is down, is reported. If empty, any one of FRR's neighbours is enough, and the others are not reported."),
 	}
 }
 

@@ -35,7 +35,7 @@ func haproxyKeys() []Key {
 		newKey("endpoints[].haproxy.servers", StringList).sameOnAllNodes().withExample("[db1=mysql1, db2=mysql2]").
 			withDoc("The HAProxy server name of each data node, if it differs from the node name."),
 		newKey("endpoints[].haproxy.shutdown_sessions", Boolean).withDefault("true").sameOnAllNodes().
-			withDoc("Close the sessions to a server that clients must leave. Otherwise, sessions to a failed host would hang."),
+			withDoc("Close the open sessions to the old primary after a failover or switchover. Otherwise, sessions to a failed host would hang."),
 	}
 }
 

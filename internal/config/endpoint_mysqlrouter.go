@@ -35,9 +35,9 @@ func mysqlRouterKeys() []Key {
 		newKey("endpoints[].mysqlrouter.pid_file", File).withDefault("/run/mysqlrouter/mysqlrouter.pid").sameOnAllNodes().
 			withDoc("The router's PID file (pid_file in its [DEFAULT] section)."),
 		newKey("endpoints[].mysqlrouter.restart", StringList).sameOnAllNodes().withExample("[systemctl, restart, mysqlrouter@shop]").asCommand().
-			withDoc("The command that restarts the router. It runs without a shell. If empty, systemctl restart mysqlrouter."),
+			withDoc("The command that restarts the router. It runs without a shell. If empty, Baton runs systemctl restart mysqlrouter."),
 		newKey("endpoints[].mysqlrouter.user", Text).sameOnAllNodes().withExample("baton_router").
-			withDoc("A database account, which needs no privileges. Baton logs in with it through the router and directly at the primary, to verify that both reach the same server. If empty, Baton checks only the router's process."),
+			withDoc("A database account, which needs no privileges. Baton logs in with this account twice: through the router, and directly at the primary. Both connections must reach the same server. If empty, Baton checks only the router's process."),
 		newKey("endpoints[].mysqlrouter.password_file", File).sameOnAllNodes().withDoc("The file that contains the account's password."),
 	}
 }

@@ -47,9 +47,9 @@ func nginxKeys() []Key {
 		newKey("endpoints[].nginx.port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").sameOnAllNodes().
 			withDoc("The port on the primary's host that nginx connects to. 0 means the port of the database server, or the first port of the service."),
 		newKey("endpoints[].nginx.pid_file", File).withDefault("/run/nginx.pid").sameOnAllNodes().
-			withDoc("The PID file of nginx. Baton sends SIGHUP to that process to reload it, and monitors its workers."),
+			withDoc("The PID file of nginx. Baton sends SIGHUP to that process to reload nginx, and monitors the nginx workers."),
 		newKey("endpoints[].nginx.check", StringList).sameOnAllNodes().withExample("[/usr/local/nginx/sbin/nginx, -t, -q]").asCommand().
-			withDoc("The command that tests the nginx configuration. It runs without a shell. If empty, nginx -t -q."),
+			withDoc("The command that tests the nginx configuration. It runs without a shell. If empty, Baton runs nginx -t -q."),
 		newKey("endpoints[].nginx.reload", StringList).sameOnAllNodes().withExample("[systemctl, reload, nginx]").asCommand().
 			withDoc("A command that reloads nginx, used instead of the signal."),
 		newKey("endpoints[].nginx.through", Text).sameOnAllNodes().withExample("127.0.0.1:3306").

@@ -39,13 +39,13 @@ func proxysqlKeys() []Key {
 			"2147483647").withUnitName("hostgroup").sameOnAllNodes().
 			withDoc("The hostgroup of the replicas. Baton adds missing data nodes to it. With 0, Baton manages no reader hostgroup."),
 		newKey("endpoints[].proxysql.primary_reads", Boolean).withDefault("true").sameOnAllNodes().
-			withDoc("Keep the primary in the reader hostgroup if it is listed there. If false, it is OFFLINE_HARD there while it is primary."),
+			withDoc("Keep the primary in the reader hostgroup if it is listed there. If false, the primary is OFFLINE_HARD in the reader hostgroup."),
 		newKey("endpoints[].proxysql.servers", StringList).sameOnAllNodes().withExample("[db1=mysql1.example.org, db2=mysql2.example.org]").
 			withDoc("The hostname of each node in mysql_servers, if it differs from the node's address."),
 		newKey("endpoints[].proxysql.save_to_disk", Boolean).withDefault("true").sameOnAllNodes().
 			withDoc("Save changes with SAVE MYSQL SERVERS TO DISK, so that a restarted ProxySQL does not route to an old primary."),
 		newKey("endpoints[].proxysql.encrypted", Boolean).withDefault("false").sameOnAllNodes().
-			withDoc("Connect to the admin interface over TLS, which ProxySQL offers if mysql-have_ssl is true. Its certificate must contain its address and be signed by tls.ca."),
+			withDoc("Connect to the admin interface over TLS, which ProxySQL offers if mysql-have_ssl is true. ProxySQL's certificate must contain its address and be signed by tls.ca."),
 		newKey("endpoints[].proxysql.any_name", Boolean).withDefault("false").sameOnAllNodes().
 			withDoc("Accept any certificate signed by tls.ca, without verifying the host name. The certificate that ProxySQL generates itself (signed by proxysql-ca.pem) contains no host name."),
 	}, tlsKeys("endpoints[].proxysql")...)

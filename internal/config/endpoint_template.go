@@ -76,9 +76,9 @@ func templateKeys() []Key {
 			withFormat(isFileMode, "is not a valid file mode", "use octal notation, such as 0644").
 			withDoc("The file's permissions, in octal."),
 		newKey("endpoints[].template.owner", Text).withExample("haproxy:haproxy").
-			withDoc("The file's owner, as user or user:group. If empty, the user that the agent runs as."),
+			withDoc("The file's owner, as user or user:group. If empty, the owner is the user that the agent runs as."),
 		newKey("endpoints[].template.check", StringList).withExample("[haproxy, -c, -f, /etc/haproxy]").asCommand().
-			withDoc("A command that runs after the file is replaced. If it fails, the previous file is restored. It runs without a shell, with BATON_FILE, BATON_PRIMARY, BATON_EPOCH and BATON_CLUSTER in the environment."),
+			withDoc("A command that runs after the file is replaced. If the command fails, the previous file is restored. It runs without a shell, with BATON_FILE, BATON_PRIMARY, BATON_EPOCH and BATON_CLUSTER in the environment."),
 		newKey("endpoints[].template.reload", StringList).withExample("[systemctl, reload, haproxy]").asCommand().
 			withDoc("A command that runs after the check. If it fails, the previous file is restored and reloaded. Each command is killed if it exceeds the endpoint's timeout."),
 	}
