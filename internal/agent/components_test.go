@@ -32,7 +32,7 @@ func TestAttachComponents_KeepsOrderAndSkipsMissingComponents(t *testing.T) {
 				host: &hostComponents{endpoints: &endpointmgr.Manager{}, workload: &databaseHost{commitDelay: &commitDelay{}}, clientTakeover: &clientconn.StaleConnResetter{},
 					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
 			[]string{"0 *agent.commitDelay", "1 *clientconn.StaleConnResetter", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
-				"1 *endpointmgr.Manager", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
+				"1 *endpointmgr.Manager", "2 *endpointmgr.DNSZone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
 	} {
 		l := &mainLoop{}
 		tt.agent.attachComponents(l)
