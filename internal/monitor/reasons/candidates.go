@@ -61,7 +61,7 @@ func candidateSelectionReasons() []Entry {
 			"Baton elects the previous primary again, regardless of the other nodes' sites and preferences, because a change of primary would disturb clients needlessly.",
 			"Nothing."},
 		{cluster.RejectedFartherSite, Normal, "The node is in a less preferred site.",
-			"In the list `sites`, the site of this node comes after the site of the elected node. Alternatively, the node is not in the old primary's site.",
+			"In the list `sites:`, the site of this node comes after the site of the elected node. Alternatively, the node is not in the old primary's site.",
 			"Baton prefers the node in the closer site.",
 			"Nothing."},
 		{cluster.RejectedLessPreferred, Normal, "Another node has a higher preference.",

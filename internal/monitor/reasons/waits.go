@@ -80,7 +80,7 @@ func noActionReasons() []Entry {
 		{cluster.AwaitingNodes, Notice, "The cluster is new, and not every node has reported.",
 			"The message names the nodes that have not reported or whose server does not respond.",
 			"Baton waits, because a missing node could be the one that clients write to.",
-			"Start the agent and the server on every listed node. If a node will never be available, remove it from the list `nodes` in the configuration of all other nodes."},
+			"Start the agent and the server on every listed node. If a node will never be available, remove it from the list `nodes:` in the configuration of all other nodes."},
 		{cluster.ConfigDiffers, Warning, "Nodes run with different settings.",
 			"Every node publishes a hash of the settings that must be identical everywhere. The message names the nodes that differ.",
 			"Baton continues to manage the cluster. If the nodes differ in cluster, nodes, sites, timing or durability, Baton suspends automatic failover until they agree, because nodes with different rules must not decide about the same lease.",
