@@ -46,7 +46,7 @@ func All() []Mutant {
 		{"lag ignores received but unapplied transactions", "node/measure.go",
 			"n.PrimaryHistory.MeasureLag(replica.Executed, replica.at)", "n.PrimaryHistory.MeasureLag(replica.Transactions(), replica.at)", 0, nil},
 		{"node measures lag from its stale published position", "node/measure.go",
-			"serverStatus{n.Server, now, now, true}", "serverStatus{n.published.Server, now, now, true}", 0, nil},
+			"serverStatus{n.Server, now, now, true}", "serverStatus{n.publishedFact.Server, now, now, true}", 0, nil},
 		{"candidate applying a large transaction counts as stalled", "decide/decide.go",
 			"progressAt := max(seen.ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)", "progressAt := max(w.PhaseStartedAt, w.StoreRecoveredAt)", 0, nil},
 		{"readiness verdict counts the store member on the primary's host", "decide/survivors.go",
