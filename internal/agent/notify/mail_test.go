@@ -246,9 +246,9 @@ func TestMailSender_ReportsServerErrors(t *testing.T) {
 	}{
 		"a wrong password": {func(m *MailSender) { m.Password = "wr0ng" },
 			`log in to the mail server as baton: 535 "Incorrect authentication data"`},
-		"no login": {func(m *MailSender) { m.User = "" }, `to dba@example.com: 550 "log in first"`},
+		"no login": {func(m *MailSender) { m.User = "" }, `add the recipient dba@example.com: 550 "log in first"`},
 		"an unknown recipient": {func(m *MailSender) { m.To = []string{"nobody@example.com"} },
-			`to nobody@example.com: 550 "no such user here"`},
+			`add the recipient nobody@example.com: 550 "no such user here"`},
 		"an untrusted certificate": {func(m *MailSender) { m.TLS = nil }, "certificate"},
 		"implicit TLS on a plain port": {func(m *MailSender) { m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, mailPort) },
 			"tls: first record does not look like a TLS handshake"},
