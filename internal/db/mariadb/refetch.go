@@ -61,14 +61,17 @@ func (s *session) startReceiverBeforeApplier(ctx context.Context) error {
 
 // startReceiverBeforeApplierSQL starts the applier only if the receiver is still running. With both
 // threads stopped, the start would discard the relay log, which may have acknowledged transactions.
+//
+// The receivers of other replication channels have older thread IDs. A receiver has the command
+// Connect until its source accepts the first connection.
 var startReceiverBeforeApplierSQL = fmt.Sprintf(`BEGIN NOT ATOMIC
-	DECLARE other_receivers INT DEFAULT (%[1]s);
+	DECLARE newest_thread BIGINT DEFAULT (SELECT MAX(id) FROM information_schema.processlist);
 	START SLAVE IO_THREAD;
-	DO SLEEP(%[2]g);
-	IF (%[1]s) > other_receivers THEN START SLAVE SQL_THREAD; END IF;
-END`, countReceiversSQL, applierStartDelay.Seconds())
-
-const countReceiversSQL = "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Slave_IO'"
+	DO SLEEP(%g);
+	IF EXISTS (SELECT 1 FROM information_schema.processlist
+		WHERE id > newest_thread AND user = 'system user' AND command IN ('Connect', 'Slave_IO'))
+	THEN START SLAVE SQL_THREAD; END IF;
+END`, applierStartDelay.Seconds())
 
 // positionHasReached reports whether a position is at or beyond the newest transactions of a set.
 func positionHasReached(position string, set gtid.Set) bool {

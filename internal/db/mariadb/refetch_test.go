@@ -12,6 +12,7 @@ import (
 )
 
 const (
+	countReceiversSQL      = "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Slave_IO'"
 	countApplierThreadsSQL = "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Slave_SQL'"
 	countInStateSQL        = "SELECT COUNT(*) FROM information_schema.processlist WHERE state = ?"
 )
@@ -73,6 +74,22 @@ func TestRefetch_StartsApplierIfInterrupted(t *testing.T) {
 	interrupt(openSession(t, server).startReceiverBeforeApplier)
 	openSession(t, server)
 	replica.WaitForValue(t, "1", countApplierThreadsSQL)
+}
+
+// A new primary can refuse the first connections, for example until its firewall gate opens. The
+// receiver then keeps connecting, and the applier must start nevertheless.
+func TestRefetch_StartsApplierWhileReceiverIsConnecting(t *testing.T) {
+	t.Parallel()
+	source, replica, server := startSourceAndReplica(t)
+	replica.Exec(t, "STOP SLAVE", "CHANGE MASTER TO MASTER_CONNECT_RETRY = 1")
+	source.ExecUnlogged(t, "ALTER USER r@'127.0.0.1' ACCOUNT LOCK")
+	source.Exec(t, "INSERT INTO app.t VALUES (1)")
+
+	if err := openSession(t, server).startReceiverBeforeApplier(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	source.ExecUnlogged(t, "ALTER USER r@'127.0.0.1' ACCOUNT UNLOCK")
+	replica.WaitForValue(t, "1", "SELECT COUNT(*) FROM app.t")
 }
 
 // If an operator stops the receiver before the applier starts, that start would discard the relay log.
