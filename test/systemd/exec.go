@@ -67,14 +67,15 @@ func (h *Hosts) output(ctx context.Context, host string, args ...string) (string
 	return string(out), err
 }
 
-// CopyFile copies a file from this machine to a host.
+// CopyFile copies a file from this machine to a host. It syncs the file, so that a later PowerOff
+// does not lose it.
 func (h *Hosts) CopyFile(ctx context.Context, host, file, path string) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return fmt.Errorf("copy to %s: %w", host, err)
 	}
 	defer f.Close()
-	cmd, err := h.Command(ctx, host, "sh", "-c", `mkdir -p "$(dirname "$1")" && cat >"$1"`, "put", path)
+	cmd, err := h.Command(ctx, host, "sh", "-c", `mkdir -p "$(dirname "$1")" && cat >"$1" && sync -f "$1"`, "put", path)
 	if err != nil {
 		return err
 	}
