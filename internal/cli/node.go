@@ -109,7 +109,7 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 	}
 	lasts, err := parseDurationWithDays(n.validFor)
 	if err != nil {
-		return UsageErrorf("--lasts: %w", err)
+		return err
 	}
 	if _, err := os.Lstat(n.file); n.file != "" && !errors.Is(err, fs.ErrNotExist) {
 		return UsageErrorf("--file: %s already exists: choose another name", n.file)
