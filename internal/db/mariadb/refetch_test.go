@@ -99,6 +99,10 @@ func TestRefetch_KeepsRelayLogIfReceiverStops(t *testing.T) {
 	replica.Exec(t, "STOP SLAVE")
 	source.Exec(t, "INSERT INTO app.t VALUES (1)")
 
+	// The receiver of another channel, which cannot log in, must not count as the stopped receiver.
+	replica.Exec(t, fmt.Sprintf("CHANGE MASTER 'other' TO MASTER_HOST = '%s', MASTER_PORT = %d, MASTER_USER = 'unknown'", replica.Host, replica.Port),
+		"START SLAVE 'other' IO_THREAD")
+
 	// The test ends the delay itself, so that the result does not depend on the machine's speed.
 	statement := strings.Replace(startReceiverBeforeApplierSQL, fmt.Sprintf("SLEEP(%g)", applierStartDelay.Seconds()), "GET_LOCK('delay', 60)", 1)
 	delay, err := server.DialWithAgentAccount(t.Context())
