@@ -87,7 +87,8 @@ func TestMigration_FromKeepalivedAndBack(t *testing.T) {
 	runOn(t, h, "db1", `systemctl is-active mariadb.socket && journalctl -u baton | grep "pid=$(pidof mariadbd)"`)
 	waitForReplicasToCatchUp(t, h, "db1")
 	c = startClients(t, h, systemd.VirtualAddress)
-	runOn(t, h, "db1", "baton switchover --to db2")
+	// The manually configured replicas can apply more slowly than the clients write.
+	runOn(t, h, "db1", "baton switchover --to db2 --slow-writers")
 	if _, primary := stopClientsAndVerify(t, h, c); primary != "db2" {
 		t.Errorf("after the switchover the primary is %s, want db2", primary)
 	}
