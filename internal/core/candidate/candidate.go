@@ -31,6 +31,7 @@ type Replica struct {
 	Maintenance    string
 	HoldReason     string // why the node is on hold until the operator acts; empty if it is not on hold
 	UnfitReason    string // why the server's settings are unsuitable for a primary; may be empty
+	DataDifference string // describes a proven difference from the primary's data; may be empty
 	CheckBreach    string // describes a failing resource check that is set to trigger a failover; may be empty
 	NetworkProblem string // describes a problem with the network between this node and the clients; may be empty
 	Failed         bool   // the node failed as primary or candidate in the current failover
@@ -43,7 +44,7 @@ type Replica struct {
 // the given epoch. It ignores a vote (Fact.Promise) that the node gave for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
 	r := Replica{Node: node, Server: fact.Server, Service: fact.Service, Errant: fact.Errant, HoldReason: fact.HoldReason,
-		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary()}
+		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary(), DataDifference: fact.DescribeDataDifference()}
 	if fact.Network.State == cluster.HealthDown || fact.Network.State == cluster.HealthSuspect {
 		r.NetworkProblem = fact.Network.Evidence
 	}

@@ -140,6 +140,7 @@ const (
 	ServerDown                Reason = "server-down"           // the database server is down
 	ReplicaBroken             Reason = "replication-broken"    // replication has stopped with an error
 	Diverged                  Reason = "errant-transactions"   // the server has errant transactions
+	DataDiffers               Reason = "data-differs"          // a comparison proved that tables differ from the primary's; also used to reject a candidate
 	HistoryChanged            Reason = "history-changed"       // a GTID history was changed outside replication
 	LogsPurged                Reason = "logs-purged"           // the primary has purged binary logs that a replica needs
 	ClonedServer              Reason = "cloned-server"         // two nodes have the same server_id or server_uuid

@@ -44,6 +44,10 @@ var conditionsZH = map[cluster.Reason]translation{
 		"搁置这个节点：它不再同步，不会被提升，也不对客户端开放。不会丢弃任何数据。如果所有能接替的从库都被人写入过，会自动对其中一个执行 rewind。这些事务的内容会写入这台主机 `data_dir` 下的 `lost/`。",
 		"先看报告：在这台主机上，`baton lost` 显示列表，`baton lost EPOCH` 显示内容。把要保留的改动在主库上重放：报告旁边的 `replay.sql` 可以完成，前提是那些行没有变过。" +
 			"然后用 `baton rejoin NODE --rewind` 在这里撤销它们（MariaDB），或者用 `--reclone` 重新复制数据；之后会自动跟上主库。详见 `docs/recover.zh.md`。"},
+	cluster.DataDiffers: {"这个数据库的数据与主库不一致。",
+		"两个数据库回放了相同的事务，但校验发现有些表的行或表结构不同。详情中注明了对比的数据库。校验无法判断哪一方是正确的。",
+		"不做任何修复。只有在没有其他节点能接替时才提升这个节点，不选它作为重新克隆的数据来源，不加 `--force` 时拒绝切换到它。这些表校验一致或重新克隆之后，异常结束。",
+		"`baton verify --last` 显示不一致的表和键范围。如果主库是正确的，执行 `baton rejoin NODE --reclone`。也可以自行修复这些行，然后执行 `baton verify`。详见 `docs/verify.md`。"},
 	cluster.HistoryChanged: {"某个数据库的 GTID 历史在复制之外被改动了。",
 		"两次读取之间，数据库的 GTID 状态发生回退，或最早的 binlog 被替换（`RESET MASTER`、`RESET BINARY LOGS AND GTIDS`）；或者设置了任何 binlog 中都没有的位置（`gtid_purged` 或 `gtid_slave_pos`，导入转储文件时会这样）。详情中注明是哪一种。",
 		"不改动任何数据。主库被重置后，搁置所有从库并清空确认集合：最新数据只在主库上，不执行 `baton failover --force` 就不会提升任何从库。从库被重置后，只搁置这个从库。",
