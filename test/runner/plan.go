@@ -49,6 +49,7 @@ var systemTests = map[string][]string{
 	"internal/cli": {"TestKeepalived_MovesVIPWithPrimary"},
 
 	"internal/db/binlog/backfill": {"TestBackfill_RealServersReceiveMissingTransactions/mysql"},
+	"internal/db/compare":         {"TestRun_OnMySQL", "TestRun_OnMixedMySQLVersions"},
 	"internal/db/binlog/txreport": {"TestReport_RealServersListErrantTransactions/mysql"},
 
 	"internal/endpoint/dns/resolver": {"TestCheck_ReportsResolverThatCachesTooLong"},

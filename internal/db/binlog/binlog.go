@@ -1,7 +1,7 @@
 // Package binlog defines the event types and the common event header of binary log format version
 // 4, which MySQL has used since 5.0 and MariaDB has always used.
 //
-// It does not read files, and it parses only the bodies of GTID and query events. Callers must
+// It does not read files, and it parses only the bodies of GTID, query and row events. Callers must
 // validate a header's length before using it, because a crashed server can leave arbitrary bytes at
 // the end of its log.
 package binlog
@@ -33,13 +33,17 @@ const (
 	Rotate             EventType = 4
 	FormatDescription  EventType = 15
 	Xid                EventType = 16
+	TableMapEvent      EventType = 19
 	Incident           EventType = 26
+	RowsQuery          EventType = 29
 	GTID               EventType = 33 // MySQL's GTID event
 	AnonymousGTID      EventType = 34
 	PreviousGTIDs      EventType = 35
 	XAPrepare          EventType = 38
 	TransactionPayload EventType = 40 // an event that contains a whole compressed transaction
 	TaggedGTID         EventType = 42
+	AnnotateRows       EventType = 160
+	Checkpoint         EventType = 161
 	MariaDBGTID        EventType = 162
 	GTIDList           EventType = 163
 	StartEncryption    EventType = 164 // all events after a StartEncryption event are encrypted
@@ -67,6 +71,9 @@ func ParseHeader(b []byte) Header {
 	return Header{Kind: EventType(b[KindOffset]), ServerID: binary.LittleEndian.Uint32(b[ServerIDOffset:]),
 		Length: int64(binary.LittleEndian.Uint32(b[LengthOffset:]))}
 }
+
+// EndPosition returns the lower 32 bits of the position after an event, given its header.
+func EndPosition(header []byte) uint32 { return binary.LittleEndian.Uint32(header[EndPosOffset:]) }
 
 // IsPlausible reports whether the header can belong to a valid event that fits into the remaining
 // bytes.

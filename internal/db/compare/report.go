@@ -87,7 +87,7 @@ type Difference struct {
 	// They are user data. They are empty if the table has no usable key.
 	From []string `json:"from,omitempty"`
 	To   []string `json:"to,omitempty"`
-	// Rows is the number of rows that differ. Without a key, it is a lower bound.
+	// Rows is the number of rows that differ. Without a key, it is an estimate.
 	Rows   int64  `json:"rows,omitempty"`
 	Detail string `json:"detail,omitempty"`
 }

@@ -22,12 +22,12 @@ type templateCache struct {
 func (all *templateCache) dirFor(flavor, mysqld, version string) (string, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if dir, ok := all.dirs[flavor]; ok {
+	if dir, ok := all.dirs[mysqld]; ok {
 		return dir, nil
 	}
 	dir, err := makeTemplate(specFor(flavor, version), mysqld, version)
 	if err == nil {
-		all.dirs[flavor] = dir
+		all.dirs[mysqld] = dir
 	}
 	return dir, err
 }

@@ -199,19 +199,19 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 	if complete {
 		body = body[:max(len(body)-s.checksumSize, 0)]
 	}
-	switch layout, isRows := rowEventLayouts[h.Kind]; {
+	switch {
 	case h.Kind == binlog.Xid, h.Kind == binlog.XAPrepare:
 		return errTransactionEnd
 	case h.Kind == binlog.Query:
 		s.addStatement(body)
-	case h.Kind == tableMapEvent:
+	case h.Kind == binlog.TableMapEvent:
 		s.addTable(body)
-	case isRows && !complete:
+	case h.Kind.HasDecodableRows() && !complete:
 		s.hasRows = true
 		s.estimatedRows++
-	case isRows:
-		s.addRows(layout, body)
-	case hasUndecodableRows(h.Kind):
+	case h.Kind.HasDecodableRows():
+		s.addRows(h.Kind, body)
+	case h.Kind.HasUndecodableRows():
 		s.hasRows, s.rowCountUnknown = true, true
 	}
 	return nil
@@ -251,29 +251,38 @@ func (s *Scanner) addStatement(body []byte) {
 	}
 }
 
+type tableInfo struct {
+	*binlog.TableMap
+	sample rowSample
+}
+
+// rowSample describes the most recently decoded row event of a table.
+type rowSample struct {
+	kind                  binlog.EventType
+	rows, bytes, useCount int
+}
+
 func (s *Scanner) addTable(body []byte) {
-	c := eventCursor{unread: body}
-	if id := c.readUint(6); s.tables[id] == nil {
-		s.tables[id] = readTableMap(&c)
+	if id := binlog.TableID(body); s.tables[id] == nil {
+		s.tables[id] = &tableInfo{TableMap: binlog.ParseTableMap(body)}
 	}
 }
 
-func (s *Scanner) addRows(layout rowLayout, body []byte) {
+func (s *Scanner) addRows(kind binlog.EventType, body []byte) {
 	s.hasRows = true
-	c := eventCursor{unread: body}
-	t := s.tables[c.readUint(6)]
+	t := s.tables[binlog.TableID(body)]
 	if t == nil {
 		s.rowCountUnknown = true
 		return
 	}
-	s.recordTableName(t.name)
+	s.recordTableName(t.Name)
 	// The last row event of a statement is short, so use the sampled row size only for events whose
 	// length is similar to the sampled event's.
 	sample := &t.sample
-	if sample.useCount%rowSampleInterval == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
-		rows, ok := t.countRows(&c, layout)
+	if sample.useCount%rowSampleInterval == 0 || sample.kind != kind || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
+		rows, ok := t.ScanRows(kind, body, nil)
 		s.rowCountUnknown = s.rowCountUnknown || !ok
-		*sample = rowSample{layout: layout, rows: rows, bytes: len(body)}
+		*sample = rowSample{kind: kind, rows: rows, bytes: len(body)}
 	}
 	sample.useCount++
 	s.estimatedRows += float64(sample.rows) * float64(len(body)) / float64(max(sample.bytes, 1))

@@ -30,7 +30,7 @@ func gtidEvent(number byte) []byte {
 
 // Test events: a table a.t with one TINYINT column, an insert of two rows, and a commit.
 var (
-	mapEvent    = buildEvent(tableMapEvent, 9, 0, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 1, 't', 0, 1, 1, 0)
+	mapEvent    = buildEvent(binlog.TableMapEvent, 9, 0, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 1, 't', 0, 1, 1, 0)
 	rowsEvent   = buildEvent(23, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0, 5, 0, 6)
 	commitEvent = buildEvent(binlog.Xid)
 )
@@ -81,7 +81,7 @@ func FuzzEvents(f *testing.F) {
 	f.Add(mapEvent[binlog.HeaderLength:], rowsEvent[binlog.HeaderLength:])
 	f.Fuzz(func(t *testing.T, columns, rows []byte) {
 		s := &Scanner{inTransaction: true, tables: map[uint64]*tableInfo{}}
-		for _, e := range [][]byte{buildEvent(tableMapEvent, columns...), buildEvent(23, rows...), buildEvent(31, rows...), buildEvent(binlog.Query, rows...)} {
+		for _, e := range [][]byte{buildEvent(binlog.TableMapEvent, columns...), buildEvent(23, rows...), buildEvent(31, rows...), buildEvent(binlog.Query, rows...)} {
 			if err := s.addEvent(binlog.ParseHeader(e), e[binlog.HeaderLength:]); err != nil {
 				t.Fatal(err)
 			}

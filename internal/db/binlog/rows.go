@@ -1,12 +1,6 @@
-package relaylog
+package binlog
 
-import (
-	"math/bits"
-
-	"github.com/baton-db/baton/internal/db/binlog"
-)
-
-const tableMapEvent binlog.EventType = 19
+import "math/bits"
 
 // rowLayout is the structure of a row event.
 type rowLayout struct {
@@ -16,44 +10,50 @@ type rowLayout struct {
 
 // rowEventLayouts maps the event types for write, update and delete rows (versions 1 and 2) to
 // their layout.
-var rowEventLayouts = map[binlog.EventType]rowLayout{
+var rowEventLayouts = map[EventType]rowLayout{
 	23: {1, false}, 24: {2, false}, 25: {1, false},
 	30: {1, true}, 31: {2, true}, 32: {1, true},
 }
 
-// hasUndecodableRows reports whether an event contains rows that this package cannot decode:
+// HasUndecodableRows reports whether an event contains rows that this package cannot decode:
 // MySQL's partial JSON updates and compressed transactions, and MariaDB's compressed row events.
-func hasUndecodableRows(k binlog.EventType) bool {
-	return k == 39 || k == binlog.TransactionPayload || k >= 166 && k <= 171
+func (k EventType) HasUndecodableRows() bool {
+	return k == 39 || k == TransactionPayload || k >= 166 && k <= 171
 }
 
-// tableInfo contains the table name and column sizes from a table map event.
-type tableInfo struct {
-	name    string
-	columns []columnSize // nil if a column type is unknown
-	sample  rowSample
+// HasDecodableRows reports whether TableMap.ScanRows can read an event of this type.
+func (k EventType) HasDecodableRows() bool { return rowEventLayouts[k].imagesPerRow > 0 }
+
+// InsertsRows reports whether a decodable row event only inserts rows.
+func (k EventType) InsertsRows() bool { return k == 23 || k == 30 }
+
+// TableMap contains the table name and the columns from a table map event.
+type TableMap struct {
+	Name      string // schema.table
+	TypeCodes []byte
+	columns   []columnSize // nil if a column type is unknown
 }
 
-// rowSample describes the most recently decoded row event of a table.
-type rowSample struct {
-	layout                rowLayout
-	rows, bytes, useCount int
-}
+const tableIDLength = 6
+
+// TableID returns the number that links a row event to its table map event.
+func TableID(body []byte) uint64 { return (&eventCursor{unread: body}).readUint(tableIDLength) }
 
 // columnSize describes the length of a column value: either a fixed number of bytes, or a length
 // prefix of the given width.
 type columnSize struct{ fixedBytes, prefixBytes int }
 
-// readTableMap parses a table map event. The cursor must be positioned after the table ID.
-func readTableMap(c *eventCursor) *tableInfo {
-	c.readBytes(2) // skip the event's flags
+// ParseTableMap parses the body of a table map event.
+func ParseTableMap(body []byte) *TableMap {
+	c := &eventCursor{unread: body}
+	c.readBytes(tableIDLength + 2) // skip the table ID and the event's flags
 	schema := string(c.readBytes(int(c.readUint(1))))
 	c.readBytes(1)
-	t := &tableInfo{name: schema + "." + string(c.readBytes(int(c.readUint(1))))}
+	t := &TableMap{Name: schema + "." + string(c.readBytes(int(c.readUint(1))))}
 	c.readBytes(1)
-	types := c.readBytes(c.readPackedInt())
+	t.TypeCodes = append(t.TypeCodes, c.readBytes(c.readPackedInt())...)
 	meta := eventCursor{unread: c.readBytes(c.readPackedInt())}
-	for _, kind := range types {
+	for _, kind := range t.TypeCodes {
 		col, known := readColumnSize(kind, &meta)
 		if !known || meta.truncated {
 			t.columns = nil
@@ -116,9 +116,13 @@ func stringColumnSize(maxBytes uint64) columnSize {
 // plus one byte per two remaining digits.
 func decimalSize(digits int) int { return digits/9*4 + (digits%9+1)/2 }
 
-// countRows counts the rows in a row event. The cursor must be positioned after the table ID.
-func (t *tableInfo) countRows(c *eventCursor, layout rowLayout) (rows int, ok bool) {
-	c.readBytes(2) // skip the event's flags
+// ScanRows counts the rows in the body of a row event. If visit is not nil, it receives each row
+// image, with nil for a value that is NULL or not logged. The image after an update keeps the old
+// values of the columns that it does not log.
+func (t *TableMap) ScanRows(kind EventType, body []byte, visit func(image [][]byte)) (rows int, ok bool) {
+	layout := rowEventLayouts[kind]
+	c := &eventCursor{unread: body}
+	c.readBytes(tableIDLength + 2) // skip the table ID and the event's flags
 	if layout.hasExtraData {
 		c.readBytes(int(c.readUint(2)) - 2)
 	}
@@ -129,10 +133,14 @@ func (t *tableInfo) countRows(c *eventCursor, layout rowLayout) (rows int, ok bo
 	for i := range present {
 		present[i] = c.readBytes((len(t.columns) + 7) / 8)
 	}
+	image := make([][]byte, len(t.columns))
 	for len(c.unread) > 0 {
+		clear(image)
 		before := len(c.unread)
 		for _, columns := range present {
-			t.skipRowImage(c, columns)
+			if t.readRowImage(c, columns, image); visit != nil {
+				visit(image)
+			}
 		}
 		if len(c.unread) == before {
 			return 0, false
@@ -142,8 +150,8 @@ func (t *tableInfo) countRows(c *eventCursor, layout rowLayout) (rows int, ok bo
 	return rows, !c.truncated
 }
 
-// skipRowImage skips one row image, which has a NULL bit for each column that is present.
-func (t *tableInfo) skipRowImage(c *eventCursor, present []byte) {
+// readRowImage reads one row image, which has a NULL bit for each column that is present.
+func (t *TableMap) readRowImage(c *eventCursor, present []byte, image [][]byte) {
 	count := 0
 	for i, b := range present {
 		count += bits.OnesCount8(b << max(8*(i+1)-len(t.columns), 0)) // ignore the padding bits
@@ -156,8 +164,8 @@ func (t *tableInfo) skipRowImage(c *eventCursor, present []byte) {
 		if !isBitSet(present, i) {
 			continue
 		}
-		if !isBitSet(nulls, seen) {
-			c.readBytes(col.fixedBytes + int(c.readUint(col.prefixBytes)))
+		if image[i] = nil; !isBitSet(nulls, seen) {
+			image[i] = c.readBytes(col.fixedBytes + int(c.readUint(col.prefixBytes)))
 		}
 		seen++
 	}
