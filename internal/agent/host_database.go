@@ -43,6 +43,7 @@ type databaseHost struct {
 	channel    *replicationChannelManager
 	steps      *stepRunner
 	applier    applierMonitor
+	adoption   *adoptionCheck
 	emptyCheck *emptyServerCheck // detects a server without user data
 
 	portDiscovery portDiscovery
@@ -179,6 +180,10 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	}
 	h.steps.errantData = h.errantData
 	h.steps.gtidHistory = errant.OpenGTIDHistoryWatcher(c.StateDir(), h.errantData.DescribeUnfinishedRewind() != "", a.Log)
+	if h.adoption, err = newAdoptionCheck(a, server); err != nil {
+		return err
+	}
+	h.steps.adoption = h.adoption
 	h.wasManagedBefore = a.state.Epoch != 0
 	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastKnownBinlogPath,
 		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
@@ -207,6 +212,7 @@ func (h *databaseHost) attachToLoop(a *Agent, l *mainLoop) {
 	_, l.Host.NoFirewall = h.gate.(*gateWithoutFirewall)
 	l.Host.UnfinishedRewind = h.errantData.DescribeUnfinishedRewind()
 	l.stepQueues.performStep = h.steps.performStep
+	l.Isolation = h.adoption.saved.Isolation
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
 	l.Host.UnfinishedReclone = h.cloner.RecoverAtStartup()
@@ -298,6 +304,7 @@ func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact,
 		h.binlogSender.RecordExecutedGTIDs(o.Server)
 		h.applier.recordAndAddApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
+		err = h.adoption.addFindings(ctx, &o, r)
 	}
 	if no, refused := errors.AsType[*flavor.UnsupportedServerError](err); refused && !h.observeOnly {
 		// The server is not supported. After a host boot, the agent starts before the server, so

@@ -58,6 +58,12 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 	case reconcile.StepAcceptHistory:
 		detail = "its data was not changed"
 	case reconcile.StepReclone:
+		// An agent of an earlier version may have accepted the request without this check.
+		_, facts := e.ClusterState()
+		if why := facts[e.Self].Isolation.WhyCannotCopyData(e.Self); why != "" {
+			err = errors.New(why)
+			break
+		}
 		e.CloseSession() // the server is about to be restarted with other data
 		// A firewall rule from this node's last election vote may still block the donor, to which a
 		// MySQL server must connect directly. Unblocking is safe: replication is stopped, so the
@@ -69,6 +75,9 @@ func (e *stepRunner) performRejoinStep(ctx context.Context, s reconcile.Step) (n
 		detail, err = e.errantData.Rewind(ctx, e.WithDBSession)
 	}
 
+	if err == nil && s.StepKind != reconcile.StepRewind {
+		e.adoption.isPositionAccepted.Store(true)
+	}
 	rewinding := e.errantData.DescribeUnfinishedRewind()
 	if rewinding == "" {
 		e.gtidHistory.Resume(err == nil)

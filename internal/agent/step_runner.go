@@ -25,6 +25,7 @@ type stepRunner struct {
 	onRejoinProgress func(string) // reports rejoin progress to the main loop
 	cloner           *reclone.Cloner
 	errantData       *errant.Manager
+	adoption         *adoptionCheck
 	gtidHistory      *errant.GTIDHistoryWatcher
 	binlogSender     *binlogfetch.Sender
 	binlogReceiver   *binlogfetch.Receiver

@@ -37,7 +37,7 @@ func siteStatuses(s Snapshot) []SiteStatus {
 		site := SiteStatus{Name: name, Nodes: s.Settings.NodesInSite(name),
 			Addresses: s.Addresses.vipsInSite(s.Addresses.Writers, name), Readers: s.Addresses.vipsInSite(s.Addresses.Readers, name)}
 		site.RoundTrip = s.longestRoundTrip([]cluster.NodeName{s.Record.Primary}, site.Nodes)
-		site.IfLost = ForecastLoss(s, site.Nodes)
+		site.IfLost = decide.QualifySiteForecast(s.Settings, ForecastLoss(s, site.Nodes))
 		all = append(all, site)
 	}
 	return all

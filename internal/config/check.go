@@ -146,7 +146,8 @@ type ServerInfo struct {
 	KeylessTables      []TableRowEstimate
 	KeylessTablesError string
 
-	Startup StartupOptions
+	Startup   StartupOptions
+	Isolation cluster.Isolation
 }
 
 // StartupOptions describes how a server would behave after a restart, according to its option

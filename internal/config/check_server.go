@@ -136,6 +136,7 @@ func (c *checker) checkLocalServer(n Node, configured Server, observed ServerInf
 		c.addFinding(Warning, about, fmt.Sprintf("it replicates with a delay of %d s, which a promotion would have to wait for",
 			observed.ReplicationDelay), showReplicaStatusSQL(observed), removeDelaySQL(observed)+neverPromoteHint(n))
 	}
+	c.findings = append(c.findings, IsolationFindings(about, observed.Isolation, c.severityOfLegacyProblem())...)
 	c.checkKeylessTables(about, observed)
 	c.checkStartupOptions(about, observed)
 	if observed.Startup.Known && observed.Startup.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
@@ -189,7 +190,7 @@ func (c *checker) checkLocalServer(n Node, configured Server, observed ServerInf
 		"innodb_flush_log_at_trx_commit", "3")
 }
 
-// checkMySQLSettings validates the settings that only MySQL has. Changing them requires a restart.
+// checkMySQLSettings validates the settings that only MySQL has.
 func (c *checker) checkMySQLSettings(subject string, configured Server, observed ServerInfo) {
 	option := func(bad bool, s Severity, problem, query, setting string) {
 		if bad {
@@ -197,8 +198,10 @@ func (c *checker) checkMySQLSettings(subject string, configured Server, observed
 		}
 	}
 
-	option(observed.GTIDDisabled, Error, "GTIDs are disabled, but Baton needs them to compare servers",
-		"SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency", "gtid_mode = ON and enforce_gtid_consistency = ON")
+	if observed.GTIDDisabled {
+		c.addFinding(Error, subject, "GTIDs are disabled, but Baton needs them to compare servers",
+			"SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency", cluster.EnableGTIDsRemedy)
+	}
 	option(observed.PerfSchemaDisabled, Error, "it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one",
 		"SELECT @@global.performance_schema", "performance_schema = ON")
 	option(observed.RelayLogRecovery, Warning, "it discards unapplied relay logs at every start; if the primary has failed by then, acknowledged transactions are lost",
@@ -232,15 +235,19 @@ func (c *checker) checkStartupOptions(subject string, server ServerInfo) {
 		return
 	}
 
+	severity := Error
+	if server.Isolation.Options != "" { // earlier releases checked the host's option files instead
+		severity = c.severityOfLegacyProblem()
+	}
 	if !r.ReadOnly {
 		name := variableNameForServer(server, "read_only")
-		c.addFinding(Error, subject, "it would be writable after a restart", r.Detail,
+		c.addFinding(severity, subject, "it would be writable after a restart", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 
 	if !r.SkipReplicaStart {
 		name := variableNameForServer(server, "skip_slave_start")
-		c.addFinding(Error, subject, "after a restart, it would automatically replicate from its previous source", r.Detail,
+		c.addFinding(severity, subject, "after a restart, it would automatically replicate from its previous source", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 }

@@ -165,7 +165,7 @@ func TestCheck_ReportsHostAndServerProblems(t *testing.T) {
 				Startup: StartupOptions{Known: true, Detail: "mysqld --print-defaults", ReadOnly: true, SkipReplicaStart: true}}
 		}, []string{
 			"server of db1: it does not support semi-synchronous replication, which durability.mode lossless requires (SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'); load both plugins in its option file: plugin_load_add = semisync_source.so and semisync_replica.so",
-			"server of db1: GTIDs are disabled, but Baton needs them to compare servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); set gtid_mode = ON and enforce_gtid_consistency = ON in its option file and restart it",
+			"server of db1: GTIDs are disabled, but Baton needs them to compare servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); " + cluster.EnableGTIDsRemedy,
 			"server of db1: it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one (SELECT @@global.performance_schema); set performance_schema = ON in its option file and restart it",
 			"warning: server of db1: it discards unapplied relay logs at every start; if the primary has failed by then, acknowledged transactions are lost (SELECT @@global.relay_log_recovery); set relay_log_recovery = OFF in its option file and restart it",
 			"warning: server of db1: if it loses transactions that it originated (after a power loss or a restore), replication silently skips them forever (mysqld --print-defaults); set replicate_same_server_id = ON (with gtid_mode ON, this causes no loops) in its option file and restart it",

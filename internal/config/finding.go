@@ -40,6 +40,9 @@ type FindingKind string
 // EvenVoterCount is the warning that the cluster has an even number of voters.
 const EvenVoterCount FindingKind = "even-voter-count"
 
+// NodeWithoutSite is the finding that a data node has no site although the cluster has sites.
+const NodeWithoutSite FindingKind = "node-without-site"
+
 // LocalServerNotQueried is the error that this host's server is unreachable or rejects the agent's
 // login.
 const LocalServerNotQueried FindingKind = "local-server-not-queried"

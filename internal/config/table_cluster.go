@@ -39,7 +39,7 @@ func nodeKeys() []Key {
 			withUniqueValues("use a different address for each node").
 			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),
 		newKey("nodes[].site", Text).sameOnAllNodes().asReloadable().withExample("a").
-			withDoc("The node's data centre. A failover prefers the site of the old primary, and then follows the order in sites. Nodes without a site form one site together. See also durability.across_sites."),
+			withDoc("The node's data centre. A failover prefers the site of the old primary, and then follows the order in sites. In a cluster with sites, every data node needs one. See also durability.across_sites."),
 		newKey("nodes[].prefer", Integer).withDefault("0").withRange("-1000", "1000").sameOnAllNodes().asReloadable().
 			withDoc("Among equally good candidates in one site, the node with the highest value becomes primary. A failover never loses data to satisfy this preference."),
 		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().asReloadable().

@@ -19,6 +19,7 @@ func (l *loader) validate() {
 	l.validateMembers()
 	l.validateRoles()
 	l.validateSites()
+	l.validateDataNodesHaveSites()
 	l.validateManualSites()
 	l.validateSiteLossTolerance()
 	l.validateStore()

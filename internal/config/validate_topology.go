@@ -59,3 +59,38 @@ func (l *loader) validateCascadingReplicas() {
 			"remove follows from one of them")
 	}
 }
+
+// validateDataNodesHaveSites reports a data node without a site in a cluster with sites. Earlier
+// releases accepted that, so an agent still starts.
+func (l *loader) validateDataNodesHaveSites() {
+	missing := l.cfg.ProtocolSettings().DataNodesWithoutSite()
+	for i, n := range l.cfg.Nodes {
+		if n.Role != cluster.DataRole || l.invalidPaths[listEntryPath("nodes", i, "role")] || n.Site != "" || len(l.cfg.Sites) == 0 && len(missing) == 0 {
+			continue
+		}
+		before := len(l.findings)
+		l.reportConfigCheckOnlyError(listEntryPath("nodes", i, "site"),
+			fmt.Sprintf("%s has no site although the cluster has sites, so Baton cannot tell what the loss of a site would leave", n.Name),
+			"give every data node a site")
+		if len(l.findings) > before {
+			l.findings[before].Kind = NodeWithoutSite
+		}
+	}
+}
+
+// RefuseNewNodesWithoutSite returns the findings of a new or changed configuration, in which a data
+// node without a site is an error. running is the configuration before the change, or nil. The nodes
+// that already have this problem stay warnings, so that a running cluster can still be changed.
+func (fs Findings) RefuseNewNodesWithoutSite(running *Config) Findings {
+	known := loader{cfg: running}
+	if running != nil {
+		known.validateDataNodesHaveSites()
+	}
+	strict := slices.Clone(fs)
+	for i, f := range strict {
+		if f.Kind == NodeWithoutSite && !slices.ContainsFunc(known.findings, func(k Finding) bool { return k.Problem == f.Problem }) {
+			strict[i].Severity = Error
+		}
+	}
+	return strict
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/continuity"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
@@ -82,6 +83,7 @@ type Observation struct {
 	// transactions that are known.
 	IncompleteReason string
 	History          GTIDHistory
+	Channel          continuity.ChannelPositioning
 }
 
 // ReplicaPosition contains the transactions that a server has after its receiver has stopped.

@@ -60,14 +60,22 @@ func isSuspended(t *testing.T, pid int) bool {
 	return len(stats) > 0
 }
 
+func TestOpen_RefusesFirewallGateOfRunningAgent(t *testing.T) {
+	l := newLab(t)
+	if openGate(newNamespace(t), testConfig()).tableFlags == 0 {
+		t.Skip("NOT TESTED: this kernel does not support persistent owned tables (Linux 6.9)")
+	}
+	startAgent(l.host, time.Minute)
+	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwnedByOtherProcess) {
+		t.Fatalf("opening the gate of a running agent returned %v, want ErrOwnedByOtherProcess", err)
+	}
+}
+
 func TestOpen_AdoptsFirewallGateWithUnexpiredLease(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	a := startAgent(l.host, time.Minute)
 	c := l.client.dial(vip4, dbPort)
-	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwnedByOtherProcess) {
-		t.Fatalf("opening the gate of a running agent returned %v, want ErrOwnedByOther", err)
-	}
 	end := a.kill(t)
 	g := openGate(l.host, testConfig())
 	st, err := g.State(t.Context())

@@ -63,7 +63,7 @@ var systemTests = map[string][]string{
 		"TestCheckAgentStartup_ReportsMisconfiguredMySQL", "TestCheckAgentStartup_RejectsUnsupportedServers/Group_Replication", "TestCheckAgentStartup_RejectsWrongServerFlavor"},
 	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_PasswordsCanBeRotated/mysql", "TestPreflight_ReportsMySQLProblems",
 		"TestPreflight_ChecksServerVersion", "TestBinaryLog_IsResetOnlyIfMySQLServerIsEmpty", "TestSetup_MySQLReplicaStaysReadOnly",
-		"TestSetup_AdoptsOldSemiSyncPluginsWithoutRestart"},
+		"TestSetup_AdoptsOldSemiSyncPluginsWithoutRestart", "TestSetup_RestartsForGTIDsOnlyWithoutOtherCopies"},
 
 	"internal/platform/kernel": {"TestHeaders_DefineEverythingThatBatonUses"},
 

@@ -29,3 +29,11 @@ func alignGTIDSlavePos(ctx context.Context, session db.Session) error {
 	}
 	return aligner.SetReplicaPositionFromBinlog(ctx)
 }
+
+func resumeChannel(ctx context.Context, session db.Session) error {
+	resumer, ok := session.(db.ChannelResumer)
+	if !ok {
+		return errors.New("start the existing replication channel: the driver does not support it")
+	}
+	return resumer.ResumeChannel(ctx)
+}

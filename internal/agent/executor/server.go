@@ -69,6 +69,8 @@ func (h *Host) performStepInSession(ctx context.Context, session db.Session, s r
 
 	case reconcile.StepSetServerID:
 		return none, h.setServerID(ctx, session)
+	case reconcile.StepResumeChannel:
+		return none, resumeChannel(ctx, session)
 	case reconcile.StepAlignPosition:
 		return none, alignGTIDSlavePos(ctx, session)
 

@@ -60,7 +60,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 		found = append(found, preflight.CheckServiceChange(ctx, now, next)...)
 		v.Redirects = now.KeysSendingSecretsToNewHosts(next)
 	}
-	for _, f := range found.Errors() {
+	for _, f := range found.RefuseNewNodesWithoutSite(now).Errors() {
 		v.Refused = append(v.Refused, f.String())
 	}
 	for _, c := range changes {

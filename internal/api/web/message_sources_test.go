@@ -17,7 +17,7 @@ import (
 // messageSources has the code below internal/ that composes the messages on the pages: a directory, a
 // file or "file:function".
 var messageSources = []string{"core", "agent", "api", "platform/auth", "monitor/probe/classify.go", "config/reload.go",
-	"db/datadir", "db/binlog/txreport/collect.go", "db/binlog/txreport/table.go", "db/binlog/txreport/rows.go",
+	"db/datadir", "db/sqlbase/isolation.go", "db/binlog/txreport/collect.go", "db/binlog/txreport/table.go", "db/binlog/txreport/rows.go",
 	"db/binlog/txreport/flashback.go", "db/binlog/txreport/summary.go", "db/binlog/txreport/txreport.go", "db/binlog/txreport/undoable.go",
 	"endpoint/endpoint.go", "endpoint/multi.go", "endpoint/reconciler.go", "endpoint/state.go", "endpoint/value.go",
 	"fleet/cluster.go", "fleet/monitor.go", "fleet/summary.go", "config/round_trip.go:AdviseForRoundTrip", "config/files.go:describeExpiry",

@@ -260,7 +260,7 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 			mode = secretFileMode // hook arguments may contain passwords
 		}
 		if i == 0 {
-			*found = append(*found, problems...)
+			*found = append(*found, problems.RefuseNewNodesWithoutSite(nil)...)
 		}
 		p.addFile(mode, text, string(n.Name), "baton.yaml")
 		if p.opts.Instance != 0 {

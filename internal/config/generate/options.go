@@ -64,7 +64,7 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 			{Name: "innodb_flush_log_at_trx_commit", Value: "1", Reason: "a power failure loses no committed transaction"},
 			{Name: "log_replica_updates", Value: "ON", TakesEffect: AfterRestart, Reason: "any server can become the primary"},
 			{Name: "gtid_mode", Value: "ON", TakesEffect: AfterRestart,
-				Reason: "Baton compares servers by their GTIDs"},
+				Reason: "Baton compares servers by their GTIDs; on a server with data, enable them online first"},
 			{Name: "enforce_gtid_consistency", Value: "ON", TakesEffect: AfterRestart, Reason: "required by gtid_mode"},
 			{Name: "replicate_same_server_id", Value: "ON", TakesEffect: StartupOnly,
 				Reason: "a server can replicate its own lost transactions back"},

@@ -117,6 +117,8 @@ type Fact struct {
 	Errant gtid.Set `json:"errant,omitzero"`
 	// ErrantReport summarizes the errant transactions once Baton has analyzed them.
 	ErrantReport ErrantSummary `json:"lost,omitzero"`
+	// Isolation describes what separated the server from its agent when the server last ran.
+	Isolation Isolation `json:"isolation,omitzero"`
 	// HoldReason explains why this node is on hold and does not replicate from the primary. It is
 	// empty if the node is not on hold.
 	HoldReason string `json:"held,omitempty"`

@@ -61,6 +61,8 @@ func (r Record) GTIDHistoryMismatchReason(n NodeName, s ServerFact) string {
 		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
 	case n != r.Primary && r.IsNewGTIDHistoryChange(s.History):
 		return "its GTID history does not describe its data: " + s.History.What
+	case r.DescribeUnverifiedPosition(n, s) != "":
+		return r.DescribeUnverifiedPosition(n, s)
 	case r.LacksGTIDPosition(n, s):
 		return "it has data of this cluster and an empty GTID state, so it would apply transactions twice"
 	}

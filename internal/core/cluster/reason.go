@@ -161,7 +161,11 @@ const (
 	AddressLost               Reason = "address-lost"          // the VIP was removed from the primary
 	ReaderAddressUnbound      Reason = "readers-nowhere"       // a reader VIP is not bound on any host
 	FirewallGateFlushed       Reason = "gate-flushed"          // another program removed Baton's firewall table
-	FirewallGateUnavailable   Reason = "gate-unavailable"      // nftables is unavailable, so fencing is weaker
+	ServerFilesDiffer         Reason = "server-files-differ"   // a path names other files for the server than for the agent
+	GTIDsDisabled             Reason = "gtids-disabled"        // MySQL's gtid_mode is not ON
+	PositionUnverified        Reason = "position-unverified"   // the GTID set of an adopted server may not describe its data
+	SiteMissing               Reason = "site-missing"          // this data node has no site, but others have one
+	FirewallGateUnavailable   Reason = "gate-unavailable"      // nftables is unavailable or does not cover the server, so fencing is weaker
 	LeaseRenewalLate          Reason = "renewal-late"          // a renewal of the primary's lease was late
 	NotRealtime               Reason = "not-realtime"          // the agent runs without real-time priority
 	UnfitAsPrimary            Reason = "unfit-as-primary"      // as primary, the server would lose data or refuse clients; also used to reject a candidate

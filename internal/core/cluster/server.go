@@ -80,6 +80,10 @@ type ServerFact struct {
 	// History describes a change of this server's GTID history that replication did not cause, such
 	// as RESET MASTER.
 	History HistoryChange `json:"history,omitzero"`
+	// GTIDsDisabled is true if MySQL's gtid_mode is not ON.
+	GTIDsDisabled bool `json:"gtids_disabled,omitempty"`
+	// UnverifiedPosition is set while the GTID set of an adopted server may not describe its data.
+	UnverifiedPosition UnverifiedPosition `json:"unverified_position,omitempty"`
 	// StrayPosition holds the GTIDs that are in a MariaDB primary's gtid_slave_pos but not in its
 	// binary log. No replica can receive these transactions.
 	StrayPosition gtid.Set `json:"stray_position,omitzero"`

@@ -115,3 +115,12 @@ func (s Settings) MustKeepLastAckMembers(q AckQuorum) bool {
 	forbidden := len(s.LocalAckMembersForbiddenByStrictMode(q))
 	return s.WaitsOnEmptyAckSet() && (forbidden == 0 || forbidden < len(q.Members))
 }
+
+// DataNodesWithoutSite returns the data nodes that have no site although another data node has one.
+// They count as a site of their own, but may really be at any site.
+func (s Settings) DataNodesWithoutSite() (names []NodeName) {
+	if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Role == DataRole && n.Site != "" }) {
+		return nil
+	}
+	return slices.DeleteFunc(s.DataNodes(), func(n NodeName) bool { return s.siteOf(n) != "" })
+}

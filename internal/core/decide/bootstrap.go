@@ -49,7 +49,11 @@ func bootstrapClusterRecord(w World, now cluster.Instant) Outcome {
 	case len(writable) > 1:
 		return noChange(cluster.MultipleWritable, fmt.Sprintf(
 			"%s are writable: set read_only on all but the one that clients use", formatNames(writable)))
-	case len(writable) == 1:
+	}
+	if out, isRefused := refuseUnsafeServers(w); isRefused {
+		return out
+	}
+	if len(writable) == 1 {
 		return adoptPrimary(w, writable[0])
 	}
 
@@ -69,6 +73,9 @@ func bootstrapClusterRecord(w World, now cluster.Instant) Outcome {
 		if n, _ := w.Settings.Node(sources[0]); !n.NeverPromote {
 			first.Candidate = n.Name
 		}
+	}
+	if out, applies := bootstrapWithoutElection(w, first.Candidate); applies {
+		return out
 	}
 	if !w.clusterHasData() {
 		first.EmptyBootstrapEpoch = first.Epoch
@@ -121,8 +128,9 @@ func initialForcedEpoch(w World) cluster.Epoch {
 }
 
 // adoptPrimary starts the first epoch with p as primary, without an election. p is the server that
-// clients already write to, or the only server that is not empty. Empty servers get a copy of its
-// data afterwards. Until a replica acknowledges the epoch marker (the primary's first transaction),
+// clients already write to, the source of all others, or the only server that is not empty. Empty
+// servers get a copy of its data afterwards.
+// Until a replica acknowledges the epoch marker (the primary's first transaction),
 // any election needs the data of p.
 func adoptPrimary(w World, p cluster.NodeName) Outcome {
 	var members, empty []cluster.NodeName
@@ -141,7 +149,15 @@ func adoptPrimary(w World, p cluster.NodeName) Outcome {
 		}
 	}
 
+	if why := w.whyPositionsPreventAdoption(p, members); why != "" {
+		return noChange(cluster.PositionUnverified, why)
+	}
+	members = slices.DeleteFunc(members, w.isPositionCheckStalled)
+
 	why := fmt.Sprintf("%s is writable and the others replicate from it", p)
+	if w.fact(p).Server.ReadOnly {
+		why = fmt.Sprintf("the others replicate from %s", p)
+	}
 	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w), Phase: cluster.PhasePromoting,
 		Primary: p, ForcedEpoch: initialForcedEpoch(w)}
 	switch {

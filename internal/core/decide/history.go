@@ -101,7 +101,7 @@ func (w World) gtidHistoryOf(n cluster.NodeName) gtidHistoryClass {
 	switch r := w.Record; {
 	case n != r.Primary && r.IsNewGTIDHistoryChange(w.fact(n).Server.History):
 		return brokenHistory
-	case r.LacksGTIDPosition(n, w.fact(n).Server):
+	case r.DescribeUnverifiedPosition(n, w.fact(n).Server) != "", r.LacksGTIDPosition(n, w.fact(n).Server):
 		return brokenHistory
 	case r.HasOutdatedGTIDHistory(n):
 		return oldHistory

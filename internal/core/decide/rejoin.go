@@ -197,6 +197,9 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 		p.Refused = flavor.NoCloneOnMySQL57
 		return
 	}
+	if p.Refused = f.Isolation.WhyCannotCopyData(q.Node); p.Refused != "" {
+		return
+	}
 	if p.Donor, p.DonorWhy, p.Refused = w.chooseDonor(q, now); p.Refused != "" {
 		return
 	}
@@ -263,6 +266,8 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 			return fmt.Sprintf("it does not replicate from %s", r.Primary)
 		case w.isObserveOnly(n):
 			return "its agent only observes"
+		case f.Isolation.Data != "" && f.Server.Flavor != flavor.MySQL: // a MySQL server sends its data itself
+			return f.Isolation.Data
 		case f.HoldReason != "" || !f.Errant.IsZero():
 			return "it is on hold or has errant transactions"
 		}

@@ -147,6 +147,9 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 	if why := w.describeBlockingChannels(r.Primary); why != "" {
 		return refuseRequest(q, why)
 	}
+	if why := w.whyFinalPositionIsUnreliable(); why != "" && !q.Force {
+		return refuseRequest(q, why)
+	}
 	choice, ok := chooseSwitchoverTarget(w, q, now)
 	if !ok {
 		return refuseForLackOfCandidate(w, q, choice)

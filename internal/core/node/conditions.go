@@ -26,19 +26,25 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 	}
 	setIf(cluster.NetworkLost, f.Network.State == cluster.HealthDown, "%s", f.Network.Evidence)
 	setIf(cluster.PrimaryIsNeverPromote, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
+	setIf(cluster.SiteMissing, self.Site == "" && len(n.Settings.DataNodesWithoutSite()) > 0, "nodes[%s].site is not set", n.Self)
 	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeThresholdBreaches(f))
 	if n.Settings.Service {
 		n.updateServiceConditions(f)
 	} else {
 		n.updateDatabaseConditions(f, self, serving)
+		n.updateAdoptionConditions(f.Server)
 	}
 	if n.Mode == cluster.ModeObserve {
 		return // the other conditions concern the firewall gate and lease, which observe mode does not use
 	}
 
-	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
-		"no firewall gate: only %s and connection resets block clients, and only while this agent runs",
-		n.Settings.Terminology().SelectMessage("read_only", "the removal of the VIPs"))
+	if n.Isolation.Network != "" {
+		n.Conditions.Set(cluster.FirewallGateUnavailable, n.Isolation.Network+", so Baton cannot fence it")
+	} else {
+		setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
+			"no firewall gate: only %s and connection resets block clients, and only while this agent runs",
+			n.Settings.Terminology().SelectMessage("read_only", "the removal of the VIPs"))
+	}
 	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
 		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
 }

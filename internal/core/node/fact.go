@@ -23,7 +23,7 @@ func (n *Node) LocalFact() cluster.Fact {
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
 		Gate: n.displayedGateMode(), CutReplicas: n.BlockedReplicas, CutPosition: n.PositionAfterBlock, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,
-		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime, Connections: n.Connections, Kernel: n.Kernel,
+		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime, Connections: n.Connections, Kernel: n.Kernel, Isolation: n.Isolation,
 		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
 		ForeignAcks: n.UnmanagedReplicas.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
 		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult,
@@ -49,7 +49,7 @@ func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 // operators. On a host without a firewall, the requested mode is recorded but has no effect, so the
 // gate is shown as missing.
 func (n *Node) displayedGateMode() string {
-	if n.Host.NoFirewall {
+	if n.Host.NoFirewall || n.Isolation.Network != "" {
 		return string(reconcile.GateMissing)
 	}
 	return string(n.Host.Gate)

@@ -21,6 +21,8 @@ func (n *Node) updateGTIDHistoryConditions(f cluster.Fact, now cluster.Instant) 
 func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) string {
 	r := n.Cache.Record
 	switch {
+	case r.DescribeUnverifiedPosition(n.Self, srv) != "":
+		return "" // it has its own condition
 	case r.Primary != n.Self && r.GTIDHistoryMismatchReason(n.Self, srv) != "":
 		return "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
 	case r.Primary != n.Self:

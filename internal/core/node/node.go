@@ -84,7 +84,8 @@ type Node struct {
 	// Otherwise it is empty.
 	WriteError       string
 	WriteErrorReason cluster.Reason
-	CommitsBlocked   string   // set if the server is hung and its commits make no progress
+	CommitsBlocked   string // set if the server is hung and its commits make no progress
+	Isolation        cluster.Isolation
 	UnfitReason      string   // why the server's settings are unsuitable for a primary
 	Filters          []string // the server's replication and binary log filters
 	Progress         string

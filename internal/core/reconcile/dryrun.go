@@ -141,6 +141,7 @@ func (s Step) Description() string {
 		StepStopReplication:    "stop receiving",
 		StepResendAck:          "resend the acknowledgement for the received transactions",
 		StepSetServerID:        "change server_id, because another node has the same one",
+		StepResumeChannel:      "start the existing replication channel at its own file and position",
 		StepAlignPosition:      "set gtid_slave_pos to the end of the binary log",
 		StepAcceptHistory:      "accept the server's GTID state as correct",
 		StepSemiSyncSource:     "let commits complete without an acknowledgement",

@@ -49,9 +49,10 @@ func planWithoutClusterRecord(in Input, plan *Plan) {
 // writes.
 func planFirewallGateOfNonPrimary(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
+	isHeld := in.LocalFact.HoldReason != "" && !(isHeldForPositionCheck(in) && srv.IsVerifyingPosition())
 	// Admit no readers while the VIPs are bound here, even if this host no longer answers ARP for
 	// them. Clients that write may still connect, and some accounts can write despite read_only.
-	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.LocalFact.HoldReason == "" && in.Host.BoundCount == 0
+	readable := srv.State == cluster.ServerUp && srv.ReadOnly && !isHeld && in.Host.BoundCount == 0
 	// Keep the firewall gate of a standby service closed. Otherwise the service would answer on a
 	// VIP that another program binds on this host.
 	readable = readable && !in.Settings.Service

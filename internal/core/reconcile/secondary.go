@@ -233,6 +233,9 @@ func planReplication(in Input, plan *Plan) {
 	case srv.SemiSyncSource.Enabled:
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: false})
 		return
+	case isHeldForPositionCheck(in):
+		planPositionCheck(in, plan)
+		return
 	case in.LocalFact.HoldReason != "":
 		plan.WaitReason = in.LocalFact.HoldReason
 		if srv.Replica.Receiver && !mustKeepReceiverRunning(in) {

@@ -65,6 +65,7 @@ const (
 	StepRewind           StepKind = "rewind"           // undo the errant transactions
 	StepReclone          StepKind = "reclone"          // replace the server's data with a copy from Step.Node
 	StepAcceptHistory    StepKind = "accept-history"   // accept the server's current GTID state as correct
+	StepResumeChannel    StepKind = "resume-channel"   // start the existing channel at its own file and position
 	StepAlignPosition    StepKind = "align-position"   // set the primary's gtid_slave_pos to the end of its binary log
 	StepSetServerID      StepKind = "server-id"        // change to a generated server_id, because another node has the same one
 )

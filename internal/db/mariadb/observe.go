@@ -51,6 +51,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: r.receiveToken}
+	o.Channel.ByFilePosition = !r.usingGTID
 	if o.History, err = sqlbase.ParseGTIDHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
 		return sqlbase.ObservationSample{}, err
 	}

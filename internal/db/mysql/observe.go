@@ -27,7 +27,7 @@ type parsedGTIDCache struct {
 // marker query comes last, because it fails and ends the batch if Baton's schema is missing.
 const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
-		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index,
+		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index, @@global.gtid_mode AS gtid_mode,
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
@@ -56,6 +56,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.receiverPosition}
+	o.Channel.ByFilePosition = !r.autoPosition
 	if o.History, err = sqlbase.ParseGTIDHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return sqlbase.ObservationSample{}, err
 	}
@@ -74,6 +75,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			WeakSetting: sqlbase.DescribeUnsafeSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), reported, s.RequiredAcks),
 		},
 	}
+	o.Server.GTIDsDisabled = v["gtid_mode"] != "ON"
 	sample := sqlbase.ObservationSample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
 		ReplicaSemiSync: sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])}
 	if r.Configured {

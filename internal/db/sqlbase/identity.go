@@ -17,16 +17,22 @@ import (
 func (s *Server) Identify(ctx context.Context) (db.Identity, error) {
 	var id db.Identity
 	var persisted []string
+	var pid int
 	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
 		if id, err = s.readIdentity(ctx, l); err == nil && s.dialect.ReadPersistedOptions != nil {
 			persisted, err = s.dialect.ReadPersistedOptions(ctx, l)
 		}
+		pid = l.PID
 		return err
 	})
 	if err != nil {
 		return db.Identity{}, fmt.Errorf("identify the server at %s: %w", s.Socket, err)
 	}
-	id.RestartOptions = readRestartOptions(ctx, id.PID, persisted, s.dialect.ReadOnlyOption)
+	if pid <= 1 { // the PID file is no substitute: in another PID namespace, its number names another process
+		process, _ := proc.FindBySocket(ctx, s.Socket) // the PID is 0 after an error
+		pid = process.PID
+	}
+	id.RestartOptions = readRestartOptions(ctx, pid, id.Version, persisted, s.dialect.ReadOnlyOption)
 	return id, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 // StartOptionsPredictor predicts the options with which a server will start after a new option file
@@ -34,6 +35,8 @@ type StartOptions struct {
 	// [mysqld] and also the group with this suffix, such as [mysqld.billing].
 	GroupSuffix string
 	ReadsFile   bool // true if the server will read StartOptionsPredictor.File
+
+	files []string // all option files that the server reads
 }
 
 // RestartOptions returns the options that are in effect after a restart. readOnlyOption is the name
@@ -70,7 +73,7 @@ func (n StartOptionsPredictor) PredictOptions() (o StartOptions, err error) {
 	}
 	groups := regexp.MustCompile(`(?i)^\[\s*(` + names + `)(` + regexp.QuoteMeta(o.GroupSuffix) + `)?\s*\]`)
 	for i, file := range files {
-		if _, err := os.Stat(file); err == nil && !slices.Contains(files[:i], file) {
+		if _, err := os.Stat(n.serverPath(file)); err == nil && !slices.Contains(files[:i], file) {
 			if o.MainFile == "" {
 				o.MainFile = file
 			}
@@ -84,6 +87,16 @@ func (n StartOptionsPredictor) PredictOptions() (o StartOptions, err error) {
 	return o, nil
 }
 
+// serverPath returns where the caller finds the file that the server knows by path, or "" if the
+// server has no such file. The two differ if the server runs in a container.
+func (n StartOptionsPredictor) serverPath(path string) string {
+	resolved, err := proc.RootOf(n.PID).Resolve(path)
+	if !filepath.IsAbs(path) || os.IsPermission(err) {
+		return path
+	}
+	return resolved
+}
+
 // maxIncludeDepth is the nesting depth at which the servers stop processing !include and
 // !includedir.
 const maxIncludeDepth = 10
@@ -91,7 +104,8 @@ const maxIncludeDepth = 10
 // readOptionFile adds the options of one option file to o. It reads only the option groups that
 // apply to the server, such as [mysqld]. Like the server, it skips a file that cannot be read.
 func (n StartOptionsPredictor) readOptionFile(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
-	content, _ := os.ReadFile(file)
+	content, _ := os.ReadFile(n.serverPath(file))
+	o.files = append(o.files, file)
 	text := string(content)
 	if n.isFileInDir(filepath.Dir(file)) && filepath.Base(file) == filepath.Base(n.File) {
 		text, o.ReadsFile = n.Text, true
@@ -129,7 +143,13 @@ func (n StartOptionsPredictor) includedFiles(directive, path string) []string {
 	if directive == "!include" {
 		return []string{path}
 	}
-	files, _ := filepath.Glob(filepath.Join(path, "*.cnf"))
+	var files []string
+	entries, _ := os.ReadDir(n.serverPath(path)) // a missing directory has no files
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".cnf" {
+			files = append(files, filepath.Join(path, e.Name()))
+		}
+	}
 	if n.isFileInDir(path) {
 		files = append(files, filepath.Join(path, filepath.Base(n.File)))
 	}
@@ -140,7 +160,7 @@ func (n StartOptionsPredictor) includedFiles(directive, path string) []string {
 // isFileInDir reports whether n.File is in dir, even if dir is a different path to the same
 // directory.
 func (n StartOptionsPredictor) isFileInDir(dir string) bool {
-	a, err := os.Stat(dir)
+	a, err := os.Stat(n.serverPath(dir))
 	b, other := os.Stat(filepath.Dir(n.File))
 	return n.File != "" && err == nil && other == nil && os.SameFile(a, b)
 }

@@ -56,6 +56,8 @@ func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.O
 	var conflicting []string
 	f.Channels, conflicting = s.splitChannelsBySource(sample.Replica.NamedChannels)
 	f.Replica = sample.Replica.toReplicaFact(s.NodeOf, conflicting, sample.ReplicaSemiSync)
+	o.Channel.Configured = sample.Replica.Configured
+	o.Channel.RelayLogApplied = sample.Replica.Positions.Applied == sample.Replica.Positions.Received
 	if sample.Replica.Configured {
 		f.Replica.Received = sample.Received
 	}

@@ -11,19 +11,28 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 // readRestartOptions determines the options that a server would have after a restart. It runs the
 // server's binary with --print-defaults, which only prints the contents of the option files, and
 // adds the server's command line. The server's variables are not sufficient, because they include
 // changes made since the start and do not show where a value came from.
-func readRestartOptions(ctx context.Context, pid int, persisted []string, readOnly string) db.RestartOptions {
+func readRestartOptions(ctx context.Context, pid int, version string, persisted []string, readOnly string) db.RestartOptions {
 	if pid == 0 {
 		return db.RestartOptions{Detail: "the server's process ID is unknown"}
 	}
 	command, err := ReadCommandLine(pid)
 	if err != nil {
 		return db.RestartOptions{Detail: err.Error()}
+	}
+	// A server in a container has its own binary or its own option files.
+	next, err := StartOptionsPredictor{PID: pid, Persisted: persisted,
+		Variables: map[string]string{"version": version, "basedir": filepath.Dir(filepath.Dir(command.Program))}}.PredictOptions()
+	if err == nil && next.MainFile != "" && (!proc.RunsHostBinary(pid) || next.describeUnsharedFiles(pid) != "") {
+		r := next.RestartOptions(readOnly)
+		r.Known, r.Detail = true, string(proc.RootOf(pid))+next.MainFile
+		return r
 	}
 	printed, err := command.PrintDefaults(ctx)
 	if err != nil {
@@ -55,8 +64,12 @@ func ReadCommandLine(pid int) (CommandLine, error) {
 	return CommandLine{pid: pid, Launcher: launcher, Program: args[0], OptionFileArgs: files, Options: options}, nil
 }
 
-// PrintDefaults returns the options that the server's binary reads from its option files now.
+// PrintDefaults returns the options that the server's binary reads from its option files now. It
+// refuses to run the binary of a container, which would get the caller's privileges on the host.
 func (c CommandLine) PrintDefaults(ctx context.Context) ([]string, error) {
+	if !proc.RunsHostBinary(c.pid) {
+		return nil, fmt.Errorf("run %s --print-defaults: the server's binary is not known to be installed on this host", c.Program)
+	}
 	// Use the binary of the running process, even if an upgrade has replaced the file.
 	program := fmt.Sprintf("/proc/%d/exe", c.pid)
 	out, err := exec.CommandContext(ctx, program, slices.Concat(c.Launcher, c.OptionFileArgs, []string{"--print-defaults"})...).Output()

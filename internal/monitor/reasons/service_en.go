@@ -130,6 +130,8 @@ var serviceTexts = map[cluster.Reason]translation{
 	cluster.FirewallGateFlushed: {
 		batonAction: "Baton restores the table immediately."},
 	cluster.FirewallGateUnavailable: {
+		evidence:    "The kernel has no nf_tables, or the agent lacks permission to use it.",
+		remedy:      "Use a kernel with nf_tables, and run the agent with CAP_NET_ADMIN in the host's own network namespace.",
 		batonAction: "The agent of a service with a VIP refuses to start with mode: active, because nothing would stop two hosts from answering on the VIP (split-brain)."},
 	cluster.EndpointWrong: {
 		batonAction: "Baton keeps binding and announcing the VIPs and updating the other endpoints, each independently and with backoff."},

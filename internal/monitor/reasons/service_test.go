@@ -18,6 +18,7 @@ var databaseOnlyReasons = []cluster.Reason{
 	cluster.BackFillIncomplete, cluster.BackFillDiverged, cluster.Asynchronous, cluster.ReplicationFilter, cluster.BinlogPurged,
 	cluster.ReplicaLag, cluster.TooFewAckReplicas, cluster.DiskUnfit, cluster.DataDiffers, cluster.WritesLocked, cluster.ReplicaBroken, cluster.Diverged,
 	cluster.HistoryChanged, cluster.LogsPurged, cluster.ClonedServer, cluster.RecoveryTruncatedBinlog, cluster.SemiSyncOff,
+	cluster.ServerFilesDiffer, cluster.GTIDsDisabled, cluster.PositionUnverified,
 	cluster.SemiSyncUnexpectedReplica, cluster.SemiSyncCompensated, cluster.ChannelNotOnPrimary, cluster.ChannelOnReplica,
 	cluster.AckSetEmpty, cluster.AcksFromOneSite, cluster.ReaderAddressUnbound, cluster.UnfitAsPrimary, cluster.OlderServer,
 	cluster.MisconfiguredNode, cluster.AccountRefused, cluster.HostBlocked, cluster.ReplicationTLS, cluster.BusinessWriteFailing,

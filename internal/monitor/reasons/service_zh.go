@@ -155,6 +155,8 @@ var serviceTextsZH = map[cluster.Reason]translation{
 	cluster.FirewallGateFlushed: {
 		batonAction: "立即恢复规则表。"},
 	cluster.FirewallGateUnavailable: {
+		evidence:    "内核没有 nf_tables，或者 agent 无权使用它。",
+		remedy:      "使用带 nf_tables 的内核，并让 agent 在主机自己的网络命名空间中以 CAP_NET_ADMIN 权限运行。",
 		batonAction: "如果服务有虚拟 IP，agent 会拒绝以 `mode: active` 启动，因为无法阻止两台主机同时响应虚拟 IP（脑裂）。"},
 	cluster.EndpointWrong: {
 		batonAction: "继续绑定并通告虚拟 IP，继续设置其他接入点；各自独立进行，间隔逐渐加长。"},

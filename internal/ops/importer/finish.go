@@ -35,7 +35,7 @@ func (d *configDraft) buildResult(files []string) Result {
 	missing := append(d.missingSettings(), d.questions...)
 	text := d.renderConfig(files)
 	_, found := config.Parse("", text)
-	for _, f := range found.Errors() {
+	for _, f := range found.RefuseNewNodesWithoutSite(nil).Errors() {
 		f.Line = 0 // omit the line number: the operator has not seen the generated file yet
 		if !strings.Contains(f.Problem, Placeholder) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
 			missing = append(missing, f)

@@ -91,6 +91,7 @@ func BuildBundle(c *config.Config, n config.Node, keyPair KeyPair) (b FileBundle
 // validateNodeConfig parses and validates the configuration as the new node will read it.
 func validateNodeConfig(c *config.Config, dir string, text []byte) (*config.Config, config.Findings) {
 	next, found := config.Parse(filepath.Join(dir, ConfigFile), text)
+	found = found.RefuseNewNodesWithoutSite(c)
 	for i := range found {
 		found[i].File, found[i].Line = "", 0 // the operator did not write this file, so omit its location
 	}

@@ -140,6 +140,11 @@ func (s ServerInspector) addLocalServerInfo(ctx context.Context, info config.Ser
 		}
 	}
 
+	if inspector, can := driver.(db.AdoptionInspector); can {
+		if info.Isolation, err = inspector.InspectIsolation(ctx); err != nil {
+			return info, wrapAsUnreachableUnlessDenied(err)
+		}
+	}
 	if clones, can := driver.(db.Cloner); can {
 		info.ClonePluginMissing = errors.Is(clones.CheckClonePlugin(ctx), db.ErrNoClonePlugin)
 	}

@@ -21,6 +21,8 @@ type adminClient struct {
 	socket       string
 	defaultsFile string   // an option file with the credentials; the default files if empty
 	secrets      []string // values to redact from errors
+
+	printsColumnNames bool // the first row of a result has the column names
 }
 
 // newAdminClient returns an adminClient for the local server. It prefers the client program that
@@ -62,6 +64,9 @@ func (a adminClient) runSQL(ctx context.Context, statements ...string) (rows [][
 		args = append(args, "--defaults-extra-file="+a.defaultsFile)
 	}
 	args = append(args, "--batch", "--skip-column-names", "--socket="+a.socket)
+	if a.printsColumnNames {
+		args = append(args, "--column-names")
+	}
 	statements = append([]string{"SET SESSION sql_mode = ''"}, statements...) // sqlbase.Quote needs backslash escapes
 	printed, err := runcmd.Command{
 		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Timeout: 5 * time.Minute, Secrets: a.secrets,

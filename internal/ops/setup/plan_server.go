@@ -76,7 +76,9 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 		return failed(err)
 	}
 	found = append(found, accounts.findings...)
-	if isActive {
+	isolation := sqlbase.InspectIsolationAtSocket(ctx, own.Socket, s.variables)
+	found = append(found, config.IsolationFindings(about, isolation, config.Error)...)
+	if isActive && isolation.Options == "" {
 		found = append(found, p.planServerOptions(ctx, own, about)...)
 		found = append(found, p.planAppArmorRules(own)...)
 	}
@@ -105,6 +107,9 @@ func checkServerCompatible(about string, own config.Server, s serverState) (foun
 func (p *plan) planServerOptions(ctx context.Context, own config.Server, about string) (found config.Findings) {
 	wanted := generate.OptionsForRunningServer(p.serverState.variables, p.cfg.LocalNode().Address)
 	missing := p.serverState.missingOptions(wanted)
+	if found = p.checkGTIDsCanBeEnabled(ctx, about); len(found) > 0 { // do not recommend a restart for these options
+		missing = slices.DeleteFunc(missing, func(o generate.Option) bool { return o.Name == "gtid_mode" || o.Name == "enforce_gtid_consistency" })
+	}
 	var live, restart []string
 	for _, o := range missing {
 		plugin := filepath.Join(p.serverState.variables["plugin_dir"], o.Value)
@@ -149,7 +154,10 @@ func (p *plan) planServerOptions(ctx context.Context, own config.Server, about s
 		p.addStep("restart the server for "+strings.Join(restart, ", "),
 			func(ctx context.Context) error { return p.restartServer(ctx, own, socketUnits) })
 	}
-	p.planInitialRole(own)
+	found = append(found, p.planInitialRole(own, about)...)
+	if len(restart) > 0 {
+		p.planChannelResume(own)
+	}
 	return found
 }
 
@@ -167,21 +175,27 @@ func (p *plan) applySettings(ctx context.Context, statements []string) error {
 // planInitialRole adds the step that makes the server read-only or writable for the time until the
 // cluster starts. An empty server or a replica becomes read-only. A server that accepts client
 // writes stays writable.
-func (p *plan) planInitialRole(own config.Server) {
+func (p *plan) planInitialRole(own config.Server, about string) (found config.Findings) {
 	readOnly := readOnlyVariable(own.Flavor)
 	wasReadOnly := sqlbase.IsReadOnly(p.serverState.variables[readOnly])
+	isWritableReplica, whyWritten := p.serverState.isReplica && !wasReadOnly, p.whyClientsMayWrite()
+	if isWritableReplica && whyWritten != "" && p.joiningHost == nil && !p.isManagedByAgent() {
+		found = append(found, warningFinding(about, "it has a replication source, but stays writable because "+whyWritten,
+			"unless clients write to this server, run SET GLOBAL "+readOnly+" = ON; the cluster starts once only one server is writable"))
+	}
 	switch {
 	case p.serverState.isEmpty:
 		p.addStep("reset the binary log of the empty server and make it read-only",
 			func(ctx context.Context) error { return p.resetEmptyServer(ctx, own) })
-	case p.serverState.isReplica && p.serverState.replicas == 0 && !wasReadOnly:
+	case isWritableReplica && whyWritten == "":
 		p.addStep("make the server read-only, because it is a replica", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
 	case !wasReadOnly && p.joiningHost != nil: // another server is the primary
 		p.addStep("make the server read-only", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
-	case !wasReadOnly && p.includesServerRestart() && !(p.serverState.hasBatonTables && p.isAgentRunning): // in a running cluster, only the agent may make the server writable
+	case !wasReadOnly && p.includesServerRestart() && !p.isManagedByAgent(): // in a running cluster, only the agent may make the server writable
 		p.addStep("make the server writable again until the cluster starts",
-			p.sqlStep("SET GLOBAL "+readOnly+" = OFF", "SET GLOBAL read_only = OFF"))
+			p.sqlStep("SET GLOBAL "+readOnly+" = OFF", "SET GLOBAL read_only = "+p.serverState.variables["read_only"]))
 	}
+	return found
 }
 
 // resetEmptyServer resets the binary log of a server without data. A client may have written since

@@ -26,6 +26,9 @@ type serverState struct {
 	hasBatonTables bool     // a Baton cluster has run on this server
 	persisted      []string // MySQL's SET PERSIST values, as options
 	process        proc.ID  // the server process; zero if unknown
+
+	channels    []map[string]string // the status of each replication channel
+	loggedGTIDs string              // gtid_executed or gtid_binlog_state
 }
 
 // readVersionAndVariables reads the server's global variables and version. It works on every server
@@ -52,20 +55,23 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
+		%s,
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%%')`
-	names := flavor.TranslatorForVersion(s.version)
-	status, host := "SHOW ALL SLAVES STATUS", 3
+	logged := "@@global.gtid_binlog_state"
 	if flavorName == flavor.MySQL {
-		status, host = names.Translate("SHOW REPLICA STATUS"), 1
+		logged = `REPLACE(@@global.gtid_executed, '\n', '')`
 	}
-	rows, err := a.runSQL(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(batonUsers)), status)
+	rows, err := a.runSQL(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(batonUsers), logged))
 	if err != nil {
 		return s, err
 	}
-	_, _ = fmt.Sscan(rows[0][0]+" "+rows[0][1], &s.clients, &s.replicas)
-	s.isReplica = len(rows) > 1
-	if s.isReplica && len(rows[1]) > host {
-		s.source = rows[1][host]
+	s.loggedGTIDs = rows[0][1]
+	_, _ = fmt.Sscan(rows[0][0]+" "+rows[0][2], &s.clients, &s.replicas)
+	if s.channels, err = a.readChannels(ctx, flavorName, s.version); err != nil {
+		return s, err
+	}
+	if s.isReplica = len(s.channels) > 0; s.isReplica {
+		s.source = s.channels[0]["Source_Host"]
 	}
 	if flavorName == flavor.MySQL && !flavor.IsMySQL57(s.version) && sqlbase.IsOn(s.variables["performance_schema"]) {
 		if rows, err = a.runSQL(ctx, "SELECT CONCAT('--', variable_name, '=', variable_value) FROM performance_schema.persisted_variables"); err != nil {

@@ -134,6 +134,9 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 		return misplaced
 	}
 	p.isAgentRunning = isSocketListening(ctx, p.cfg.SocketPath())
+	if p.joiningHost == nil && !p.hasAgentRunBefore() {
+		found = found.RefuseNewNodesWithoutSite(nil)
+	}
 	var noServer config.Findings
 	if !p.cfg.IsService() && !p.cfg.IsWitness() {
 		noServer = p.adaptConfigToRunningServer(ctx)
