@@ -13,10 +13,15 @@ import (
 	"github.com/baton-db/baton/internal/core/continuity"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // rowSearchTimeout limits the search for a user row, which delays an observation of the server.
 const rowSearchTimeout = 500 * time.Millisecond
+
+// isolationRecheckInterval is how often an isolated server is inspected again, because a temporary
+// error also counts as isolation.
+const isolationRecheckInterval = 30 * time.Second
 
 // adoptionFindings are kept on disk, because a restarted agent cannot always find them again.
 type adoptionFindings struct {
@@ -40,6 +45,7 @@ type adoptionCheck struct {
 	// Only the goroutine that is reading the server's state may use the remaining fields.
 	found, saved adoptionFindings
 	inspected    *string // the server process that found.Isolation describes; nil if there is none
+	inspectedAt  cluster.Instant
 	position     continuity.PositionCheck
 	sawNoRows    bool
 }
@@ -63,12 +69,13 @@ func newAdoptionCheck(a *Agent, server db.Server) (*adoptionCheck, error) {
 
 // addFindings completes an observation of the server.
 func (c *adoptionCheck) addFindings(ctx context.Context, o *db.Observation, r cluster.Record) error {
-	if incarnation := o.Server.Incarnation; c.inspected == nil || *c.inspected != incarnation {
+	isRecheckDue := c.found.Isolation != cluster.Isolation{} && clock.Now().Sub(c.inspectedAt) >= isolationRecheckInterval
+	if incarnation := o.Server.Incarnation; c.inspected == nil || *c.inspected != incarnation || isRecheckDue {
 		found, err := c.server.InspectIsolation(ctx)
 		if err != nil {
 			return err
 		}
-		c.found.Isolation, c.inspected = found, &incarnation
+		c.found.Isolation, c.inspected, c.inspectedAt = found, &incarnation, clock.Now()
 		c.onIsolation(found)
 	}
 

@@ -130,7 +130,7 @@ func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := &hostComponents{gate: &gateWithoutFirewall{}, executor: &executor.Host{}}
-	h.workload = &databaseHost{hostComponents: h, steps: &stepRunner{Host: h.executor}, errantData: errantData,
+	h.workload = &databaseHost{hostComponents: h, adoption: &adoptionCheck{}, steps: &stepRunner{Host: h.executor}, errantData: errantData,
 		observer: &serverObserver{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
 	h.attachToLoop(&Agent{Options: Options{Config: c, Log: l.log}}, l)
 	if !l.Host.NoFirewall {
