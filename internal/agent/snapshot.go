@@ -122,8 +122,19 @@ func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.S
 	if l.Cache.RecordRev == 0 {
 		return nil
 	}
-	w.Requests = []decide.ObservedValue[cluster.Request]{
-		{Value: cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
+	preview := &api.SwitchPreview{Switchover: l.planSwitchover(w, false, now)}
+	for _, f := range l.Cache.Facts {
+		if f.Value.DescribeDataDifference() != "" || len(f.Value.Server.Filters) > 0 {
+			preview.ForcedSwitchover = new(l.planSwitchover(w, true, now))
+			break
+		}
+	}
+	return preview
+}
+
+func (l *mainLoop) planSwitchover(w decide.World, force bool, now cluster.Instant) api.SwitchPlan {
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self), Force: force}
+	w.Requests = []decide.ObservedValue[cluster.Request]{{Value: q}}
 	var plan api.SwitchPlan
 	switch out := decide.Next(w, now); {
 	case len(out.Refused) > 0:
@@ -131,8 +142,12 @@ func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.S
 	case w.StoreUnavailable:
 		plan.Refused = out.Detail
 	default:
-		choice, _ := decide.PreviewSwitchover(w, "", now)
-		plan = excludeLaggingCandidates(api.NewPrimaryChangePlan(choice), w)
+		choice, _ := decide.PreviewSwitchoverRequest(w, q, now)
+		plan = api.NewPrimaryChangePlan(choice)
+		for i, r := range plan.Rejected {
+			plan.Rejected[i].Eligible = r.Eligible || force && r.Reason == cluster.DataDiffers
+		}
+		plan = excludeLaggingCandidates(plan, w)
 	}
 	plan.Waits = []api.WaitCondition{
 		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
@@ -141,5 +156,5 @@ func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.S
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
 			l.Settings.CatchUpTimeout(), l.Settings.MaxClientBlockTime())},
 	}
-	return &api.SwitchPreview{Switchover: plan}
+	return plan
 }

@@ -103,6 +103,8 @@ type SwitchPreview struct {
 	Failover   SwitchPlan `json:"failover"`
 	// ForcedFailover is the plan of a forced failover.
 	ForcedFailover *SwitchPlan `json:"forced_failover,omitempty"`
+	// ForcedSwitchover is the plan of a forced switchover. It is absent if no node needs force.
+	ForcedSwitchover *SwitchPlan `json:"forced_switchover,omitempty"`
 }
 
 // SwitchPlan is the result of a dry run of a switchover or failover.

@@ -27,7 +27,7 @@ func addFailoverPlansToPreview(s Snapshot) *SwitchPreview {
 		return s.Preview
 	}
 	p := &SwitchPreview{Switchover: s.Preview.Switchover, Failover: failoverPlan(s, false),
-		ForcedFailover: new(failoverPlan(s, true))}
+		ForcedFailover: new(failoverPlan(s, true)), ForcedSwitchover: s.Preview.ForcedSwitchover}
 	if s.Settings.Service {
 		p.Switchover.Waits = nil // a service has no transactions or backlog to wait for
 	}

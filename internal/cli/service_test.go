@@ -26,7 +26,7 @@ var serviceCases = map[string]serviceCase{
 	"status": worksWith("", "--wait"), "explain": worksWith(""), "doctor": worksWith("", "--all"), "history": worksWith(""),
 	"actions": worksWith(""), "conns": worksWith(""), "planned": worksWith(""), "restart": worksWith(""),
 	"pause": worksWith(""), "resume": worksWith(""), "maintenance": worksWith("lb2 on"),
-	"switchover": {works: []string{"--dry-run", "--at 23:59 --dry-run"}, refused: []string{"--slow-writers", "--slow-writers --dry-run"}},
+	"switchover": {works: []string{"--dry-run", "--at 23:59 --dry-run"}, refused: []string{"--slow-writers", "--slow-writers --dry-run", "--force"}},
 	"failover":   worksWith("--dry-run", "--force --dry-run"),
 	"node":       worksWith(""), "node remove": worksWith("lb2 --yes"), "store member list": worksWith(""),
 	"check primary": worksWith(""), "check health": worksWith(""),

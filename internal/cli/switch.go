@@ -16,7 +16,8 @@ import (
 )
 
 func newSwitchoverCommand(e *Env) *cobra.Command {
-	return e.configurePrimaryChangeCommand(cluster.RequestSwitchover, &cobra.Command{
+	var force bool
+	cmd := e.configurePrimaryChangeCommand(cluster.RequestSwitchover, &cobra.Command{
 		Short: "Move the primary role to another node without losing writes",
 		Long: `Requests a switchover. The candidate catches up and open transactions finish while
 clients keep writing. Clients are then blocked for at most timing.max_block, and the
@@ -31,7 +32,9 @@ have moved, and open connections are reset.`,
   baton switchover --slow-writers
   baton switchover --to db2 --at 03:10
   baton switchover --wait=false -o json`,
-	}, new(false), func(api.Status) error { return nil })
+	}, &force, func(api.Status) error { return nil })
+	cmd.Flags().BoolVar(&force, "force", false, "accept a node whose data differs from the primary's, or that has its own replication filters")
+	return cmd
 }
 
 func newFailoverCommand(e *Env) *cobra.Command {
@@ -219,6 +222,10 @@ func (e *Env) printDryRun(st api.Status, kind cluster.RequestKind, to cluster.No
 	p := dryRunResult{Kind: kind, Cluster: st.Cluster, Service: st.Service, Epoch: st.Epoch, Primary: st.Primary,
 		Requested: to, Plan: st.Preview.Switchover, Force: force, Readiness: st.Readiness}
 	switch {
+	case kind == cluster.RequestSwitchover:
+		if force && st.Preview.ForcedSwitchover != nil {
+			p.Plan = *st.Preview.ForcedSwitchover
+		}
 	case force && st.Preview.ForcedFailover == nil:
 		return exitErrorf(exitFailed, "the agent on %s is too old to preview --force; upgrade it, or ask another node", st.Node)
 	case force:

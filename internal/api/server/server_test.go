@@ -142,7 +142,7 @@ func TestSubmitRequest_RejectsInvalidInput(t *testing.T) {
 		"an unknown kind":         {api.OperationRequest{Kind: "explode"}, "unknown request kind \"explode\""},
 		"an unknown node":         {api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db9"}, "use one of db1, db2, db3"},
 		"a witness":               {api.OperationRequest{Kind: cluster.RequestSwitchover, To: "w1"}, "not a data node"},
-		"a forced switchover":     {api.OperationRequest{Kind: cluster.RequestSwitchover, Force: true}, "cannot be forced"},
+		"a forced pause":          {api.OperationRequest{Kind: cluster.RequestPause, Force: true}, "cannot be forced"},
 		"a pause with a target":   {api.OperationRequest{Kind: cluster.RequestPause, To: "db1"}, "does not accept \"to\""},
 		"a rejoin without a node": {api.OperationRequest{Kind: cluster.RequestRejoin}, "name one of"},
 	} {

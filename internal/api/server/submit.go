@@ -94,14 +94,16 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 
 	case settings.Service && a.Kind == cluster.RequestRejoin:
 		return api.DatabaseOnlyError("a rejoin", settings.Cluster)
+	case settings.Service && a.Force && a.Kind == cluster.RequestSwitchover:
+		return api.DatabaseOnlyError(`"force"`, settings.Cluster)
 	case settings.Service && a.SlowWriters:
 		return api.DatabaseOnlyError(`"slow_writers"`, settings.Cluster)
 	case a.To != "" && !takesTo:
 		return bad(fmt.Sprintf("a %s does not accept \"to\"", a.Kind), "omit the field")
 	case a.Expect != "" && takesTo:
 		return bad(fmt.Sprintf("a %s does not accept \"expect\"", a.Kind), "use \"epoch\" instead")
-	case a.Force && a.Kind != cluster.RequestFailover && a.Kind != cluster.RequestRejoin:
-		return bad(fmt.Sprintf("a %s cannot be forced", a.Kind), "only a failover or a rejoin can be forced")
+	case a.Force && !takesTo:
+		return bad(fmt.Sprintf("a %s cannot be forced", a.Kind), "only a switchover, a failover or a rejoin can be forced")
 	case a.SlowWriters && a.Kind != cluster.RequestSwitchover:
 		return bad(fmt.Sprintf("a %s does not accept \"slow_writers\"", a.Kind), "the field applies only to a switchover; omit it")
 	case (a.Method != "" || a.Drop) && a.Kind != cluster.RequestRejoin:

@@ -16,7 +16,7 @@ import "slices"
 // the least English is used, and among equals the first.
 var chineseMessages = slices.Concat(chinesePageMessages, chineseAdoptionMessages, chineseElectionMessages, chineseOperationsMessages,
 	chineseConditionsMessages, chineseRequestsMessages, chineseAgentMessages, chineseStepsMessages, chineseDataMessages,
-	chineseFleetMessages, chineseChecksMessages, chineseCompoundMessages)
+	chineseFleetMessages, chineseChecksMessages, chineseVerificationMessages, chineseCompoundMessages)
 
 // chineseCompoundMessages has the translations of the generic formats with which agents combine
 // several messages.

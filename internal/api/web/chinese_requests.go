@@ -70,7 +70,7 @@ var chineseRequestsMessages = []bilingualText{
 	{"a %s does not accept \"expect\"", "%s不接受 \"expect\""},
 	{"use \"epoch\" instead", "请改用 \"epoch\""},
 	{"a %s cannot be forced", "%s不能强制执行"},
-	{"only a failover or a rejoin can be forced", "只有故障切换和重新加入可以强制执行"},
+	{"only a switchover, a failover or a rejoin can be forced", "只有计划内切换、故障切换和重新加入可以强制执行"},
 	{"a %s does not accept \"slow_writers\"", "%s不接受 \"slow_writers\""},
 	{"the field applies only to a switchover; omit it", "该字段只适用于计划内切换；请省略它"},
 	{"a %s does not accept \"method\" or \"drop\"", "%s不接受 \"method\" 或 \"drop\""},

@@ -74,6 +74,12 @@ type Election struct {
 	Planned bool
 	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
+	// AcceptsDifferentData is true for a forced switchover. Its target may have a proven difference,
+	// or filters other than OldFilters, which are those of the old primary.
+	AcceptsDifferentData bool
+	OldFilters           []string
+	// OldPrimaryMayHaveRecovered is true if the old primary's vote shows that its failure has ended.
+	OldPrimaryMayHaveRecovered bool
 	// Service is true if the nodes run a service, such as a proxy, and so have no data to compare.
 	// OldPrimaryFailsCheck is true if the service's active node fails a health check.
 	Service, OldPrimaryFailsCheck bool

@@ -52,6 +52,7 @@ func newCandidatePool(e Election, allowLocalWritesOn cluster.NodeName) *candidat
 	f.rejectNodesInManualSites()
 	f.rejectNodesWithErrantGTIDs()
 	if e.Planned {
+		f.rejectSwitchoverTargetsLackingData()
 		for _, r := range f.contenders {
 			f.applyTarget = f.applyTarget.Union(r.availableGTIDs)
 		}
@@ -189,6 +190,7 @@ func (f *candidatePool) rejectLastResortNodes() {
 	if f.election.RequestedNode != "" {
 		return
 	}
+	f.rejectNodesWithDifferentData()
 	for _, why := range []func(*evaluatedReplica) (cluster.Reason, string){
 		func(r *evaluatedReplica) (cluster.Reason, string) {
 			return cluster.RejectedNewerServer, f.describeTooNewVersion(r)

@@ -390,7 +390,7 @@ type Request struct {
 	Kind          RequestKind `json:"kind"`
 	To            NodeName    `json:"to,omitempty"`    // the new primary of a switchover or failover, or the node that a rejoin copies data from
 	Node          NodeName    `json:"node,omitempty"`  // the node that a rejoin or maintenance request applies to
-	Force         bool        `json:"force,omitempty"` // fail over despite missing votes, or rejoin even if no semi-sync replica would remain
+	Force         bool        `json:"force,omitempty"` // fail over despite missing votes, switch over to different data, or rejoin even if no semi-sync replica would remain
 	// Method selects how the node rejoins. If Method is empty, the configured policy applies. If
 	// Drop is true, the node's old data is deleted after a reclone.
 	Method RejoinMethod `json:"method,omitempty"`

@@ -25,9 +25,9 @@ func FindSwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchU
 // up and is still eligible, that candidate is kept. Otherwise the choice could keep changing,
 // because the ranking depends on the replicas' lag.
 func chooseSwitchoverTarget(w World, q cluster.Request, now cluster.Instant) (candidate.Choice, bool) {
-	choice, ok := PreviewSwitchover(w, q.To, now)
+	choice, ok := PreviewSwitchoverRequest(w, q, now)
 	if c := w.CatchUp; ok && c.Request == q.ID && c.Candidate != choice.Winner {
-		if kept, eligible := PreviewSwitchover(w, c.Candidate, now); eligible {
+		if kept, eligible := PreviewSwitchoverRequest(w, cluster.Request{To: c.Candidate, Force: q.Force}, now); eligible {
 			return kept, true
 		}
 	}

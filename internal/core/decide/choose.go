@@ -19,7 +19,13 @@ func chooseCandidate(w World, requested cluster.NodeName, now cluster.Instant) (
 // PreviewSwitchover returns the node that a switchover would promote now, and why the other nodes
 // would be rejected. requested is the node that the operator asked for, or empty.
 func PreviewSwitchover(w World, requested cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	e := w.buildElection(w.Record.Primary, requested, true, now)
+	return PreviewSwitchoverRequest(w, cluster.Request{To: requested}, now)
+}
+
+// PreviewSwitchoverRequest is like PreviewSwitchover, for a request that may be forced.
+func PreviewSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) (candidate.Choice, bool) {
+	e := w.buildElection(w.Record.Primary, q.To, true, now)
+	e.AcceptsDifferentData = q.Force
 	for i := range e.Replicas {
 		if r := &e.Replicas[i]; w.isAlive(r.Node.Name, now) && !w.isHealthyReplica(r.Node.Name, now) && r.HoldReason == "" {
 			r.HoldReason = "it does not replicate from " + string(w.Record.Primary)
@@ -32,7 +38,8 @@ func (w World) buildElection(oldPrimary, requested cluster.NodeName, planned boo
 	e := candidate.Election{Sites: w.Sites, OldPrimary: oldPrimary, RequestedNode: requested, Planned: planned,
 		Force: w.Record.Force, Quorums: w.quorumsAdjustedForRestarts(),
 		Service: w.Settings.Service, OldPrimaryFailsCheck: w.fact(oldPrimary).Service.HasFailingCheck()}
-	e.OldVersion = w.fact(oldPrimary).Server.Version
+	e.OldVersion, e.OldFilters = w.fact(oldPrimary).Server.Version, w.fact(oldPrimary).Server.Filters
+	e.OldPrimaryMayHaveRecovered = w.Record.Reason == cluster.LeaseExpired || w.Record.Reason == cluster.PrimaryResigned
 	if n, ok := w.Settings.Node(oldPrimary); ok {
 		e.OldSite = n.Site
 	}

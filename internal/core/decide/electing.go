@@ -141,7 +141,7 @@ func (w World) isLastResortCandidate(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
 		func(check string) bool { return w.fact(n).FindCheckBreach(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || isCheckFailing(w.fact(n).Network) || degraded ||
-		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
+		w.fact(n).Server.WhyUnfitAsPrimary() != "" || w.fact(n).DescribeDataDifference() != "" || !w.fact(n).Service.IsHealthy()
 }
 
 // findBetterCandidateNotYetVoted returns a live node that could become primary, has not voted yet,

@@ -59,6 +59,8 @@ func rejectionRemedy(why cluster.Reason, n cluster.NodeName) string {
 		return fmt.Sprintf("Rejoin it first (`baton lost` on that node shows its errant transactions, `baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedMaintenance:
 		return fmt.Sprintf("End its maintenance first (baton maintenance %s off), or %s", n, other)
+	case cluster.DataDiffers, cluster.ReplicationFilter:
+		return fmt.Sprintf("Repair it first (docs/verify.md), accept its data with `baton switchover --to %s --force`, or %s", n, other)
 	case cluster.RejectedServerDown:
 		return "Start it first, or " + other
 	}

@@ -270,6 +270,10 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 			return f.Isolation.Data
 		case f.HoldReason != "" || !f.Errant.IsZero():
 			return "it is on hold or has errant transactions"
+		case f.DescribeDataDifference() != "" && n != r.Primary:
+			return "its data differs (data-differs)"
+		case f.DescribeDataDifference() != "" && n != q.To: // the target may have the only correct copy
+			return "its data differs (data-differs), so it must be named with --from"
 		}
 		return ""
 	}

@@ -64,6 +64,11 @@ func handleRequest(w World, q cluster.Request, now cluster.Instant) Outcome {
 	case cluster.RequestSwitchover:
 		return handleSwitchoverRequest(w, q, now)
 	case cluster.RequestFailover:
+		if r.Phase == cluster.PhaseSteady && !q.Force && q.To != r.Primary && w.fact(q.To).DescribeDataDifference() != "" {
+			if choice, hasAlternative := PreviewSwitchover(w, "", now); hasAlternative {
+				return refuseRequest(q, describeRejectedRequestedNode(q.To, choice))
+			}
+		}
 		return handleFailoverRequest(w, q)
 	case cluster.RequestRejoin:
 		if w.Settings.Service {
@@ -176,6 +181,10 @@ func refuseForLackOfCandidate(w World, q cluster.Request, choice candidate.Choic
 	why, candidates := describeRejections(choice), w.Settings.DataNodes()
 	if q.To != "" {
 		why, candidates = describeRejectedRequestedNode(q.To, choice), []cluster.NodeName{q.To}
+	} else if slices.ContainsFunc(choice.Rejected, func(r candidate.Rejection) bool {
+		return r.Reason == cluster.DataDiffers || r.Reason == cluster.ReplicationFilter
+	}) {
+		why = fmt.Sprintf("%s. With --force, clients would use such data", why)
 	}
 	out := refuseRequest(q, why)
 	out.isCandidateReconnecting = slices.ContainsFunc(candidates, func(n cluster.NodeName) bool {
