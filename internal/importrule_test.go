@@ -64,6 +64,7 @@ var importRules = map[string][]string{
 	"agent/recovery":     slices.Concat(lowerLayers, []string{"api"}),
 	"agent/servicecheck": slices.Concat(lowerLayers, []string{"ops/serviceprobe"}),
 	"agent/settings":     slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
+	"agent/verify":       slices.Concat(lowerLayers, []string{"api"}),
 	"agent/executor":     {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
 	"cli":                slices.Concat(readModel, []string{"api", "fleet", "ops/advise", "ops/importer", "ops/join", "ops/renewal"}),
 

@@ -39,7 +39,7 @@ func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
 		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager,
 		Recoverer: recoveryAPIHandler{a.membership, a.recovery}, Notes: sharedKVStore{a}, HTTPListener: a.describeHTTPListener, Certificates: a.certificateManager(),
-		Now: a.Wall, Log: a.Log})
+		Verifier: a.newVerificationRouter(), Now: a.Wall, Log: a.Log})
 }
 
 // apiAgent implements server.Agent by combining Agent with membership.Manager, which handles the

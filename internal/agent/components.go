@@ -31,6 +31,7 @@ func (a *Agent) attachComponents(l *mainLoop) {
 	h := a.host
 	if database, ok := h.workload.(*databaseHost); ok {
 		addComponent(l, beforeSteps, database.commitDelay)
+		addComponent(l, beforeSteps, database.verifier) // cancel its queries before a step can wait for them
 	}
 
 	addComponent(l, afterSteps, h.clientTakeover)

@@ -16,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/errant"
 	"github.com/baton-db/baton/internal/agent/preheat"
 	"github.com/baton-db/baton/internal/agent/reclone"
+	"github.com/baton-db/baton/internal/agent/verify"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
@@ -26,6 +27,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/compare"
 	"github.com/baton-db/baton/internal/db/drivers"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/monitor/hoststat"
@@ -54,6 +56,9 @@ type databaseHost struct {
 	commitDelay      *commitDelay       // throttles writers before a switchover
 	binlogSender     *binlogfetch.Sender
 	keepaliveMonitor *clientconn.KeepaliveMonitor // checks the clients' TCP keepalive
+
+	verifier       *verify.Verifier // compares the data with the primary's
+	checksumReader *compare.Reader
 
 	wasManagedBefore bool // this host had seen a cluster record before this agent started
 
@@ -158,6 +163,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 
 	h.initCloner(a, own)
 	h.initBufferPoolPreheater(a)
+	h.initVerifier(a)
 	h.emptyCheck = &emptyServerCheck{log: a.Log,
 		canReclone: func() bool {
 			s := a.activeConfig().config.ServerConfigOf(c.Node)
@@ -214,6 +220,7 @@ func (h *databaseHost) attachToLoop(a *Agent, l *mainLoop) {
 	l.stepQueues.performStep = h.steps.performStep
 	l.Isolation = h.adoption.saved.Isolation
 	l.errantData = h.errantData
+	h.verifier.Publish(&l.Node)
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
 	l.Host.UnfinishedReclone = h.cloner.RecoverAtStartup()
 	l.Host.CanStartServer = len(a.Config.ServerConfigOf(a.Config.Node).Start) > 0
@@ -227,6 +234,7 @@ func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
 	a.startGoroutine(func() { h.errantData.Run(ctx, h.observeOnly) })
 	a.startGoroutine(func() { h.steps.gtidHistory.Run(ctx) })
 	a.startGoroutine(func() { h.monitorProgress(ctx, a) })
+	a.startGoroutine(func() { h.verifier.Run(ctx) })
 	if h.preheater != nil {
 		a.startGoroutine(func() { h.preheater.Run(ctx) })
 	}
@@ -249,6 +257,7 @@ func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
 func (h *databaseHost) registerPeerHandlers(link *peer.Link) {
 	h.cloner.RegisterHandlers(link)
 	h.errantData.RegisterHandlers(link)
+	h.verifier.RegisterHandlers(link)
 	h.binlogSender.RelayLog = h.currentRelayLogPath
 	h.binlogSender.RegisterHandlers(link)
 	if h.preheater != nil {
@@ -270,7 +279,10 @@ func (h *databaseHost) addHostInfo(ctx context.Context, info *convergence.Host) 
 	}
 }
 
-func (h *databaseHost) close() error { return h.database.Close() }
+func (h *databaseHost) close() error {
+	h.checksumReader.Close()
+	return h.database.Close()
+}
 
 // initBufferPoolPreheater sets up the component that keeps this server's buffer pool similar to the
 // primary's.

@@ -123,11 +123,11 @@ func (l *mainLoop) previewSwitchover(w decide.World, now cluster.Instant) *api.S
 		return nil
 	}
 	preview := &api.SwitchPreview{Switchover: l.planSwitchover(w, false, now)}
-	for _, f := range l.Cache.Facts {
-		if f.Value.DescribeDataDifference() != "" || len(f.Value.Server.Filters) > 0 {
-			preview.ForcedSwitchover = new(l.planSwitchover(w, true, now))
-			break
-		}
+	mayNeedForce := preview.Switchover.Refused != "" || slices.ContainsFunc(preview.Switchover.Rejected, func(r api.RejectedCandidate) bool {
+		return r.Reason == cluster.DataDiffers || r.Reason == cluster.ReplicationFilter
+	})
+	if mayNeedForce && l.Cache.Record.Phase == cluster.PhaseSteady && !l.Settings.Service {
+		preview.ForcedSwitchover = new(l.planSwitchover(w, true, now))
 	}
 	return preview
 }

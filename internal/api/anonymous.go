@@ -16,7 +16,7 @@ const Withheld = "(withheld)"
 // versions and times, and never text from a server, a command or an operator.
 var publicFields = []string{
 	"address", "addresses", "agent", "agent_url", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
-	"epoch_since", "gtids", "last_contact",
+	"epoch_since", "full_at", "gtids", "last_contact",
 	"reader_vips", "readers", "server_started_at", "server_version", "since", "site", "writer_vips", "writes_stopped_at",
 }
 

@@ -184,6 +184,9 @@ type NodeStatus struct {
 	Addresses []string      `json:"addresses,omitempty"`
 	Readers   []string      `json:"readers,omitempty"` // reader VIPs on this node
 
+	// Verification says when the node's data was last compared with the primary's.
+	Verification cluster.DataVerification `json:"verification,omitzero"`
+
 	// Kernel is absent if the node's agent has never reported, or is too old to report its kernel.
 	Kernel cluster.Kernel `json:"kernel,omitzero"`
 
@@ -307,7 +310,7 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.ApplierStopped = row.Source != "" && !f.Server.Replica.Applier
 	row.Acks = slices.Contains(s.Record.CurrentAckQuorum().Members, n.Name)
 	row.Gate, row.Serving, row.Fenced, row.Addresses = f.Gate, f.ServingEpoch, f.FencedEpoch, f.Addresses
-	row.Readers, row.Kernel = f.Readers, f.Kernel
+	row.Readers, row.Kernel, row.Verification = f.Readers, f.Kernel, f.Verification
 	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
 	row.PlannedSteps, row.MissingPrerequisites, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.setLag(s.lagOf(n.Name))

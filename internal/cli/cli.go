@@ -121,7 +121,7 @@ On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 
 	AddCommandGroup(root, "Inspect the cluster",
 		newStatusCommand(e), newUICommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newAuditLogCommand(e),
-		newLostTransactionsCommand(e), newConnectionsCommand(e), newCheckCommand(e), newExportCommand(e))
+		newLostTransactionsCommand(e), newVerifyCommand(e), newConnectionsCommand(e), newCheckCommand(e), newExportCommand(e))
 	AddCommandGroup(root, "Operate the cluster",
 		e.skipSwitchoverIfOtherUnitStops(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedOperationsCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e), newRecoverCommand(e))

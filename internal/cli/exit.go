@@ -25,6 +25,8 @@ const (
 	exitUnreachable exitCode = 4
 	exitTimeout     exitCode = 5
 	exitRemoved     exitCode = 6
+	exitDataDiffers exitCode = 7
+	exitNotCompared exitCode = 8
 	exitInterrupted exitCode = 130 // shell convention: 128 + SIGINT
 )
 
@@ -40,6 +42,8 @@ var exitCodes = [...]struct {
 	{exitUnreachable, "the agent on this host does not respond"},
 	{exitTimeout, "not finished within --timeout; the operation may continue, see `baton status`"},
 	{exitRemoved, "`baton run` under systemd: the agent has stopped because its node was removed"},
+	{exitDataDiffers, "`baton verify`: the data differs"},
+	{exitNotCompared, "`baton verify`: no difference was found, but a replica or a table was not compared"},
 	{exitInterrupted, "interrupted; the operation may continue, see `baton status`"},
 }
 

@@ -33,6 +33,7 @@ var longCommands = map[string]longRunningCommand{
 	"baton maintenance":          {text: "waiting for the cluster"},
 	"baton restart":              {text: "waiting for the new agent"},
 	"baton lost":                 {text: "reading the lost transactions"},
+	"baton verify":               {text: "comparing the data"},
 	"baton setup":                {text: "setting up this host"},
 	"baton join":                 {text: "joining the cluster"},
 	"baton node add":             {text: "inviting the node"},

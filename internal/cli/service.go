@@ -17,7 +17,7 @@ import (
 // itself. This saves a second request in every health check.
 var databaseOnlyCommands = []string{
 	"baton advise client", "baton drill", "baton hook mha", "baton hook orchestrator", "baton hook replication-manager",
-	"baton lost", "baton rejoin", "baton switchover --slow-writers", "baton switchover --force",
+	"baton lost", "baton rejoin", "baton switchover --slow-writers", "baton switchover --force", "baton verify",
 }
 
 // refuseIfServiceCluster returns an error if the command is only for databases and the cluster is a service.

@@ -119,6 +119,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	if remote := st.Acks.Remote; remote != nil {
 		line("latency", StripControlChars(remote.String()))
 	}
+	line("verified", lastVerificationText(st))
 	line("store", storeText(st.Store))
 	line("kernel", kernelModeText(st.Nodes))
 	label := "failover"

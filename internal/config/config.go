@@ -53,6 +53,7 @@ type Config struct {
 	Detection  Detection        `key:"detection"`
 	Health     Health           `key:"health"`
 	Preheat    Preheat          `key:"preheat"`
+	Verify     Verify           `key:"verify"`
 	Automation Automation       `key:"automation"`
 	Rejoin     Rejoin           `key:"rejoin"`
 	Sites      []string         `key:"sites"`

@@ -156,6 +156,7 @@ func keySections() []keySection {
 		{"Detection", detectionKeys()},
 		{"Resource health checks", healthKeys()},
 		{"Preheating of replicas", preheatKeys()},
+		{"Comparison of the data", verifyKeys()},
 		{"Automation, priority, log", automationAndGeneralKeys()},
 		{"HTTP listener", httpKeys()},
 		{"Built-in DNS server", dnsKeys()},

@@ -206,6 +206,7 @@ func databaseOnlyKeys() []databaseOnlyKey {
 		{"rejoin", "a service has no data that could diverge"},
 		{"readers", "a service has no replicas to read from"},
 		{"preheat", "a service has no buffer pool"},
+		{"verify", "a service has no data to compare"},
 		{"health.connections", noStatistics},
 		{"health.locks", noStatistics},
 		{"health.latency", noStatistics},

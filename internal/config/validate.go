@@ -39,6 +39,7 @@ func (l *loader) validate() {
 	l.validateDetection()
 	l.validateHealth()
 	l.validatePreheat()
+	l.validateVerify()
 	l.validateHTTP()
 	l.validateEncryption()
 	l.warnInlineCredentials()

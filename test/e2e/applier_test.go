@@ -17,6 +17,7 @@ import (
 func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	broken, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	if err := l.Servers.Exec(ctx, primary, "CREATE OR REPLACE TABLE app.clash (n INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}

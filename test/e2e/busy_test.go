@@ -93,6 +93,7 @@ func testLongAlterCausesNoFailover(t *testing.T, l *lab.Lab) {
 	alter := func(repeats int) string {
 		return fmt.Sprintf("ALTER TABLE app.hashes ADD digest CHAR(128) AS (SHA2(REPEAT(body, %d), 512)) STORED", repeats)
 	}
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	// The replicas are spared the calibration.
 	repeats, took := 30, time.Duration(0)
 	for took < length/10 {

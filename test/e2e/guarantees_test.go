@@ -173,6 +173,11 @@ func testFailedRecloneRestoresOldData(t *testing.T, l *lab.Lab) {
 	noError(t, l.Agents.Reconfigure(func(text string) string { return strings.Replace(text, guard, start, 1) }))
 	execOn(t, l, primary, "INSERT INTO app.promised VALUES (15)")
 	awaitValue(t, l, node, "SELECT COUNT(*) FROM app.promised WHERE id = 15", "1")
+
+	waitForDifferingNodes(t, l, node) // the comparison after the rejoin finds the extra table
+	execOn(t, l, node, "SET SESSION sql_log_bin = 0", "DROP TABLE app.only_in_old_data")
+	mustRunBaton(t, l, primary, "verify", node)
+	waitForDifferingNodes(t, l)
 }
 
 // countWaitingCommitsSQL counts the test's sessions that wait for a semi-sync acknowledgement.

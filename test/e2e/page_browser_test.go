@@ -106,6 +106,7 @@ func TestWebUI_ShowsActualClusterStateDuringCombinedFailures(t *testing.T) {
 		const insert = "INSERT INTO app.conflict VALUES (1)"
 		noError(t, l.Servers.Exec(ctx, primary, "CREATE TABLE app.conflict (id INT PRIMARY KEY)"))
 		waitForCondition(t, "the replicas have the table", l.Replication.Check)
+		noError(t, l.WaitForAutomaticVerification(testContext(t)))
 		onReplicas(insert)
 		noError(t, l.Servers.Exec(ctx, primary, insert))
 		waitForTruePages(t, b, true, func(c pageComparison) error {

@@ -51,5 +51,5 @@ func TestDemo_OutputFitsOneScreen(t *testing.T) {
 	noError(t, lab.Demo(testContext(t), lab.Options{Name: fmt.Sprintf("d%d", os.Getpid()), Dir: filepath.Join(dir, "lab"),
 		Binary: testEnv.binary, Profile: string(config.BalancedProfile)}, false, &out))
 	assertOneScreen(t, out.String(), `failover: db\d to db\d`, "reason +primary-resigned", "data loss +none detected: ",
-		`switchover: db\d to db\d`, "data loss +none: ", "acknowledged, 0 lost, no split-brain")
+		`switchover: db\d to db\d`, "data loss +none: ", "acknowledged, 0 lost, no split-brain", `(db\d: equal to db\d .*\n){2}`)
 }

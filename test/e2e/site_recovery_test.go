@@ -231,6 +231,9 @@ func TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint(t *te
 	requireBatonFails(t, l, "db3", 1, "db1 is a member again, but does not replicate", "node", "readmit", "db1")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db1", "--rewind")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db2", "--reclone")
+	for _, n := range []string{"db1", "db2"} {
+		waitForVerification(t, l, n, "", func(v api.NodeVerification) bool { return v.Primary == "db3" && foundNoDifference(v) })
+	}
 	returnHome(t, l, "db1")
 }
 

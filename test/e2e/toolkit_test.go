@@ -168,6 +168,7 @@ func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 func testChecksumFindsChangedRow(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	node := replicaNames(l, currentPrimary(t, l))[1]
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	noError(t, execOnReadOnlyServer(t, l, node, "SET sql_log_bin = 0", "UPDATE app.sbtest1 SET pad = 'changed' ORDER BY id LIMIT 1"))
 	if got, want := checksumReplicas(t, l), []string{node + " app.sbtest1"}; !slices.Equal(got, want) {
 		t.Errorf("the differences are %v, want %v", got, want)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,6 +69,9 @@ func testUpgradeAndDowngrade(t *testing.T, l *lab.Lab, first string) {
 		if err == nil || !strings.Contains(err.Error(), "not renewed: "+strings.Join(replicaNames(l, others[0]), ", ")+".") {
 			t.Errorf("want that only the old agents are not renewed, got %v", err)
 		}
+	}
+	if !slices.Contains(l.OmitSections, "tls") {
+		startVerify(t, l, others[0]).require(t, 8, "finish the upgrade")
 	}
 	restart(primary, others[1])
 	waitForLeaseVoters(t, l, len(l.Nodes()))

@@ -16,8 +16,8 @@ import (
 const demoWidth = 100
 
 // Demo demonstrates a failover in a temporary lab. While clients write, it kills the primary, waits
-// for the failover, and then runs a switchover back to the original primary. It removes the lab at
-// the end. Unless verbose is set, the output fits one screen.
+// for the failover, and then runs a switchover back to the original primary. At the end, it compares the
+// data and removes the lab. Unless verbose is set, the output fits one screen.
 func Demo(ctx context.Context, o Options, verbose bool, out io.Writer) error {
 	return runInDemoLab(ctx, o, verbose, out, func(l *Lab) error { return l.runDemo(ctx, verbose, out) })
 }
@@ -53,7 +53,18 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return checkDemoWrites(failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters)
+	if err := checkDemoWrites(failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters); err != nil {
+		return err
+	}
+
+	fmt.Fprintln(out, "\n3. `baton verify`: comparing every row of each replica with the primary.")
+	verify := exec.CommandContext(ctx, l.Binary, "verify", "--socket", l.ControlSocket(first))
+	var stderr bytes.Buffer
+	verify.Stdout, verify.Stderr = out, &stderr
+	if err := verify.Run(); err != nil {
+		return fmt.Errorf("baton verify: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return nil
 }
 
 // runDemoDrill runs a drill that changes the primary, and prints its result.

@@ -74,7 +74,7 @@ func Start(t interface {
 		t.Fatal(err)
 	}
 	c.Server = server.NewServer(server.Options{Public: public.Handler("shop", publicSource{c}, func() cluster.Instant { return 0 },
-		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, SharedSettings: c, Notes: &c.Notes,
+		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, SharedSettings: c, Notes: &c.Notes, Verifier: fakeVerifier{},
 		Now: func() time.Time { return WallTime().Add(time.Duration(c.clockOffset.Load())) }, Log: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -75,6 +75,7 @@ func metricCatalogue() []metricSpec {
 			[]string{"node"}},
 		{"baton_node_lag_seconds", gauge, "Age of the oldest transaction that the node's server has not applied; a lower bound if it is older than every running agent. Absent if unknown.",
 			[]string{"node"}},
+		{"baton_node_verified_timestamp_seconds", gauge, "When the replica's data was last compared with the primary's, in Unix time; 0 if never. scope is any, or full for a comparison of all rows.", []string{"node", "scope"}},
 		{"baton_node_unreachable_observers", gauge, "Number of nodes that cannot reach the node's server.", []string{"node"}},
 		{"baton_node_maintenance", gauge, "1 while the node is in maintenance.", []string{"node"}},
 		{"baton_service_port_listening", gauge, "1 if the node's service listens on the port. The baton_service metrics exist only in a service cluster, for nodes whose agent is online.", []string{"node", "port"}},
@@ -97,7 +98,7 @@ func metricCatalogue() []metricSpec {
 // databaseMetrics are the metrics that a service cluster does not export.
 var databaseMetrics = []string{
 	"baton_cluster_acknowledging_replicas", "baton_failover_may_lose_writes", "baton_node_behind_transactions", "baton_node_lag_seconds",
-	"baton_node_receiving", "baton_node_server_read_only", "baton_replica_lag_seconds",
+	"baton_node_receiving", "baton_node_server_read_only", "baton_replica_lag_seconds", "baton_node_verified_timestamp_seconds",
 }
 
 // deprecatedMetricHelp returns the help text for the old name of a renamed metric. Old names are still
@@ -308,6 +309,12 @@ func collectNode(emit emitFunc, st api.Status, row api.NodeStatus) {
 	emit("baton_node_server_read_only", boolToFloat(row.ReadOnly), node)
 	emit("baton_node_receiving", boolToFloat(row.Receiving), node)
 	emit("baton_node_unreachable_observers", float64(len(row.Unreachable)), node)
+	if row.Name != st.Primary {
+		for scope, text := range map[string]string{"any": row.Verification.At, "full": row.Verification.FullAt} {
+			at, _ := time.Parse(time.RFC3339, text) // the zero time if the node was never compared
+			emit("baton_node_verified_timestamp_seconds", float64(max(at.Unix(), 0)), node, scope)
+		}
+	}
 	if row.Behind != nil {
 		emit("baton_node_behind_transactions", float64(*row.Behind), node)
 	}

@@ -111,6 +111,13 @@ func (s *Server) Routes() []Route {
 		actionRoute[api.OperationRequest, api.RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
 			"get the plan of a rejoin without starting it", s.planRejoin).databaseOnly(),
 
+		jsonRoute[api.Verification]("/v1/verify", viewer, "get the latest data comparison of each replica; only operators get key values", s.getVerification,
+			verifiedNodeParameter, QueryParameter{"trigger", "only comparisons with this trigger, such as operator or schedule"}).databaseOnly(),
+		actionRoute[api.VerificationRequest, api.Verification](http.MethodPost, "/v1/verify", operator,
+			"start to compare the replicas' data with the primary's", s.startVerification).withAuditName("start a data comparison").databaseOnly(),
+		actionRoute[none, api.Verification](http.MethodDelete, "/v1/verify", operator,
+			"interrupt the running data comparisons", s.cancelVerification, verifiedNodeParameter).withAuditName("interrupt the data comparison").databaseOnly(),
+
 		jsonGetRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
 		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
 			"acknowledge a condition", s.acknowledgeCondition).withAuditName("acknowledge a condition"),

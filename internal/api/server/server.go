@@ -33,6 +33,7 @@ type Options struct {
 	Recoverer      Recoverer           // If this is nil, the server offers no recovery.
 	HTTPListener   func() HTTPListener // If this is nil, the server knows only the URLs that the nodes publish.
 	Certificates   CertificateManager  // If this is nil, the nodes have no certificates.
+	Verifier       Verifier            // If this is nil, the server offers no data comparison.
 	Public         http.Handler        // The handler for health checks and metrics. It may be nil.
 	Notes          auth.DocumentStore  // storage for tokens and the audit log; if nil, nothing can be stored
 	Now            func() time.Time    // The wall clock, which is used for request timestamps.

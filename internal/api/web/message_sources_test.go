@@ -39,6 +39,7 @@ var exemptSources = []string{
 	"api/service.go:serviceHealthEvidence", "api/server/routes.go:Routes", "api/server/routes.go:routeNotFoundError", "api/server/certificates.go",
 	"api/server/nodes.go", "api/server/recovery.go", "api/server/status.go",
 	"api/server/routes.go:", "api/server/stream.go:parseWait", "api/server/stream.go:eventStreamStartSeq",
+	"api/server/verification.go", "agent/verify/reasons.go", "agent/verify/verify.go", "agent/verify/view.go",
 	// Only the log and the English text of a timeline show these texts.
 	"agent/binlogfetch/receiver.go:runBackFill", "agent/binlogfetch/receiver.go:replicateFromStream", "agent/blockers.go", "agent/failure_timeline.go",
 	"agent/netcheck/evaluate.go:describeLookupResult", "agent/netcheck/evaluate.go:describePingResult",

@@ -129,6 +129,8 @@ type Fact struct {
 	// PreheatResult describes, for operators, the last buffer pool warm-up, in which this replica
 	// loaded the pages that the primary has in memory.
 	PreheatResult string `json:"preheated,omitempty"`
+	// Verification says when this server's data was last compared with the primary's.
+	Verification DataVerification `json:"verification,omitzero"`
 	// Links lists, in sorted order, the nodes whose agents this agent can reach over a direct
 	// connection.
 	Links []NodeName `json:"links,omitempty"`

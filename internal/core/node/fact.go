@@ -26,7 +26,7 @@ func (n *Node) LocalFact() cluster.Fact {
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime, Connections: n.Connections, Kernel: n.Kernel, Isolation: n.Isolation,
 		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
 		ForeignAcks: n.UnmanagedReplicas.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
-		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult,
+		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult, Verification: n.Verification,
 	}
 }
 

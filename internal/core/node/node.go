@@ -80,6 +80,8 @@ type Node struct {
 	RejoinProgress string
 	// PreheatResult describes the last warm-up of this replica's buffer pool, for operators.
 	PreheatResult string
+	// Verification says when this server's data was last compared with the primary's.
+	Verification cluster.DataVerification
 	// WriteError describes the problem if writes have been failing for at least the hang timeout.
 	// Otherwise it is empty.
 	WriteError       string

@@ -1,0 +1,103 @@
+package verify
+
+import (
+	"context"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/db/compare"
+)
+
+// situation is the part of the cluster's state that must not change during a comparison.
+type situation struct {
+	epoch    cluster.Epoch
+	primary  cluster.NodeName
+	obstacle compare.NotComparedError // why this node cannot be compared now; zero if it can
+}
+
+// clusterView is what the main loop has last told the Verifier. It is immutable.
+type clusterView struct {
+	situation
+	*lifetime
+
+	allowsAutomatic bool
+	primaryDiffers  bool           // the primary has the condition DataDiffers
+	rejoin          cluster.Rejoin // the latest rejoin of this node that this agent has seen
+	recloneID       string         // the latest successful reclone of this node that this agent has seen
+	members         *[]cluster.Node
+}
+
+// lifetime has a context that is cancelled when the situation changes. All comparisons and reads depend on it.
+type lifetime struct {
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+}
+
+func newLifetime() *lifetime {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	return &lifetime{ctx, cancel}
+}
+
+func newClusterView(s situation) *clusterView {
+	return &clusterView{situation: s, lifetime: newLifetime(), members: new([]cluster.Node)}
+}
+
+func (c *clusterView) isMember(name cluster.NodeName) bool {
+	return slices.ContainsFunc(*c.members, func(n cluster.Node) bool { return n.Name == name })
+}
+
+// OnTick cancels the work that the cluster's state no longer allows. It never blocks.
+func (v *Verifier) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
+	r := n.Cache.Record
+	v.observe(r, n.Settings.Nodes, tick.Input.LocalFact, n.Cache.Facts[r.Primary].Value)
+}
+
+func (v *Verifier) observe(r cluster.Record, members []cluster.Node, own, primary cluster.Fact) {
+	old := v.view.Load()
+	next := *old
+	next.situation = situation{epoch: r.Epoch, primary: r.PrimaryToCompareWith(own), obstacle: findObstacle(r, own, primary)}
+	if next.situation != old.situation {
+		cause := errPrimaryChange
+		if next.epoch == old.epoch && next.obstacle.Reason != "" {
+			cause = new(next.obstacle)
+		}
+		old.cancel(cause)
+		next.lifetime = newLifetime()
+	}
+	next.allowsAutomatic = next.obstacle.Reason == "" && own.Mode == cluster.ModeActive && r.HasPrimary() && r.Paused == nil &&
+		r.MaintenanceOf(own.Node) == nil && own.Server.Replica.Receiver && own.Server.Replica.Applier
+	next.primaryDiffers = primary.DescribeDataDifference() != ""
+	if j := r.RejoinOf(own.Node); j != nil {
+		next.rejoin = *j
+	}
+	if j := next.rejoin; j.Method == cluster.RejoinReclone && j.IsLocalWorkFinished(own) && own.RejoinResult.Failed == "" {
+		next.recloneID = j.ID
+	}
+	if !slices.Equal(*old.members, members) {
+		next.members = new(slices.Clone(members))
+	}
+	if next != *old {
+		v.view.Store(new(next))
+		v.wakeUp()
+	}
+}
+
+// findObstacle returns why the node with the state own cannot be compared with the primary now.
+func findObstacle(r cluster.Record, own, primary cluster.Fact) compare.NotComparedError {
+	switch source := r.PrimaryToCompareWith(own); {
+	case r.Epoch != 0 && r.Phase != cluster.PhaseSteady, primary.CatchUp != nil:
+		return *errPrimaryChange
+	case source == own.Node:
+		return notCompared(reasonIsPrimary, "it is the primary")
+	case r.RejoinOf(own.Node) != nil:
+		return notCompared(reasonNotReplicating, "it is rejoining the cluster; wait for the rejoin to end")
+	case own.Server.State != cluster.ServerUp:
+		return notCompared(reasonNotReplicating, "its server does not respond; see `baton status`")
+	case own.HoldReason != "" || !own.Errant.IsZero():
+		return notCompared(reasonNotReplicating, "it is on hold or has errant transactions; see `baton status`")
+	case source == "":
+		return notCompared(reasonNoPrimary, "it does not replicate from a node of this cluster; see `baton status`")
+	}
+	return compare.NotComparedError{}
+}
