@@ -21,24 +21,57 @@ func (t *tableComparison) compareWithoutKey(ctx context.Context, rowLimit int64)
 		return false, err
 	}
 	if max(countRows(both[primary]), countRows(both[replica])) >= q.Limit {
-		if err := t.settleGroups(ctx, q, both); err != nil || t.run.options.Quick {
+		if err := t.settleGroups(ctx, q, findMismatches(both, [2]int64{})); err != nil || t.run.options.Quick {
 			return false, err
 		}
 	}
 	q.Op = opBuckets
-	if both, err = t.servers.askBoth(ctx, q); err != nil {
+	groups, rows, err := t.readGroups(ctx, q)
+	if err == nil {
+		err = t.settleGroups(ctx, q, groups)
+	}
+	if err != nil {
 		return false, err
 	}
-	if err := t.settleGroups(ctx, q, both); err != nil {
-		return false, err
-	}
-	t.addRows(countRows(both[primary]) - t.result.Rows)
+	t.addRows(rows)
 	return true, nil
 }
 
+// readGroups returns the groups that must be read again. If the table has changed meanwhile, these
+// include the matching groups; see dismissStable.
+func (t *tableComparison) readGroups(ctx context.Context, q Request) (groups []*suspect, rows int64, err error) {
+	since, err := t.servers.primaryStatus(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	both, err := onBoth(func(s side) (Response, error) { return t.servers.askAfter(ctx, s, since, q) })
+	if err != nil {
+		return nil, 0, err
+	}
+	groups = findMismatches(both, [2]int64{})
+	logged, err := t.servers.changesSince(ctx, since, q)
+	if !logged.RowsKnown || logged.RowImages > 0 {
+		onReplica := newSample(both[replica]).byKey
+		for _, it := range both[primary].Items {
+			if onReplica[it.Key.id()] == it.content {
+				groups = append(groups, &suspect{key: it.Key, content: [2]content{it.content, it.content}})
+			}
+		}
+	}
+	return groups, countRows(both[primary]), err
+}
+
+// dismissStable dismisses the groups that match with the same content as in the previous attempt.
+// One match is not enough: a new duplicate that only one server shows can hide a missing row.
+func dismissStable(groups []*suspect, samples [2][]sample) {
+	for _, g := range groups {
+		now := [2]content{samples[primary][0].byKey[g.key.id()], samples[replica][0].byKey[g.key.id()]}
+		g.dismissed, g.content = now[primary] == now[replica] && now == g.content, now
+	}
+}
+
 // settleGroups records at most one difference, because a group has no meaning for the operator.
-func (t *tableComparison) settleGroups(ctx context.Context, q Request, both [2]Response) error {
-	groups := findMismatches(both, [2]int64{})
+func (t *tableComparison) settleGroups(ctx context.Context, q Request, groups []*suspect) error {
 	err := t.settle(ctx, q, groups)
 	var missing, extra int64
 	for _, group := range groups {

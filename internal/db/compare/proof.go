@@ -151,15 +151,17 @@ func (t *tableComparison) settle(ctx context.Context, q Request, suspects []*sus
 	removeSettled()
 	return t.repeatAttempts(ctx, errRowsChanging, func(n int, since serverStatus) (bool, error) {
 		// Every second attempt reads only once, because a proof needs a short interval.
-		count := 1
-		if n >= requiredProofs && n%2 == 0 {
+		count, dismiss := 1, dismissMatching
+		if q.Op == opBuckets {
+			dismiss = dismissStable
+		} else if n >= requiredProofs && n%2 == 0 {
 			count = maxSamples
 		}
 		samples, err := onBoth(func(s side) ([]sample, error) { return t.readSamples(ctx, s, since, q, count) })
 		if err != nil {
 			return false, err
 		}
-		if dismissMatching(open, samples); removeSettled() {
+		if dismiss(open, samples); removeSettled() {
 			return true, nil
 		}
 		logged, err := t.servers.changesSince(ctx, since, q)
@@ -215,7 +217,7 @@ func unexplained(suspects []*suspect, logged changes, byKey bool, inUse [2]bool)
 	for i, s := range suspects {
 		// MyISAM shows appended rows only when the statement releases the table, which is after its commit.
 		canBeHidden := s.kind() == MissingRows && inUse[replica] || s.kind() == ExtraRows && inUse[primary]
-		if canBeHidden || byKey && logged.Keys[i] {
+		if canBeHidden || s.content[primary] == s.content[replica] || byKey && logged.Keys[i] {
 			continue
 		}
 		if found = append(found, s); !s.differsOnlyInFormat() {

@@ -17,6 +17,7 @@ const ampleTime = 5 * time.Minute
 var proofCases = []serverCase{
 	{"RowChangesBackForAnyKey", testChangeBackByKeyType}, {"RowChangesBackInAnyLogFormat", testChangeBackByFormat},
 	{"CommitWaitsForAcknowledgement", testWaitingCommit}, {"ConstantWrites", testConstantWrites}, {"DDLDuringRun", testDDL},
+	{"NewDuplicateHidesMissingRow", testHiddenDuplicate},
 }
 
 // runWithChangeBack compares one table in the worst possible order: the replica always reads after
@@ -117,6 +118,30 @@ func testWaitingCommit(t *testing.T, p testPair) {
 	if report.Outcome() != NotCompared || err != nil && reasonOf(err) != ReplicaBehind {
 		t.Errorf("%+v, %v", report, err)
 	}
+}
+
+func testHiddenDuplicate(t *testing.T, p testPair) {
+	p.write(t, "CREATE TABLE t (v INT)", "INSERT INTO t VALUES (1), (1)")
+	p.corrupt(t, "DELETE FROM t LIMIT 1")
+	inserted := make(chan struct{})
+	insert := sync.OnceFunc(func() {
+		defer close(inserted)
+		p.write(t, "INSERT INTO t VALUES (1)")
+	})
+	beforeInsert := func(ctx context.Context, q Request) (Response, error) {
+		if q.Op == opBuckets {
+			defer insert()
+		}
+		return p.primary.read(ctx, q)
+	}
+	afterInsert := func(ctx context.Context, q Request) (Response, error) {
+		if q.Op == opBuckets {
+			<-inserted
+		}
+		return p.replica.read(ctx, q)
+	}
+	report, err := Run(t.Context(), beforeInsert, afterInsert, Options{Tables: []string{"d"}})
+	checkReport(t, report, err, "t missing_rows")
 }
 
 func onceIf(condition func(Progress) bool, do func()) func(Progress) {

@@ -43,7 +43,7 @@ func (s *session) readItems(ctx context.Context, q Request) (a Response, err err
 		a.InUse = len(open) > 0
 	}
 	started := time.Now()
-	err = s.runWatched(ctx, func(ctx context.Context) error {
+	err = s.runWatched(ctx, q.Op == opBuckets, func(ctx context.Context) error {
 		rows, err := s.Conn.QueryContext(ctx, statement)
 		if err != nil {
 			return err
@@ -96,14 +96,19 @@ func scanItems(rows *sql.Rows, keyColumns int) (items []item, truncated bool, er
 // runWatched runs a read, and kills it if ctx ends or if another session starts to wait for a table.
 // Every read holds a metadata lock: DDL waits for it, and all other statements wait behind the DDL.
 // A read of a MyISAM table also blocks writers. Closing the connection would not end the read.
-func (s *session) runWatched(ctx context.Context, read func(context.Context) error) error {
+func (s *session) runWatched(ctx context.Context, isLong bool, read func(context.Context) error) (err error) {
+	w := lockWatcher{target: s}
+	defer w.close()
+	if isLong { // it must not start unless it can be killed
+		if w.conn, err = s.dialer.DialWithAgentAccount(ctx); err != nil {
+			return err
+		}
+	}
 	readCtx, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
 	done := make(chan error, 1)
 	go func() { done <- read(readCtx) }()
 
-	w := lockWatcher{target: s}
-	defer w.close()
 	ticker := time.NewTicker(watchInterval)
 	defer ticker.Stop()
 	for {
