@@ -50,6 +50,7 @@
 #   make bench-shared        1 min   many clusters on one cloud DNS account and on one etcd
 #   make bench-evacuation    1 min   evacuate a host and lose a host, with several clusters on it (CLUSTERS=4, up to 8)
 #   make bench-fleet         2 min   time and memory of baton fleet status with 100 to 1,000 simulated clusters (RUNS=3)
+#   make bench-verify        10 min  time and memory of baton verify beside pt-table-checksum (MB='200 2000' RUNS=3)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address LONG=0)
@@ -101,7 +102,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser bench-web test-examples test-layouts test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 all-on-mysql-5.7 all-on-mysql-8.0.19 \
-	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-evacuation bench-fleet bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-sites bench-shared bench-evacuation bench-fleet bench-verify bench-systemd bench-load bench-clients
 
 all: build
 
@@ -408,6 +409,12 @@ bench-evacuation:
 
 bench-fleet: build
 	$(WITH_BINARY) $(GO) test ./internal/fleet -run '^$$' -bench FleetStatus -benchtime $(or $(call user_value,RUNS),3)x
+
+bench-verify:
+	scripts/setup.sh bench $(FLAVOR)
+	$(MAKE) --no-print-directory build
+	$(WITH_BINARY) BATON_E2E_VERIFY_MB='$(or $(MB),200 2000)' BATON_E2E_VERIFY_FLAVOR=$(FLAVOR) BATON_E2E_RUNS=$(or $(call user_value,RUNS),3) \
+		$(GO) test -v -count 1 -timeout 2h -run TestVerifyBenchmark ./test/e2e
 
 bench-systemd:
 	scripts/setup.sh test-system

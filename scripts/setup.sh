@@ -102,7 +102,7 @@ requirements() {
 		;;
 	bench-sites) echo named:bind9 unbound:unbound ;;
 	test-browser) echo chromium:chromium haproxy:haproxy named:bind9 unbound:unbound ;;
-	bench) echo keepalived:keepalived sysbench:sysbench ;;
+	bench) echo keepalived:keepalived sysbench:sysbench pt-table-checksum:percona-toolkit ;;
 	bench-service) echo haproxy:haproxy keepalived:keepalived ;;
 	bench-clients) echo haproxy:haproxy unbound:unbound ;;
 	esac
