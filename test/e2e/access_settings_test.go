@@ -193,6 +193,7 @@ func testNoSecretOrRowValueLeaks(t *testing.T, l *lab.Lab) {
 	const insert = "INSERT INTO app.private VALUES ('" + rowMarker + "')"
 	execOn(t, l, primary, "CREATE TABLE app.private (name VARCHAR(40) PRIMARY KEY)")
 	awaitValue(t, l, broken, "SELECT COUNT(*) FROM app.private", "0")
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	execOn(t, l, broken, "SET SESSION sql_log_bin = 0", insert)
 	execOn(t, l, primary, insert)
 	mustRunBaton(t, l, primary, "pause", "--why", freeTextMarker)

@@ -20,7 +20,7 @@ func (l *Lab) WaitForAutomaticVerification(ctx context.Context) error {
 			}
 			for _, row := range st.Nodes {
 				v := row.Verification
-				if row.Name == st.Node && row.Name != st.Primary && row.Mode == cluster.ModeActive && v.Pending && v.Failure != "no_link" {
+				if row.Name == st.Node && row.Name != st.Primary && row.Mode == cluster.ModeActive && v.Pending {
 					return fmt.Errorf("the comparison of %s is pending: %+v", n, v)
 				}
 			}
