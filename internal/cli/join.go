@@ -119,6 +119,14 @@ func (e *Env) waitUntilNodeJoined(ctx context.Context, c *api.Client, n cluster.
 	}
 }
 
+// isHoldTemporary reports whether the hold of a node has ended, or ends when its channel has verified
+// its GTID position.
+func isHoldTemporary(ctx context.Context, c *api.Client, n cluster.NodeName) bool {
+	raw, err := c.RawFacts(ctx)
+	f, isKnown := raw.Facts[n]
+	return err == nil && isKnown && f.Errant.IsZero() && (f.HoldReason == "" || f.Server.UnverifiedPosition == cluster.ByFilePosition)
+}
+
 // joinWaitReason returns what a new node is still waiting for, or "" if the node has fully joined.
 // If *replace is true, it also requests a reclone of the node's data, at most once.
 func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeName, replace *bool) (string, error) {
@@ -163,6 +171,8 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	case st.Rejoined != nil && st.Rejoined.Node == n && st.Rejoined.Failed != "":
 		return "", exitErrorf(exitFailed, "%s did not receive the cluster's data: %s. Fix the cause, then run `baton rejoin %s --reclone`", n,
 			StripControlChars(st.Rejoined.Failed), n)
+	case row.Held != "" && row.ReplError == "" && isHoldTemporary(ctx, c, n):
+		return "the server's existing channel has to apply a new transaction", nil
 	case row.Held != "":
 		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, StripControlChars(row.Held))
 	case row.ReplError != "":
