@@ -22,6 +22,10 @@ import (
 type Server struct {
 	*sqlbase.Server
 
+	// distinctReplicas is the last state in which no replica had a replaced connection. It is used
+	// only while holding ObserveConn.
+	distinctReplicas replicaConnections
+
 	// superReadOnlyMu is locked while the driver temporarily turns super_read_only off to write as
 	// an administrator. During that time read_only stays on, and Observe waits for the lock.
 	superReadOnlyMu sync.RWMutex

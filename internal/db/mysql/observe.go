@@ -35,7 +35,11 @@ const observeSQL = showReplicaStatusSQL + `;
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
-	return s.RunObservation(ctx, s.observe)
+	o, err := s.RunObservation(ctx, s.observe)
+	if err == nil {
+		err = s.discountReplacedDumpThreads(ctx, &o.Server)
+	}
+	return o, err
 }
 
 func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.ObservationSample, error) {
