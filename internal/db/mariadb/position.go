@@ -1,12 +1,14 @@
 package mariadb
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -81,9 +83,9 @@ type binlogStartCache struct {
 }
 
 // refresh reads the start of the oldest binary log again if the given gtid_binlog_state has a new
-// domain or does not contain the previous state.
+// domain, does not contain the previous state, or has advanced in a domain whose first GTID is unknown.
 func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, l *sqlbase.Connection, state string) error {
-	if advanced, err := o.storeStateIfContinuous(state); advanced || err != nil {
+	if advanced, err := o.advance(ctx, server, state); advanced || err != nil {
 		return err
 	}
 	// On a busy server, another connection may have cached a newer gtid_binlog_state after the
@@ -93,7 +95,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
-	if advanced, err := o.storeStateIfContinuous(state); advanced || err != nil {
+	if advanced, err := o.advance(ctx, server, state); advanced || err != nil {
 		return err
 	}
 	logged, err := gtid.Parse(state)
@@ -108,6 +110,34 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	if ctx.Err() != nil {
 		return fmt.Errorf("read the oldest binary log: %w", ctx.Err())
 	}
+	o.firstGTIDs, o.loaded, o.domains, o.binlogState = formatPosition(firstGTIDByDomain(events)), responded, newestGTIDByDomain(state), logged
+	return nil
+}
+
+// advance is like storeStateIfContinuous, but also looks for the first GTID of a domain that had
+// none, as in the empty binary log after a rewind or a reclone. If the start of the oldest log does
+// not show that GTID, the transaction that was just logged is the first known one.
+func (o *binlogStartCache) advance(ctx context.Context, server *sqlbase.Server, state string) (bool, error) {
+	before := o.domains
+	if advanced, err := o.storeStateIfContinuous(state); !advanced {
+		return false, err
+	}
+	first := newestGTIDByDomain(o.firstGTIDs)
+	readLog := sync.OnceValue(func() map[uint64]domainGTID {
+		events, _ := readOldestBinlogEvents(ctx, server)
+		return firstGTIDByDomain(events)
+	})
+	for domain, newest := range o.domains {
+		if _, known := first[domain]; !known && newest != before[domain] {
+			first[domain] = cmp.Or(readLog()[domain], newest)
+			o.firstGTIDs = formatPosition(first)
+		}
+	}
+	return true, nil
+}
+
+// firstGTIDByDomain returns the first transaction of each domain in a result of SHOW BINLOG EVENTS.
+func firstGTIDByDomain(events []map[string]string) map[uint64]domainGTID {
 	first := map[uint64]domainGTID{}
 	for _, e := range events {
 		m := eventGTIDPattern.FindStringSubmatch(e["Info"])
@@ -120,9 +150,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 			}
 		}
 	}
-
-	o.firstGTIDs, o.loaded, o.domains, o.binlogState = formatPosition(first), responded, newestGTIDByDomain(state), logged
-	return nil
+	return first
 }
 
 // storeStateIfContinuous stores the given gtid_binlog_state if it has the same domains as the
