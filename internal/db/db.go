@@ -32,6 +32,7 @@ type Server interface {
 	Observer
 	Prober
 	TransactionInspector
+	CopyInspector
 	ConnectivityChecker
 	GroupCommitConfigurer
 

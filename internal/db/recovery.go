@@ -86,6 +86,9 @@ type Cloner interface {
 	// CheckClonePlugin returns an error if the server cannot take part in a clone. The error wraps
 	// ErrNoClonePlugin if the plugin is not loaded.
 	CheckClonePlugin(ctx context.Context) error
+	// CheckClonedGTIDs returns an error unless a server that has just started with a clone has
+	// exactly the clone's GTID set.
+	CheckClonedGTIDs(ctx context.Context) error
 }
 
 // ErrNoClonePlugin means that the clone plugin is not loaded on the server.

@@ -63,6 +63,9 @@ func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorDataInfo, err
 	if s, err = measureDonorData(place); err != nil {
 		return s, err
 	}
+	if s.Obstacles, err = c.Database.FindCopyObstacles(ctx); err != nil {
+		return s, err
+	}
 	if server, can := c.Database.(gtidStateReader); can {
 		if s.UpgradeInfo, err = place.ReadUpgradeInfo(); err != nil {
 			return s, err
@@ -102,7 +105,10 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheckResult 
 				h.Bytes, h.Redo = d.Bytes, d.Redo
 				err = c.checkTools(ctx, place, true)
 			}
-		} else if l, err = c.checkRecipient(ctx, place); err == nil {
+			if err == nil {
+				h.Problems, err = c.Database.FindCopyObstacles(ctx)
+			}
+		} else if l, err = c.checkRecipient(ctx, place, c.readLayout(ctx, place)); err == nil {
 			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.FreeBytes, place.OldDataPrefix()
 		}
 	}

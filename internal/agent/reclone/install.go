@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -42,6 +43,9 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 
 // startServerWithClonedData starts the server with its new data and sets its GTID state.
 func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.RecloneState) error {
+	if err := at.MoveOldLogsAside(); err != nil {
+		return err
+	}
 	c.ReportProgress("starting the server with its new data")
 	if err := c.StartServer(ctx); err != nil {
 		return err
@@ -56,9 +60,12 @@ func (c *Cloner) startServerWithClonedData(ctx context.Context, at datadir.Reclo
 	if err := session.SetReadOnly(ctx, true, time.Second); err != nil {
 		return fmt.Errorf("keep the server read-only: %w", err)
 	}
+	if err := c.checkStartedCopy(ctx); err != nil {
+		return err
+	}
 	seeds, can := session.(db.Rewinder)
 	if at.BinlogState == "" || !can {
-		return session.DetachFromSource(ctx) // a MySQL clone has the right GTID state, but inherits the donor's replication source
+		return session.DetachFromSource(ctx) // a MySQL clone inherits the donor's replication source
 	}
 	return seeds.ResetBinlog(ctx, at.BinlogState, gtid.Set{})
 }
@@ -84,6 +91,9 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 	if err := c.StopServer(ctx); err != nil {
 		return err
 	}
+	if err := at.RestoreOldLogs(); err != nil {
+		return err
+	}
 	if err := at.Dir.RestoreOldData(at.OldDataPath); err != nil {
 		return err // keep the journal: the node stays out of service, and the restore is finished later
 	}
@@ -101,17 +111,22 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 // returns a description of the reclone's result.
 func (c *Cloner) cleanUpOldData(at datadir.RecloneState) string {
 	detail := "its data is a copy of " + at.Donor + "'s"
-	size, err := datadir.TotalBytes(at.OldDataPath)
 	j := c.ClusterRecord().RejoinOf(c.Self)
-	switch {
-	case err == nil && size == 0, j != nil && j.Drop:
-		c.removeDir(at.OldDataPath)
-		if err := at.Dir.RemoveStaging(); err != nil {
-			c.Log.Warn("failed to remove the work directory of a reclone", "err", err)
+	var kept []string
+	for _, dir := range append([]string{at.OldDataPath}, at.OldLogDirs()...) {
+		if size, err := datadir.TotalBytes(dir); err == nil && size == 0 || j != nil && j.Drop {
+			c.removeDir(dir)
+		} else {
+			kept = append(kept, dir)
 		}
+	}
+	if err := at.Dir.RemoveStaging(); err != nil {
+		c.Log.Warn("failed to remove the work directory of a reclone", "err", err)
+	}
+	if len(kept) == 0 {
 		return detail
 	}
-	return detail + "; the old data is kept in " + at.OldDataPath
+	return detail + "; the old data is kept in " + strings.Join(kept, ", ")
 }
 
 func (c *Cloner) removeDir(dir string) {

@@ -109,10 +109,13 @@ func openTempServer(socket string) (db.Server, error) {
 		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
 }
 
-// serverProgram returns the command that runs a MySQL server.
+// serverProgram returns the command that runs the server.
 func (c *Cloner) serverProgram() []string {
 	if program := c.Server().Program; len(program) > 0 {
 		return program
+	}
+	if c.Server().Flavor == flavor.MariaDB {
+		return []string{"mariadbd"}
 	}
 	return []string{"mysqld"}
 }

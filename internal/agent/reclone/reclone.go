@@ -163,13 +163,16 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if err != nil {
 		return at, err
 	}
-	info, err := c.checkRecipient(ctx, place)
+	layout := c.readLayout(ctx, place)
+	info, err := c.checkRecipient(ctx, place, layout)
 	if err != nil {
 		return at, err
 	}
-	at = datadir.RecloneState{ID: s.RequestID, Dir: place, Donor: string(s.Node), OldDataPath: place.OldDataPath(time.Now())}
+	at = datadir.RecloneState{ID: s.RequestID, Dir: place, Donor: string(s.Node), OldDataPath: place.OldDataPath(time.Now()),
+		ExternalLogs: place.FindExternalLogs(layout)}
 	if before.HasUnusableCopy() {
 		at.OldDataPath, at.UnfinishedCopyPath = before.OldDataPath, at.OldDataPath // the current data is an unfinished copy, not the original
+		at.ExternalLogs = append(at.ExternalLogs, before.ExternalLogs...)
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
 	}
@@ -191,6 +194,9 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if err != nil {
 		return at, err
 	}
+	if err := place.StageLogDirs(layout); err != nil {
+		return at, err
+	}
 	c.ReportProgress("copied the data of " + string(s.Node) + ", syncing it to disk")
 	if err := place.FinalizeCopy(info, c.hostFiles(), s.RequestID); err != nil {
 		return at, err
@@ -205,7 +211,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 }
 
 // checkRecipient returns an error if this host cannot receive a copy.
-func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir.DirInfo, error) {
+func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir, layout datadir.Layout) (datadir.DirInfo, error) {
 	switch {
 	case len(c.Server().Start) == 0:
 		return datadir.DirInfo{}, fmt.Errorf("the configuration of %s has no command to start its server: set server.start, such as [systemctl, start, mariadb]", c.Self)
@@ -215,7 +221,8 @@ func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir
 	if err := c.checkTools(ctx, place, false); err != nil {
 		return datadir.DirInfo{}, fmt.Errorf("on %s: %w", c.Self, err)
 	}
-	return place.Inspect()
+	info, err := place.Inspect()
+	return info, errors.Join(err, place.CheckLayout(layout))
 }
 
 // checkTools returns an error if a tool for copying the data is missing. MariaDB needs external

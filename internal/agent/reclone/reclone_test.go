@@ -27,6 +27,8 @@ type recloneFixture struct {
 	held    string
 	broken  bool // the server starts only with its old data
 	stuck   bool // the server cannot be stopped
+
+	obstacles []string // the tables that the copy lacks
 }
 
 func newRecloneFixture(t *testing.T) *recloneFixture {
@@ -109,6 +111,10 @@ func (s recloneServer) Session(context.Context) (db.Session, error) {
 	return recloneSession{r: s.r}, nil
 }
 
+func (s recloneServer) FindCopyObstacles(context.Context) ([]string, error) {
+	return s.r.obstacles, nil
+}
+
 func (s recloneSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 func (s recloneSession) Close() error                                           { return nil }
 func (s recloneSession) ResetBinlog(_ context.Context, state string, _ gtid.Set) error {
@@ -159,6 +165,27 @@ func TestReclone_RestoresOldDataIfStartFails(t *testing.T) {
 	}
 	if why := r.RecoverAtStartup(); why != "" {
 		t.Errorf("still unfinished: %s", why)
+	}
+}
+
+func TestReclone_RestoresOldDataAndLogsIfCopyIsIncomplete(t *testing.T) {
+	r := newRecloneFixture(t)
+	r.obstacles = []string{"app.legacy"}
+	at := r.makeCopy(t)
+	at.ExternalLogs = []string{filepath.Join(t.TempDir(), "bin")}
+	log := at.ExternalLogs[0] + ".000001"
+	writeFile(t, log, "old")
+	r.StartServer = func(context.Context) error {
+		if _, err := os.Stat(log); (err == nil) != (r.data(t) == "old") {
+			t.Errorf("the server starts with the %s data and the wrong log: %v", r.data(t), err)
+		}
+		return nil
+	}
+	if err := r.installCopy(t.Context(), at); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Run(t.Context(), recloneStep); err == nil || !strings.Contains(err.Error(), "app.legacy") || r.data(t) != "old" {
+		t.Errorf("%v, the data is %s", err, r.data(t))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,8 @@ type donorDataInfo struct {
 	Logged string `json:"logged,omitempty"` // the donor's gtid_binlog_state; MariaDB only
 
 	UpgradeInfo datadir.UpgradeInfo `json:"upgrade_info,omitempty"`
+	// Obstacles describes the tables that a copy would lack. Agents of earlier versions do not set it.
+	Obstacles []string `json:"obstacles,omitempty"`
 }
 
 // measureDonorData returns the sizes of a donor's data.
@@ -54,7 +57,7 @@ type rejoinRequestID struct {
 const donorReadyTimeout = time.Minute
 
 // queryDonor requests the size of the donor's data, waiting for its server if necessary, and checks
-// that there is enough disk space.
+// that the copy would be complete and that there is enough disk space.
 func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Dir,
 	info datadir.DirInfo) (d donorDataInfo, err error) {
 	link := c.Link()
@@ -72,6 +75,9 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 		c.ReportProgress(fmt.Sprintf("waiting for %s: %v", s.Node, err))
 	}
 
+	if len(d.Obstacles) > 0 {
+		return d, fmt.Errorf("on %s: %s", s.Node, strings.Join(d.Obstacles, "; "))
+	}
 	return d, d.checkSpace(string(place), info.FreeBytes)
 }
 

@@ -15,7 +15,7 @@ import "slices"
 // The Chinese format refers to the values with %s or %[n]s. If several formats match, the one that leaves
 // the least English is used, and among equals the first.
 var chineseMessages = slices.Concat(chinesePageMessages, chineseAdoptionMessages, chineseElectionMessages, chineseOperationsMessages,
-	chineseConditionsMessages, chineseRequestsMessages, chineseAgentMessages, chineseStepsMessages, chineseDataMessages,
+	chineseConditionsMessages, chineseRequestsMessages, chineseAgentMessages, chineseStepsMessages, chineseDataMessages, chineseRecloneMessages,
 	chineseFleetMessages, chineseChecksMessages, chineseVerificationMessages, chineseCompoundMessages)
 
 // chineseCompoundMessages has the translations of the generic formats with which agents combine

@@ -122,6 +122,9 @@ type Fact struct {
 	// HoldReason explains why this node is on hold and does not replicate from the primary. It is
 	// empty if the node is not on hold.
 	HoldReason string `json:"held,omitempty"`
+	// RefusedBySource is true if this replica's source has answered several attempts in a row with
+	// error 1236.
+	RefusedBySource bool `json:"refused_by_source,omitempty"`
 	// RejoinResult is the result of the latest rejoin (the work that makes this server a replica
 	// again). RejoinProgress describes a rejoin in progress, for operators.
 	RejoinResult   *RejoinResult `json:"rejoined,omitempty"`

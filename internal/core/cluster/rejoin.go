@@ -82,3 +82,8 @@ func (j Rejoin) String() string {
 	}
 	return text
 }
+
+// DescribeSourceRefusal explains error 1236 on a replica of source.
+func DescribeSourceRefusal(source NodeName) string {
+	return fmt.Sprintf("%s refuses to send its binary log from this server's position (error 1236)", source)
+}

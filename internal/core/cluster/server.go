@@ -126,6 +126,9 @@ type ReplicaFact struct {
 	// Purged is true if the source has purged binary logs that this server needs, so replication
 	// cannot resume.
 	Purged bool `json:"purged,omitempty"`
+	// Refused is true if the receiver has stopped with error 1236: the source does not send its binary
+	// log from this server's position. Other nodes use Fact.RefusedBySource.
+	Refused bool `json:"-"`
 
 	Backlog Backlog `json:"backlog,omitzero"`
 	// AppliedTo is the log position at the end of the last applied transaction. The agent uses this

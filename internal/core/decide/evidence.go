@@ -50,7 +50,7 @@ func (w World) whyCannotCatchUpFromBinlog(n cluster.NodeName, now cluster.Instan
 	if n == r.Primary || !f.Errant.IsZero() {
 		return ""
 	}
-	if why := r.RecloneReason(f.Server); why != "" {
+	if why := cmp.Or(r.RecloneReason(f.Server), describePersistentRefusal(f)); why != "" {
 		return why
 	}
 	if needs := f.Server.PurgedGTIDsNeededFrom(w.fact(r.Primary).Server); !needs.IsZero() && !w.isHealthyReplica(n, now) {
@@ -69,4 +69,13 @@ func (w World) whyRecloneRequired(n cluster.NodeName) string {
 		return fmt.Sprintf("the primary once had %s and no longer lists it: its GTID history has changed", missing)
 	}
 	return ""
+}
+
+// describePersistentRefusal describes the error 1236 that a replica gets at every attempt to connect,
+// or returns "" if there is none.
+func describePersistentRefusal(f cluster.Fact) string {
+	if !f.RefusedBySource {
+		return ""
+	}
+	return cluster.DescribeSourceRefusal(f.Server.Replica.Source)
 }

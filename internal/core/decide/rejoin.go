@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -211,6 +213,10 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 			return
 		}
 	}
+	if q.Drop && f.RefusedBySource {
+		p.Refused = fmt.Sprintf("the old data of %s may have transactions that no other node has (error 1236): omit --drop-old", q.Node)
+		return
+	}
 
 	if w.whyRecloneRequired(q.Node) != "" {
 		p.Warnings = append(p.Warnings, fmt.Sprintf(
@@ -248,8 +254,8 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 }
 
 // chooseDonor chooses the node that a reclone copies from. It prefers a replica to the primary,
-// which must serve clients. Among replicas it prefers one that is never promoted, then one outside
-// the ack set, then one at the same site. The name breaks ties.
+// which must serve clients. Among replicas it prefers the one with the least lag, then one that is
+// never promoted, then one outside the ack set, then one at the same site. The name breaks ties.
 func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluster.NodeName, choiceReason, refusal string) {
 	r := w.Record
 	whyUnfit := func(n cluster.NodeName) string {
@@ -274,6 +280,11 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 			return "its data differs (data-differs)"
 		case f.DescribeDataDifference() != "" && n != q.To: // the target may have the only correct copy
 			return "its data differs (data-differs), so it must be named with --from"
+		case n == r.Primary:
+		case len(f.Server.Filters) > 0 && (n != q.To || !slices.Equal(f.Server.Filters, w.fact(q.Node).Server.Filters)):
+			return fmt.Sprintf("a filter may have left its data incomplete (%s)", strings.Join(f.Server.Filters, ", "))
+		case w.rankDonorLag(n) > 0 && !f.Server.Executed.Contains(w.fact(r.Primary).Server.Purged):
+			return fmt.Sprintf("it has not applied transactions that %s has purged, so its copy could not catch up", r.Primary)
 		}
 		return ""
 	}
@@ -299,9 +310,9 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 		return "", "", "no node can be the donor: " + describeRejectedDonors(w.Settings.DataNodes(), whyUnfit)
 	}
 	self, _ := w.Settings.Node(q.Node)
-	cost := func(n cluster.NodeName) [4]int {
+	cost := func(n cluster.NodeName) [5]int {
 		node, _ := w.Settings.Node(n)
-		return [4]int{boolToInt(n == r.Primary), boolToInt(!node.NeverPromote),
+		return [5]int{boolToInt(n == r.Primary), w.rankDonorLag(n), boolToInt(!node.NeverPromote),
 			boolToInt(slices.Contains(r.CurrentAckQuorum().Members, n)), boolToInt(node.Site != self.Site)}
 	}
 
@@ -313,9 +324,11 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 	switch {
 	case c[0] == 1:
 		choiceReason = "it is the primary, and no replica is suitable: " + describeRejectedDonors(w.Settings.DataNodes(), whyUnfit)
-	case c[1] == 0:
-		choiceReason = "a replica that is never promoted"
+	case slices.ContainsFunc(able, func(n cluster.NodeName) bool { return w.rankDonorLag(n) > c[1] }):
+		choiceReason = "the replica with the least lag"
 	case c[2] == 0:
+		choiceReason = "a replica that is never promoted"
+	case c[3] == 0:
 		choiceReason = "a replica outside the ack set"
 	default:
 		choiceReason = "a replica"
@@ -323,6 +336,12 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 
 	return best, choiceReason, ""
 }
+
+// donorLagStep is the unit in which the lags of donors are compared, so that normal jitter does not
+// change the choice.
+const donorLagStep = 2 * time.Second
+
+func (w World) rankDonorLag(n cluster.NodeName) int { return int(w.Lags[n].Time / donorLagStep) }
 
 func describeRejectedDonors(nodes []cluster.NodeName, whyUnfit func(cluster.NodeName) string) string {
 	var text string
@@ -417,7 +436,7 @@ func finishRejoin(w World, now cluster.Instant) Outcome {
 		res.Failed = fmt.Sprintf("it has further errant transactions (%s). Review them with `baton lost` on %[2]s, then run `baton rejoin %[2]s` again", errant, j.Node)
 	}
 	if res.Failed == "" && !w.isHealthyReplica(j.Node, now) && j.Node != w.Record.Primary {
-		why := w.Record.RecloneReason(w.fact(j.Node).Server)
+		why := cmp.Or(w.Record.RecloneReason(w.fact(j.Node).Server), describePersistentRefusal(w.fact(j.Node)))
 		if why == "" {
 			return Outcome{}
 		}

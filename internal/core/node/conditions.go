@@ -66,6 +66,9 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	broken := srv.Replica.Error
 	if why := r.RecloneReason(srv); why != "" && r.Primary != n.Self {
 		broken = fmt.Sprintf("%s: baton rejoin %s reclones it%s", why, n.Self, formatCauseSuffix(broken))
+	} else if n.sourceRefusal.Error != "" {
+		broken = fmt.Sprintf("%s; if this persists, run `baton rejoin %s --reclone`, which keeps the old data. The server reports: %s",
+			cluster.DescribeSourceRefusal(srv.Replica.Source), n.Self, n.sourceRefusal.Error)
 	}
 	setIf(cluster.ReplicaBroken, up && broken != "", "%s", broken)
 	setIf(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)

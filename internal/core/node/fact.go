@@ -62,6 +62,7 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.ServingEpoch = reconcile.ServingEpoch(in)
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
+	f.RefusedBySource = n.sourceRefusal.IsPersistent()
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store, f.Unconfirmed = n.Store, n.cannotRuleOutRecoveryElsewhere(in.Now)
 	f.RunsCatchUp, f.CatchUp = true, n.switchoverCatchUpProgress()

@@ -113,6 +113,7 @@ type Node struct {
 	OutsideSource string
 
 	Divergence         reconcile.DivergenceDetector
+	sourceRefusal      reconcile.SourceRefusalTracker
 	ErrantReport       cluster.ErrantSummary // summary of the errant transaction report
 	AuditedErrant      gtid.Set              // the transactions that ErrantReport describes
 	AckMissingSince    map[cluster.NodeName]cluster.Instant
@@ -202,6 +203,8 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.Divergence = n.Divergence.Update(in)
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
 	in.UnmanagedReplicas = n.UnmanagedReplicas
+	n.sourceRefusal = n.sourceRefusal.Update(in)
+	in.SourceRefusal = n.sourceRefusal
 	in.LocalFact = n.buildFullFact(in, s.WallTime)
 	in.LocalFact.Links, in.LocalFact.RoundTrips = n.reachablePeers(now), n.links.roundTrips.published
 	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1

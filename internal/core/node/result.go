@@ -94,6 +94,9 @@ func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 	if r.ChangedAt != 0 {
 		n.recordStepEffect(stepEffect{r.ChangedAt, s})
 	}
+	if s.StepKind == reconcile.StepReplicate {
+		n.sourceRefusal = n.sourceRefusal.AfterAttempt()
+	}
 	if r.Done {
 		n.MarkStepDone(s.StepKind, s.Epoch)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
@@ -31,6 +32,9 @@ type DivergenceDetector struct {
 	hasSnapshot      bool
 	sawUpdate        bool   // an update from the primary has arrived since the snapshot
 	incarnation      string // identifies the local server process; after a restart it may have other data
+	// formerErrant is the last non-empty value of Errant, and formerPosition the server's position at
+	// that time.
+	formerErrant, formerPosition gtid.Set
 
 	// Errant is the detected set of errant transactions. The set is kept, also across restarts,
 	// until a later comparison changes it. If it were forgotten, an election could mistake these
@@ -52,7 +56,8 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||
 		r.GTIDHistoryMismatchReason(in.Self, srv) != "" || r.IsNewGTIDHistoryChange(p.Server.History) {
-		return DivergenceDetector{incarnation: d.incarnation, Errant: d.Errant} // no comparison is possible, so keep the previous result
+		d.hasSnapshot = false
+		return d // no comparison is possible, so keep the previous result
 	}
 
 	switch {
@@ -65,7 +70,16 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	case p.Server.ReadCount < d.primaryReadCount+pollsUntilCompare:
 		return d
 	}
-	d.Errant = d.snapshot.Subtract(p.Server.Executed)
+	if !d.Errant.IsZero() {
+		d.formerErrant, d.formerPosition = d.Errant, srv.Transactions().WithoutWildcardRanges()
+	}
+	d.Errant = d.snapshot.FindErrant(p.Server.Executed)
+	if d.Errant.IsZero() && srv.Flavor == flavor.MariaDB && srv.Replica.Refused && !srv.Replica.Purged && srv.Replica.Source == r.Primary &&
+		d.formerPosition.Equal(srv.Transactions().WithoutWildcardRanges()) {
+		// If the server that wrote the errant transactions becomes primary again, its new GTIDs imply
+		// the old ones. Only the refusal shows that the primary still lacks them.
+		d.Errant = d.formerErrant
+	}
 	if !d.Errant.FilterByServerID(srv.ID).IsZero() {
 		// Transactions written on this server since the snapshot are errant too.
 		d.Errant = d.Errant.Union(srv.Executed.FilterByServerID(srv.ID).Subtract(p.Server.Executed))
@@ -77,7 +91,7 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 func (d DivergenceDetector) takeSnapshot(in Input) DivergenceDetector {
 	p := in.Peers[in.Record.Primary]
 	return DivergenceDetector{incarnation: d.incarnation, snapshot: in.LocalFact.Server.Transactions(), epoch: in.Record.Epoch, primaryAgent: p.Agent,
-		primaryReadCount: p.Server.ReadCount, hasSnapshot: true, Errant: d.Errant}
+		primaryReadCount: p.Server.ReadCount, hasSnapshot: true, Errant: d.Errant, formerErrant: d.formerErrant, formerPosition: d.formerPosition}
 }
 
 // AfterRewind returns the detector's state after all errant transactions were undone. Earlier

@@ -353,7 +353,7 @@ func planReplication(in Input, plan *Plan) {
 		}
 		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once it is in the ack set", lost)
 
-	default:
+	case blocked || !planRefusalBackoff(in, source, plan):
 		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: source, On: acknowledge || !lost.IsZero()})
 	}
 }

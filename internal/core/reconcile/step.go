@@ -199,6 +199,8 @@ type Input struct {
 	AckTimedOut []cluster.NodeName
 	// UnmanagedReplicas is what the primary knows about semi-sync replicas outside the cluster.
 	UnmanagedReplicas UnmanagedReplicaTracker
+	// SourceRefusal is what a replica knows about its source's refusal to send the binary log.
+	SourceRefusal SourceRefusalTracker
 	// PublishedBlocks lists the nodes for which this node has announced, in the store, that it will
 	// block their replication.
 	PublishedBlocks []cluster.NodeName

@@ -201,9 +201,12 @@ func (p Dir) RemoveCopyMarker() error {
 	return nil
 }
 
+// oldDataInfix precedes the timestamp in the name of a directory with old data or old logs.
+const oldDataInfix = "before-reclone-"
+
 // OldDataPrefix returns the path prefix of the directories that keep the data from before a
 // reclone. OldDataPath appends a timestamp to it.
-func (p Dir) OldDataPrefix() string { return p.recloneWorkPath("before-reclone-") }
+func (p Dir) OldDataPrefix() string { return p.recloneWorkPath(oldDataInfix) }
 
 // OldDataPath returns the path to which the old data is moved when a copy replaces it.
 func (p Dir) OldDataPath(now time.Time) string {

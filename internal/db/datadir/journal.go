@@ -24,6 +24,8 @@ type RecloneState struct {
 	// BinlogState is the gtid_binlog_state to set on a MariaDB server, because the copy does not
 	// include the donor's binary log.
 	BinlogState string `json:"logged,omitempty"`
+	// ExternalLogs are the server's logs outside the data directory (see Dir.FindExternalLogs).
+	ExternalLogs []string `json:"external_logs,omitempty"`
 }
 
 // IsCopyInstalled reports whether the copy of the donor's data is in the data directory. The

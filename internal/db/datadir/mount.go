@@ -133,7 +133,7 @@ func (p Dir) beginDataReplacement(dir, pending string) error {
 // directory. Each step is idempotent. "to" appears only when it contains all the old data, and
 // "from" is removed last.
 func (p Dir) remainingMoveSteps(from, to string) (steps []func() error) {
-	dir, partial := string(p), to+".partial"
+	dir, partial := string(p), to+partialSuffix
 	sync := func(dirs ...string) func() error {
 		return func() (err error) {
 			for _, d := range dirs {

@@ -11,6 +11,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
+// A replica reports ER_MASTER_FATAL_ERROR_READING_BINLOG with one of these numbers.
+const (
+	erSourceRefusal       = 1236
+	erSourceRefusalMySQL8 = 13114
+)
+
 // Replica contains the replication status fields that all flavors report for the default
 // replication channel. Baton uses no other channel.
 type Replica struct {
@@ -93,6 +99,7 @@ func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool)
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
 	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // match the text, because MySQL and MariaDB use different error numbers
+	f.Refused = r.IsReceiverStopped() && (r.IOErrno == erSourceRefusal || r.IOErrno == erSourceRefusalMySQL8)
 	if hint, refused := flavor.RemedyForAccountError(uint16(r.IOErrno)); refused {
 		f.Error += " (" + hint + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked

@@ -38,12 +38,14 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 
 	servers := newServerInspector(cfg, serverCheckTimeout)
 	seen, failed := make([]config.ServerInfo, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
+	var reclone config.Findings
 	var wg sync.WaitGroup // query in parallel, so that timeouts overlap
 	for i, n := range cfg.Nodes {
 		if n.Role == cluster.DataRole && !cfg.IsService() {
 			wg.Go(func() {
 				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].IsLocal {
 					servers.addTablesWithoutKey(ctx, &seen[i])
+					reclone = servers.checkReclone(ctx, seen[i])
 				}
 			})
 		}
@@ -58,7 +60,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
 			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
 			return seen[i], failed[i]
-		}), slices.Concat(service, store, timing)...)
+		}), slices.Concat(reclone, service, store, timing)...)
 }
 
 // findUnreadableFile returns a file that the agent needs and that the current user is not permitted

@@ -1,0 +1,13 @@
+package db
+
+import "context"
+
+// CopyInspector reads what decides whether a reclone can copy or replace a server's data. It does
+// not modify the server.
+type CopyInspector interface {
+	// ReadFileLayout returns the server variables that say where the server keeps its files.
+	ReadFileLayout(ctx context.Context) (map[string]string, error)
+	// FindCopyObstacles describes the tables that the flavor's copy method would not copy correctly,
+	// with the remedy. The result is empty if a copy would be complete.
+	FindCopyObstacles(ctx context.Context) ([]string, error)
+}
