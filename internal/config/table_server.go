@@ -52,7 +52,7 @@ func serverKeys() []Key {
 			}).
 			withDoc("The program that decodes the server's binary logs, to report the transactions that only this server has. Use the same version as the server."),
 		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").asReloadable().
-			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. The temporary instance is initialised in its own directory, clones the data and is then removed. If empty, Baton uses mysqld on the PATH with the default option files."),
+			withDoc("The server binary, with the arguments that make it read its option files. `baton rejoin --reclone` uses it to find the logs of a stopped server. On MySQL, a reclone also starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. The temporary instance is initialised in its own directory, clones the data and is then removed. If empty, Baton uses mysqld or mariadbd on the PATH with the default option files."),
 		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").asReloadable().
 			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. The command runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
 		newKey("server.datadir", File).withExample("/var/lib/mysql").

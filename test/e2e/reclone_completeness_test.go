@@ -19,6 +19,7 @@ func TestReclone_CopyIsCompleteOrRefused(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MySQL, flavor.MariaDB} {
 		t.Run(flavorName, func(t *testing.T) {
+			t.Parallel()
 			skipUnlessRecloneAvailable(t, flavorName)
 			tablespaceDir := t.TempDir()
 			// With parallel workers, a clone would wait for the donor's blocked applier.

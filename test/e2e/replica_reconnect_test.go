@@ -42,6 +42,7 @@ func TestErrantTransactions_AreFoundAfterPrimaryWasRepaired(t *testing.T) {
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	for _, repair := range []string{"rewind", "reclone"} {
 		t.Run(repair, func(t *testing.T) {
+			t.Parallel()
 			l := startLab(t, lab.Options{})
 			waitSteady(t, l)
 			old := currentPrimary(t, l)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -182,14 +183,14 @@ func TestInspect_ExplainsUnusableDirectory(t *testing.T) {
 
 func TestRecloneJournal_LoadReturnsLastSavedState(t *testing.T) {
 	j := RecloneJournal(filepath.Join(t.TempDir(), "reclone.json"))
-	if s, err := j.Load(); err != nil || s != (RecloneState{}) || s.IsCopyInstalled() {
+	if s, err := j.Load(); err != nil || !reflect.DeepEqual(s, RecloneState{}) || s.IsCopyInstalled() {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	want := RecloneState{ID: "r1", Dir: "/a", Donor: "db2", OldDataPath: "/b", BinlogState: "0-1-5"}
 	if err := errors.Join(j.Save(RecloneState{ID: "r0"}), j.Save(want)); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := j.Load(); err != nil || s != want {
+	if s, err := j.Load(); err != nil || !reflect.DeepEqual(s, want) {
 		t.Errorf("%+v, %v", s, err)
 	}
 	if err := errors.Join(j.Clear(), j.Clear()); err != nil {
