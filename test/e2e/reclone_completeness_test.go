@@ -69,6 +69,27 @@ func (c recloneCase) moveFilesOut(t *testing.T, pattern, name string) (dir strin
 	return dir
 }
 
+// moveLogsOut moves the node's binary log and relay log to a new directory, and returns it.
+func (c recloneCase) moveLogsOut(t *testing.T) (logs string) {
+	t.Helper()
+	c.restartNode(t, func() {
+		logs = c.moveFilesOut(t, "*-bin.*", "logs")
+		indexes, err := filepath.Glob(filepath.Join(logs, "*.index"))
+		noError(t, err)
+		for _, index := range indexes {
+			text, err := os.ReadFile(index)
+			noError(t, err)
+			noError(t, os.WriteFile(index, []byte(strings.ReplaceAll(string(text), "./", logs+"/")), 0o600))
+			option := "log_bin="
+			if strings.Contains(filepath.Base(index), "relay") {
+				option = "relay_log="
+			}
+			appendToFile(t, optionFilePath(c.l, c.node), option+strings.TrimSuffix(index, ".index")+"\n")
+		}
+	})
+	return logs
+}
+
 // assertRefused checks that config check, the dry run and the reclone all name the problems.
 func (c recloneCase) assertRefused(t *testing.T, problems ...string) {
 	t.Helper()
@@ -85,22 +106,7 @@ func (c recloneCase) assertRefused(t *testing.T, problems ...string) {
 // The donor lags, so the node's old binary log has a transaction that the copy lacks.
 func (c recloneCase) testExternalLogs(t *testing.T) {
 	l := c.l
-	var logs string
-	c.restartNode(t, func() {
-		logs = c.moveFilesOut(t, "*-bin.*", "logs")
-		indexes, err := filepath.Glob(filepath.Join(logs, "*.index"))
-		noError(t, err)
-		for _, index := range indexes {
-			text, err := os.ReadFile(index)
-			noError(t, err)
-			noError(t, os.WriteFile(index, []byte(strings.ReplaceAll(string(text), "./", logs+"/")), 0o600))
-			option := "log_bin="
-			if strings.Contains(filepath.Base(index), "relay") {
-				option = "relay_log="
-			}
-			appendToFile(t, optionFilePath(l, c.node), option+strings.TrimSuffix(index, ".index")+"\n")
-		}
-	})
+	logs := c.moveLogsOut(t)
 	execOn(t, l, c.primary, "CREATE TABLE app.kept (id INT PRIMARY KEY, v VARCHAR(10))")
 	execOn(t, l, c.primary, "CREATE TABLE app.sessions (id INT PRIMARY KEY) ENGINE=MEMORY")
 	execOn(t, l, c.primary, "INSERT INTO app.kept VALUES (1, 'old')")
