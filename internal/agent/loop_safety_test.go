@@ -13,6 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/agent/hooks"
 	"github.com/baton-db/baton/internal/agent/reclone"
+	"github.com/baton-db/baton/internal/agent/verify"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
@@ -131,7 +132,7 @@ func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	}
 	h := &hostComponents{gate: &gateWithoutFirewall{}, executor: &executor.Host{}}
 	h.workload = &databaseHost{hostComponents: h, adoption: &adoptionCheck{}, steps: &stepRunner{Host: h.executor}, errantData: errantData,
-		observer: &serverObserver{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
+		observer: &serverObserver{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}, verifier: verify.Open(verify.Options{StateDir: t.TempDir()})}
 	h.attachToLoop(&Agent{Options: Options{Config: c, Log: l.log}}, l)
 	if !l.Host.NoFirewall {
 		t.Error("the loop does not know that this host cannot cut off replicas")
