@@ -167,7 +167,6 @@ func testFailover(t *testing.T, p testPair) {
 	_ = p.expectRefusal(t, Options{OnProgress: onceIf(hasRows, func() {
 		p.replica.admin(t, "STOP REPLICA", "SET GLOBAL read_only = 0", "DELETE FROM d.t WHERE id = 2999")
 	})}, SourceChanged)
-	p.primary.Exec(t, "SET GLOBAL read_only = 1")
 	_ = p.expectRefusal(t, Options{}, SourceChanged)
 
 	report, err := p.run(t.Context(), Options{OnProgress: onceIf(hasRows, func() { p.primary.Kill(t) })})

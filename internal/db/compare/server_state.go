@@ -16,7 +16,6 @@ type serverInfo struct {
 	Version        string  `json:"version"`
 	HasMD5         bool    `json:"has_md5"`
 	LowerCaseNames bool    `json:"lower_case_names"`
-	ReadOnly       bool    `json:"read_only"`
 	HasSource      bool    `json:"has_source"`
 	Replicating    bool    `json:"replicating"`
 	DelaySeconds   uint64  `json:"delay_seconds"`
@@ -50,7 +49,7 @@ func (s *session) inspect(ctx context.Context) (serverInfo, error) {
 	// MD5 is missing in new MySQL versions, and returns zeros in FIPS mode.
 	digest, _ := s.QueryValue(ctx, "SELECT MD5('')")
 	info.HasMD5 = digest == "d41d8cd98f00b204e9800998ecf8427e"
-	err := s.Conn.QueryRowContext(ctx, "SELECT @@lower_case_table_names > 0, CONCAT(@@read_only) NOT IN ('0', 'OFF')").Scan(&info.LowerCaseNames, &info.ReadOnly)
+	err := s.Conn.QueryRowContext(ctx, "SELECT @@lower_case_table_names > 0").Scan(&info.LowerCaseNames)
 	if err != nil {
 		return info, err
 	}

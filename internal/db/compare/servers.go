@@ -32,7 +32,8 @@ type serverPair struct {
 	sources      [2]Source
 	info         [2]serverInfo
 	stallTimeout time.Duration
-	// initialGTIDs contains the replica's transactions at the start, which can include errant ones.
+	// initialGTIDs contains the replica's transactions at the start. On MariaDB, they can include
+	// old ones that the primary no longer lists.
 	initialGTIDs gtid.Set
 }
 
@@ -112,7 +113,7 @@ func (p *serverPair) describe(ctx context.Context, t TableName, after serverStat
 	})
 }
 
-var errSourceChanged = notCompared(SourceChanged, "the replica does not follow this primary, or it also receives other writes: try again when `baton status` shows it as a replica")
+var errSourceChanged = notCompared(SourceChanged, "the replica does not follow this primary, or has transactions that the primary lacks: try again when `baton status` shows it as a replica")
 
 // prepare checks that the servers can be compared, and waits until the replica has caught up once.
 func (p *serverPair) prepare(ctx context.Context) error {
@@ -135,11 +136,15 @@ func (p *serverPair) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A read-only server that lacks transactions of the replica is probably a former primary.
-	if !p.info[primary].ReadOnly {
+	if status, err = p.primaryStatus(ctx); err != nil {
+		return err
+	}
+	// If the replica is ahead, for example after RESET MASTER, waiting for a position proves nothing.
+	latest, err := gtid.Parse(a.Status.Barrier)
+	if err == nil && status.Logged.Contains(latest) {
 		p.initialGTIDs = a.Status.Logged
 	}
-	return nil
+	return err
 }
 
 // changesSince returns what can have changed on either server between a status and now. The
