@@ -222,6 +222,9 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 		OnFailuresChanged: func(which string) { a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
 	l.Hooks.Configured = l.hooks.HasBlockingHooks()
 	a.attachComponents(l)
+	if c.Shared.Recovery.Generation != 0 {
+		guardStepsDuringRecovery(l.stepQueues, a.recovery)
+	}
 	points := failpoints{file: a.FailpointFile, log: a.Log}
 	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapRecordSwap(l.swapper.swap)
 	return l

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/baton-db/baton/internal/agent/errant"
 	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/agent/recovery"
 	"github.com/baton-db/baton/internal/api"
@@ -11,14 +12,15 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/ops/preflight"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // newRecoveryManager creates the component that handles `baton recover` on this node.
 func (a *Agent) newRecoveryManager() (*recovery.Manager, error) {
-	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch,
+	return recovery.New(recovery.Options{Config: a.Config, ActiveConfig: a.activeConfigWithoutPasswords, SavedEpoch: a.state.Epoch, BootID: bootID(),
 		Agent: recoveryAgentAdapter{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Wall: a.Wall, Log: a.Log,
 		Failpoint: failpoints{file: a.FailpointFile, log: a.Log}.trigger,
 		JoinedStore: func() (recovery.Store, error) {
@@ -36,6 +38,19 @@ type recoveryAPIHandler struct {
 
 func (r recoveryAPIHandler) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
 	return r.recovery.Recover(ctx, q)
+}
+
+func (r recoveryAPIHandler) CheckMayProceed() error { return r.recovery.CheckMayProceed() }
+
+// guardStepsDuringRecovery keeps the host from serving while an unfinished recovery must wait.
+func guardStepsDuringRecovery(steps *stepQueueRunner, m *recovery.Manager) {
+	perform := steps.performStep
+	steps.performStep = func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+		if err := m.AdmitStep(s.StepKind); err != nil {
+			return node.StepResult{}, err
+		}
+		return perform(ctx, s)
+	}
 }
 
 // recoveryStoreAdapter implements recovery.Store.
@@ -69,20 +84,23 @@ func (a recoveryAgentAdapter) RestartInPlace() {
 	panic("restart the agent for a new generation of the cluster: " + err.Error())
 }
 
+func (a recoveryAgentAdapter) ForgetGeneration(g cluster.Generation, before cluster.Epoch) error {
+	s := a.state
+	if s.Epoch.Generation() == g {
+		s.Epoch = before
+	}
+	if s.PrimaryEpoch.Epoch.Generation() == g {
+		s.PrimaryEpoch = errant.PrimaryEpoch{}
+	}
+	return s.save(a.Config.StateDir())
+}
+
 func (a recoveryAgentAdapter) Supersede(g cluster.Generation) {
 	go a.postEvent(func(l *mainLoop) { l.fenceAfterRecoveryElsewhere(g) }) // the caller may be the main loop itself, or the loop may not be running yet
 }
 
 func (a recoveryAgentAdapter) StopReplication(ctx context.Context) error {
 	return membershipAgentAdapter(a).StopReplication(ctx)
-}
-
-func (a recoveryAgentAdapter) ApplyRelayLog(ctx context.Context, received gtid.Set) error {
-	h, err := a.localDatabase()
-	if err != nil {
-		return err
-	}
-	return h.executor.WithDBSession(ctx, func(s db.Session) error { return s.WaitApplied(ctx, received, nil) })
 }
 
 func (a recoveryAgentAdapter) ReportErrantTransactions(errant gtid.Set) {

@@ -19,7 +19,19 @@ type RecoveryRequest struct {
 	// DryRun only returns the plan, or the progress of a recovery that has started.
 	DryRun bool   `json:"dry_run,omitempty"`
 	Why    string `json:"why,omitempty"`
+	// Decision is "cancel" or "continue", for a recovery that has not served clients yet. A request
+	// to cancel names no lost nodes and needs no confirmation.
+	Decision RecoveryDecision `json:"decision,omitempty"`
 }
+
+// RecoveryDecision is the operator's decision about an unfinished recovery.
+type RecoveryDecision string
+
+// The decisions about an unfinished recovery.
+const (
+	CancelRecovery   RecoveryDecision = "cancel"   // The surviving nodes return to the old cluster.
+	ContinueRecovery RecoveryDecision = "continue" // The recovery fences the lost nodes that respond, and finishes.
+)
 
 // ConfirmationText returns the text that the Confirm field must contain.
 func (q RecoveryRequest) ConfirmationText() string {
@@ -38,6 +50,9 @@ const (
 	RecoveryPlanned RecoveryState = "planned" // The recovery can start once it is confirmed.
 	RecoveryRunning RecoveryState = "running" // The recovery has started, and continues without the caller.
 	RecoveryDone    RecoveryState = "done"    // A surviving node serves clients.
+
+	RecoverySuspended RecoveryState = "suspended" // A lost node has responded, so the recovery waits for a decision.
+	RecoveryCancelled RecoveryState = "cancelled" // The surviving nodes return to the old cluster.
 )
 
 // Recovery is the plan or the progress of a recovery from the loss of a majority.

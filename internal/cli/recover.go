@@ -19,12 +19,14 @@ type recoverFlags struct {
 	request api.RecoveryRequest
 	lost    []string
 	timeout time.Duration
+
+	cancel, proceed bool
 }
 
 func newRecoverCommand(e *Env) *cobra.Command {
 	var f recoverFlags
 	cmd := &cobra.Command{
-		Use: "recover {--lost-site SITE | --lost NODE,...}", Short: "Continue on the surviving nodes after the loss of a majority",
+		Use: "recover {--lost-site SITE | --lost NODE,... | --cancel}", Short: "Continue on the surviving nodes after the loss of a majority",
 		Long: `Declares a site or a list of nodes lost, and continues the cluster on the remaining nodes
 although they are not a majority. Run it once, on any surviving node. Settings, tokens and
 history are kept.
@@ -37,18 +39,30 @@ The command is refused while a majority, a lost node or a VIP responds, and unti
 nodes have been silent for 35 s (a minute with profile: wan).
 
 Once confirmed, the recovery continues even if this command or an agent is interrupted. Run
-the command again to wait for it. Lost nodes that return are fenced; bring each one back
-with ` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
+the command again to wait for it. If a lost node responds before a surviving node serves
+clients, the recovery is suspended: --cancel returns to the old cluster, and --continue
+fences the lost nodes and gives up their newer writes.
+
+Lost nodes that return later are fenced; bring each one back with
+` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
 		Example: `  baton recover --lost-site idc1 --dry-run
   baton recover --lost-site idc1
-  baton recover --lost a1,a2 --confirm a1,a2 --why "fire in idc1"`,
+  baton recover --lost a1,a2 --confirm a1,a2 --why "fire in idc1"
+  baton recover --cancel`,
 		Args: NoArgs,
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			q := f.request
 			for _, n := range f.lost {
 				q.Lost = append(q.Lost, cluster.NodeName(strings.TrimSpace(n)))
 			}
+			if f.proceed {
+				q.Decision = api.ContinueRecovery
+			}
 			switch {
+			case f.cancel && (f.proceed || q.DryRun || q.Confirm != "" || q.ConfirmationText() != ""):
+				return UsageErrorf("--cancel cannot be combined with --lost-site, --lost, --confirm, --continue or --dry-run")
+			case f.cancel:
+				return e.cancelRecovery(ctx, c, q.Why)
 			case (q.LostSite == "") == (len(q.Lost) == 0):
 				return UsageErrorf("name either the lost site with --lost-site, or the lost nodes with --lost")
 			case q.Confirm != "" && q.Confirm != q.ConfirmationText():
@@ -64,7 +78,20 @@ with ` + "`baton node readmit`" + `. See docs/site-recovery.md.`,
 	flags.BoolVar(&f.request.DryRun, "dry-run", false, "only run the checks, and show what may be lost")
 	flags.StringVar(&f.request.Why, "why", "", "reason `text` for the audit log")
 	flags.DurationVar(&f.timeout, "timeout", 10*time.Minute, "how long to wait for the new primary")
+	flags.BoolVar(&f.cancel, "cancel", false, "cancel a recovery that has not served clients yet, and return to the old cluster")
+	flags.BoolVar(&f.proceed, "continue", false, "continue an unfinished recovery even if lost nodes respond: they are fenced, and their newer writes are lost")
 	return cmd
+}
+
+func (e *Env) cancelRecovery(ctx context.Context, c *api.Client, why string) error {
+	p, err := c.Recover(ctx, api.RecoveryRequest{Decision: api.CancelRecovery, Why: why})
+	if err != nil {
+		return err
+	}
+	return e.printResult(p, func(b *strings.Builder) {
+		printRecoveryProgress(b, p)
+		printBulletList(b, p.Consequences)
+	})
 }
 
 func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryRequest, timeout time.Duration) error {
@@ -89,12 +116,12 @@ func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryR
 		}
 		return exitErrorf(exitRefused, "the recovery is refused, and nothing was changed:\n  %s", StripControlChars(strings.Join(plan.Refusals, "; ")))
 	}
-	if len(plan.Consequences) > 0 {
+	if len(plan.Consequences) > 0 || q.Decision != "" {
 		var b strings.Builder
 		printRecoveryPlan(&b, plan)
 		fmt.Fprint(e.Err, b.String())
 	}
-	if plan.State == api.RecoveryPlanned {
+	if plan.State == api.RecoveryPlanned || q.Decision != "" && q.Confirm == "" && plan.State != api.RecoveryDone {
 		if q.Confirm, err = e.askForTypedConfirmation(q.ConfirmationText()); err != nil {
 			return err
 		}
@@ -105,6 +132,7 @@ func (e *Env) recoverCluster(ctx context.Context, c *api.Client, q api.RecoveryR
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	query.Decision = ""
 	done, err := e.awaitRecovery(ctx, c, query, plan)
 	if err != nil {
 		return err
@@ -152,8 +180,11 @@ func (e *Env) awaitRecovery(ctx context.Context, c *api.Client, query api.Recove
 			p = now
 		}
 	}
+	if p.State == api.RecoverySuspended {
+		return p, exitErrorf(exitRefused, "%s", StripControlChars(p.WaitingFor))
+	}
 	if p.State != api.RecoveryDone {
-		return p, exitErrorf(exitFailed, "the recovery was abandoned, because other nodes of the cluster are running: see `baton status`")
+		return p, exitErrorf(exitFailed, "the recovery was cancelled, or abandoned because other nodes of the cluster are running: see `baton status`")
 	}
 	return p, nil
 }
@@ -171,8 +202,9 @@ func (e *Env) newStepReporter() func(text string) {
 }
 
 func printRecoveryPlan(b *strings.Builder, p api.Recovery) {
-	if len(p.Consequences) == 0 {
+	if len(p.Consequences) == 0 || p.State == api.RecoveryRunning && p.SilenceMS == 0 { // the recovery had started before this request
 		printRecoveryProgress(b, p)
+		printBulletList(b, p.Consequences)
 		return
 	}
 	fmt.Fprintf(b, "Lost: %s, silent for %s. Surviving: %s.\n", api.JoinNames(p.Lost),
@@ -186,9 +218,14 @@ func printRecoveryPlan(b *strings.Builder, p api.Recovery) {
 }
 
 func printRecoveryProgress(b *strings.Builder, p api.Recovery) {
-	if p.State == api.RecoveryDone {
+	switch p.State {
+	case api.RecoveryDone:
 		fmt.Fprintf(b, "The cluster is recovered without %s: %s serves clients in epoch %d.\n", api.JoinNames(p.Lost), p.Primary, p.Epoch)
-	} else {
+	case api.RecoveryCancelled:
+		fmt.Fprintf(b, "The recovery is cancelled. The agents return to the cluster with %s: see `baton status --wait`.\n", api.JoinNames(p.Lost))
+	case api.RecoverySuspended:
+		fmt.Fprintln(b, StripControlChars(p.WaitingFor))
+	default:
 		fmt.Fprintf(b, "The recovery without %s is running: %s\n", api.JoinNames(p.Lost), StripControlChars(p.WaitingFor))
 	}
 }

@@ -28,7 +28,8 @@ const (
 
 // Run tells other nodes about a recovery until ctx is cancelled. If this node is a survivor, it
 // tells the lost nodes. If the cluster was recovered without this node, it tells the other nodes
-// that were left out. Run needs neither the store nor the main loop.
+// that were left out. It also supervises an unfinished recovery. Run needs neither the store nor
+// the main loop.
 func (m *Manager) Run(ctx context.Context) {
 	if m.link == nil {
 		return
@@ -36,6 +37,11 @@ func (m *Manager) Run(ctx context.Context) {
 	c := m.opts.Config
 	var all sync.WaitGroup
 	defer all.Wait()
+	all.Go(func() { m.repeatChecks(ctx) })
+	all.Go(func() {
+		m.whileUnfinished(ctx, retryInterval, func(journal) { m.finishIfServing() })
+		m.auditDecision(ctx)
+	})
 	for _, n := range c.AllNodes() {
 		if n.Name != c.Node {
 			all.Go(func() { m.sendRecoveryNotices(ctx, n.Name) })
@@ -53,7 +59,7 @@ func (m *Manager) sendRecoveryNotices(ctx context.Context, n cluster.NodeName) {
 	var forwarded cluster.Generation
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
 		m.mu.Lock()
-		superseded, isUnfinished := m.superseded, m.journal != nil
+		superseded, isUnfinished := m.superseded, m.journal != nil && !m.journal.IgnoresLostNodes
 		m.mu.Unlock()
 		_, isLost := m.opts.ActiveConfig().LostNodeByName(n)
 		switch {
@@ -81,6 +87,9 @@ func (m *Manager) sendRecoveryNotice(ctx context.Context, to cluster.NodeName, n
 // whether n has fenced itself and waits to be readmitted. If n knows of a later recovery (a higher
 // generation), this node fences itself instead.
 func (m *Manager) SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (isFenced bool, err error) {
+	if err := m.checkMayFence(); err != nil {
+		return false, err
+	}
 	own := m.noticeOfOwnGeneration()
 	response, err := m.sendRecoveryNotice(ctx, n, own)
 	state := contactNone

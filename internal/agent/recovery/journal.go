@@ -23,11 +23,14 @@ import (
 type beginRequest struct {
 	Settings config.Shared `json:"settings"`
 	Action   auth.Action   `json:"action"` // the entry for the audit log of the new store
+	// IgnoresLostNodes is true if the operator has continued the recovery although lost nodes may
+	// respond. That decision is valid until the agent is interrupted.
+	IgnoresLostNodes bool `json:"ignores_lost_nodes,omitempty"`
 }
 
 // journal records this node's progress in an unfinished recovery, or in its own readmission. The
 // journal is valid only once the settings in it have been saved. An agent that starts with other
-// settings ignores the journal.
+// settings ignores the journal. A recovery is unfinished until a surviving node serves clients.
 type journal struct {
 	beginRequest
 	// IsReadmission is true if this lost node joins the store of a recovered cluster.
@@ -38,6 +41,31 @@ type journal struct {
 	Suffix string `json:"suffix"`
 	// HasLeftOldStore is true once the old store's files have been moved aside.
 	HasLeftOldStore bool `json:"left_old_store,omitempty"`
+	// HasWrittenToStore is set before the first write to the new store, and HasEnteredNewStore once
+	// that store is prepared.
+	HasWrittenToStore  bool `json:"written_to_store,omitempty"`
+	HasEnteredNewStore bool `json:"entered_new_store,omitempty"`
+	// MayHaveWritten is set before the server becomes writable. It may then have an epoch marker that
+	// would win an election in the old cluster, so the recovery can no longer be cancelled.
+	MayHaveWritten bool `json:"may_have_written,omitempty"`
+
+	Checked passedCheck `json:"checked,omitzero"`
+	// Responding describes the responses of lost nodes that have suspended the recovery.
+	Responding  []string `json:"responding,omitempty"`
+	IsCancelled bool     `json:"cancelled,omitempty"`
+	// OldEpoch is the newest epoch that this node had seen before the recovery.
+	OldEpoch cluster.Epoch `json:"old_epoch,omitempty"`
+	// Earlier is the unfinished recovery that this one has replaced, after another node was lost.
+	Earlier *journal `json:"earlier,omitempty"`
+}
+
+// isValidFor reports whether the journal belongs to the active settings. These can change once the
+// new store works.
+func (j journal) isValidFor(active config.Shared) bool {
+	if j.HasEnteredNewStore {
+		return j.Settings.Recovery.Generation == active.Recovery.Generation
+	}
+	return j.Settings.Version == active.Version && isSameRecovery(j.Settings.Recovery, active.Recovery)
 }
 
 const (
@@ -63,11 +91,53 @@ func (m *Manager) loadJournal() error {
 	if err != nil {
 		return fmt.Errorf("read the journal of the recovery: %w", err)
 	}
-	if active := m.opts.Config.Shared; j.Settings.Version == active.Version && isSameRecovery(j.Settings.Recovery, active.Recovery) {
-		m.journal = &j
+	if j.IsCancelled {
+		m.cancelledAt = j.Action.At
+	}
+	for next := &j; next != nil && m.journal == nil; next = next.Earlier {
+		if next.isValidFor(m.opts.Config.Shared) {
+			next.IgnoresLostNodes = next.IgnoresLostNodes && next.Checked.isValid(m.newPassedCheck())
+			m.journal = next
+		}
 	}
 	return nil
 }
+
+// updateJournal changes the journal, if there is one, and saves it.
+func (m *Manager) updateJournal(change func(*journal)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.updateJournalLocked(change)
+}
+
+func (m *Manager) updateJournalLocked(change func(*journal)) error {
+	if m.isRestarting {
+		return errRestarting
+	}
+	if m.journal == nil {
+		return nil
+	}
+	next := *m.journal
+	change(&next)
+	if err := atomicfile.WriteJSON(m.journalFile(), next); err != nil {
+		m.journal.Checked = passedCheck{} // stop the recovery, in case the change was its suspension
+		return fmt.Errorf("save the journal of the recovery: %w", err)
+	}
+	m.journal = &next
+	// A suspended or cancelled recovery must not keep its store and its election running.
+	if next.IsCancelled || len(next.Responding) > 0 && m.isOpeningStore {
+		m.scheduleRestart()
+	}
+	return nil
+}
+
+// scheduleRestart restarts the agent after restartDelay. The caller must hold mu.
+func (m *Manager) scheduleRestart() {
+	m.isRestarting = true
+	time.AfterFunc(restartDelay, m.opts.Agent.RestartInPlace)
+}
+
+var errRestarting = errors.New("the agent is restarting: try again in a moment")
 
 func isSameRecovery(a, b config.Recovery) bool {
 	return a.Generation == b.Generation && slices.Equal(a.Lost, b.Lost)
@@ -77,17 +147,22 @@ func isSameRecovery(a, b config.Recovery) bool {
 // reports whether this node has left the old store. The new store can be created only after that.
 func (m *Manager) handleBeginRequest(ctx context.Context, _ cluster.NodeName, o beginRequest) (hasLeftOldStore bool, err error) {
 	c, wanted, generation := m.opts.ActiveConfig(), o.Settings.Recovery, m.currentGeneration()
+	snap, _ := m.opts.Snapshot()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch j := m.journal; {
+	case m.cancelledAt != "" && m.cancelledAt == o.Action.At:
+		return false, fmt.Errorf("the recovery was cancelled on %s: run `baton recover --cancel` here too", c.Node)
+	case j != nil && len(j.Responding) > 0:
+		return false, errors.New(j.describeSuspension())
 	case j != nil && isSameRecovery(j.Settings.Recovery, wanted):
 		return j.HasLeftOldStore, nil
 	case j == nil && c.Shared.Recovery.Generation == wanted.Generation:
 		return true, nil
-	case j != nil, m.superseded.Generation != 0, generation >= wanted.Generation, wanted.IsLost(c.Node):
+	case j != nil && !j.HasEnteredNewStore, m.isRestarting, m.superseded.Generation != 0, generation >= wanted.Generation, wanted.IsLost(c.Node):
 		return false, newConflictError("see `baton status` there", "node %s takes part in another recovery", c.Node)
 	}
-	j := &journal{beginRequest: o}
+	j := &journal{beginRequest: o, Checked: m.newPassedCheck(), OldEpoch: max(m.opts.SavedEpoch, snap.Record.Epoch), Earlier: m.journal}
 	if !c.Store.IsExternal() {
 		s, err := m.opts.JoinedStore()
 		if err != nil {
@@ -108,8 +183,7 @@ func (m *Manager) commitAndRestart(j *journal) error {
 		return found.Err()
 	}
 	j.Suffix = ".before-recovery-" + m.opts.Wall().UTC().Format("20060102T150405.000")
-	// Keep a copy of the old settings. An operator cancels an unfinished recovery by restoring this
-	// copy and the old store.
+	// Keep a copy of the old settings, so that the recovery can be cancelled.
 	if err := atomicfile.WriteJSON(c.StoredSettingsFile()+j.Suffix, config.StoredSettings{Shared: c.Shared}); err != nil {
 		return fmt.Errorf("save a copy of the cluster settings: %w", err)
 	}
@@ -121,9 +195,9 @@ func (m *Manager) commitAndRestart(j *journal) error {
 		return fmt.Errorf("save the settings of the recovered cluster: %w", err)
 	}
 	m.opts.Failpoint("recovery settings saved")
-	m.journal, m.isRestarting = j, true
+	m.journal = j
 	m.opts.Log.Warn("restarting the agent in a new generation of the cluster", "generation", j.Settings.Recovery.Generation, "lost", j.Settings.Recovery.Lost)
-	time.AfterFunc(restartDelay, m.opts.Agent.RestartInPlace)
+	m.scheduleRestart()
 	return nil
 }
 
@@ -138,72 +212,83 @@ func (m *Manager) pendingJournal() (journal, bool) {
 }
 
 // LeaveOldStore performs the steps of an unfinished recovery that must precede the start of the
-// store. It moves the old store aside, and waits until all surviving nodes have done the same.
+// store. It waits until the checks permit the recovery, moves the old store aside, and waits until
+// all surviving nodes have done the same. If the recovery was cancelled, it restarts the agent in
+// the old cluster.
 func (m *Manager) LeaveOldStore(ctx context.Context) error {
-	c := m.opts.Config
-	j, pending := m.pendingJournal()
-	if !pending {
-		return nil
+	if j, _ := m.pendingJournal(); j.IsCancelled {
+		if err := m.undoRecovery(j); err != nil {
+			return err
+		}
+		m.opts.Agent.RestartInPlace()
 	}
-	if !j.HasLeftOldStore {
-		if !c.Store.IsExternal() {
-			if err := embed.MoveDataAside(c.StoreDir(), j.Suffix); err != nil {
+	return m.retryUntilSuccess(ctx, func(ctx context.Context) error {
+		if j, pending := m.pendingJournal(); pending && !j.HasEnteredNewStore {
+			if err := m.moveOldStoreAside(j); err != nil || j.IsReadmission {
+				return err
+			}
+			if err := m.beginOnOtherSurvivors(ctx, j); err != nil {
 				return err
 			}
 		}
-		if err := os.Remove(m.supersededStateFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		m.opts.Failpoint("recovery store moved")
-		j.HasLeftOldStore = true
-		if err := atomicfile.WriteJSON(m.journalFile(), j); err != nil {
-			return fmt.Errorf("save the journal of the recovery: %w", err)
-		}
 		m.mu.Lock()
-		m.journal = &j
+		m.isOpeningStore = true
 		m.mu.Unlock()
-	}
-	if j.IsReadmission {
-		return nil
-	}
-	return m.retryUntilSuccess(ctx, func(ctx context.Context) error {
-		var errs []error
-		for _, n := range c.Nodes {
-			var hasLeft bool
-			if n.Name == c.Node {
-				continue
-			}
-			if err := m.link.Call(ctx, n.Name, beginPath, j.beginRequest, &hasLeft); err != nil {
-				errs = append(errs, fmt.Errorf("waiting for the agent of %s: %w", n.Name, err))
-			} else if !hasLeft {
-				errs = append(errs, fmt.Errorf("restarting the agent of %s", n.Name))
-			}
-		}
-		return errors.Join(errs...)
+		return m.CheckMayProceed()
 	})
 }
 
-// EnterNewStore performs the remaining steps of an unfinished recovery. It must be called before
-// this node reads the store or publishes anything in it.
-func (m *Manager) EnterNewStore(ctx context.Context, s Store) error {
-	j, pending := m.pendingJournal()
-	if !pending {
+func (m *Manager) moveOldStoreAside(j journal) error {
+	if j.HasLeftOldStore {
 		return nil
 	}
-	if !j.IsReadmission {
+	if c := m.opts.Config; !c.Store.IsExternal() {
+		if err := embed.MoveDataAside(c.StoreDir(), j.Suffix); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(m.supersededStateFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	m.opts.Failpoint("recovery store moved")
+	return m.updateJournal(func(j *journal) { j.HasLeftOldStore = true })
+}
+
+// beginOnOtherSurvivors returns an error until all other surviving nodes have left the old store.
+func (m *Manager) beginOnOtherSurvivors(ctx context.Context, j journal) error {
+	var errs []error
+	for _, n := range m.otherSurvivors() {
+		var hasLeft bool
+		if err := m.link.Call(ctx, n, beginPath, j.beginRequest, &hasLeft); err != nil {
+			errs = append(errs, fmt.Errorf("waiting for the agent of %s: %w", n, err))
+		} else if !hasLeft {
+			errs = append(errs, fmt.Errorf("restarting the agent of %s", n))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// EnterNewStore prepares the new store of an unfinished recovery. It must be called before this
+// node reads the store or publishes anything in it.
+func (m *Manager) EnterNewStore(ctx context.Context, s Store) error {
+	return m.retryUntilSuccess(ctx, func(ctx context.Context) error {
+		j, pending := m.pendingJournal()
+		if !pending || j.HasEnteredNewStore {
+			return nil
+		}
+		if j.IsReadmission {
+			return m.finishRecovery()
+		}
 		m.opts.Failpoint("recovery store started")
-		if err := m.retryUntilSuccess(ctx, func(ctx context.Context) error { return m.beginGeneration(ctx, s, j) }); err != nil {
+		if err := m.updateJournal(func(j *journal) { j.HasWrittenToStore = true }); err != nil {
+			return err
+		}
+		if err := m.beginGeneration(ctx, s, j); err != nil {
 			return err
 		}
 		m.opts.Failpoint("recovery store filled")
-	}
-	if err := errors.Join(os.Remove(m.journalFile()), atomicfile.Sync(m.opts.Config.StateDir())); err != nil {
-		return fmt.Errorf("delete the journal of the recovery: %w", err)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.journal, m.waitingFor = nil, ""
-	return nil
+		return m.updateJournal(func(j *journal) { j.HasEnteredNewStore, j.Archive = true, nil })
+	})
 }
 
 // beginGeneration writes the recovered cluster's settings and the archived data to the new store,
@@ -245,11 +330,14 @@ func (m *Manager) abandonRecovery() error {
 }
 
 // retryUntilSuccess repeats a step until it succeeds or ctx is cancelled. The operator sees its
-// latest error.
+// latest error. The step runs only while the checks permit the recovery.
 func (m *Manager) retryUntilSuccess(ctx context.Context, step func(context.Context) error) error {
 	for {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		err := step(call)
+		err := m.CheckMayProceed()
+		if err == nil {
+			err = step(call)
+		}
 		cancel()
 		if err == nil {
 			return nil

@@ -17,12 +17,20 @@ import (
 // progress of that recovery. A dry run performs the same checks but changes nothing. Recover
 // implements server.Recoverer.
 func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error) {
+	if q.Decision == api.CancelRecovery {
+		return m.decide(ctx, q)
+	}
 	c := m.opts.ActiveConfig()
 	declared, err := resolveLostNodes(q, c.AllNodes(), c.Node)
 	if err != nil {
 		return api.Recovery{}, err
 	}
-	if progress, started := m.recoveryProgress(declared); started {
+	switch progress, started := m.recoveryProgress(declared); {
+	case q.Decision == api.ContinueRecovery && !started:
+		return progress, newConflictError("omit --continue to start one", "%s has no unfinished recovery without %s", c.Node, api.JoinNames(declared))
+	case q.Decision == api.ContinueRecovery && !q.DryRun && progress.State != api.RecoveryDone:
+		return m.decide(ctx, q)
+	case started:
 		return progress, nil
 	}
 	if m.link == nil {
@@ -74,10 +82,13 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 // false if there is no such recovery.
 func (m *Manager) recoveryProgress(lostNodes []cluster.NodeName) (api.Recovery, bool) {
 	c := m.opts.ActiveConfig()
+	snap, _ := m.opts.Snapshot()
+	m.finishIfServing()
 	m.mu.Lock()
+	var j journal
 	r, waitingFor, unfinished := c.Shared.Recovery, m.waitingFor, m.journal != nil
 	if unfinished {
-		r = m.journal.Settings.Recovery
+		j, r = *m.journal, m.journal.Settings.Recovery
 	}
 	m.mu.Unlock()
 	if m.SupersededBy() != 0 || slices.ContainsFunc(lostNodes, func(n cluster.NodeName) bool { return !r.IsLost(n) }) {
@@ -85,9 +96,14 @@ func (m *Manager) recoveryProgress(lostNodes []cluster.NodeName) (api.Recovery, 
 	}
 
 	p := api.Recovery{State: api.RecoveryRunning, Lost: r.Lost, Survivors: slices.DeleteFunc(c.ProtocolSettings().NodeNames(), r.IsLost), Generation: r.Generation}
-	snap, _ := m.opts.Snapshot()
-	switch record := snap.Record; {
-	case unfinished:
+	switch record, held := snap.Record, m.CheckMayProceed(); {
+	case j.IsCancelled:
+		p.State = api.RecoveryCancelled
+	case len(j.Responding) > 0:
+		p.State, p.WaitingFor = api.RecoverySuspended, j.describeSuspension()
+	case held != nil:
+		p.WaitingFor = held.Error()
+	case unfinished && !j.HasEnteredNewStore:
 		p.WaitingFor = cmp.Or(waitingFor, "restarting the agents")
 	case record.Phase == cluster.PhaseSteady && snap.Facts[record.Primary].Value.ServingEpoch == record.Epoch:
 		p.State, p.Primary, p.Epoch = api.RecoveryDone, record.Primary, record.Epoch

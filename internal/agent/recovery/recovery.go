@@ -5,7 +5,7 @@
 // settings that list the other nodes as lost, and with a store that has no cluster record. They
 // then elect a primary as a new cluster would. Each node records its progress in a journal file. So
 // a recovery that has started on one node finishes on all of them, even if a process is
-// interrupted.
+// interrupted, unless a lost node responds before a surviving node serves clients.
 //
 // A node is superseded once it learns that the cluster was recovered without it. See
 // docs/dev/safety.md for what keeps the lost nodes from accepting writes.
@@ -49,14 +49,14 @@ type Agent interface {
 	// RestartInPlace replaces the agent's process with a new agent, whatever the state of the
 	// cluster. It does not return.
 	RestartInPlace()
+	// ForgetGeneration removes the epochs of the cancelled generation g from the agent's saved state,
+	// and restores the epoch from before. The main loop must not be running.
+	ForgetGeneration(g cluster.Generation, before cluster.Epoch) error
 	// Supersede makes the node fence itself, because the cluster was recovered without it. g is the
 	// generation number of the recovered cluster.
 	Supersede(g cluster.Generation)
 	// StopReplication makes the local server stop receiving and acknowledging transactions.
 	StopReplication(ctx context.Context) error
-	// ApplyRelayLog starts the applier of the local server, and waits until the server has applied
-	// the GTID set received.
-	ApplyRelayLog(ctx context.Context, received gtid.Set) error
 	// ReportErrantTransactions reports the transactions that this lost node's server has and the
 	// recovered cluster lacks.
 	ReportErrantTransactions(errant gtid.Set)
@@ -85,6 +85,7 @@ type Options struct {
 	Config       *config.Config        // the configuration at startup
 	ActiveConfig func() *config.Config // the configuration after the latest reload
 	SavedEpoch   cluster.Epoch         // the newest epoch that this node had seen before the agent started
+	BootID       string
 	Agent        Agent
 	Settings     Settings
 	// Snapshot returns the latest state of the agent's main loop. The second result is false before
@@ -106,15 +107,16 @@ type Manager struct {
 
 	lastHeartbeat sync.Map // maps a node name to the cluster.Instant of its latest heartbeat
 
-	mu            sync.Mutex
-	journal       *journal         // nil unless this node's part of a recovery is unfinished
-	isRestarting  bool             // the agent is about to restart; the new agent completes the journal
-	waitingFor    string           // what the unfinished recovery is waiting for
-	superseded    generationNotice // announces the recovery that left this node out; zero if none
-	isUnsaved     bool             // the field superseded has not been saved to disk yet
-	lastErrant    gtid.Set         // the errant transactions found by the previous comparison
-	applyFailedOn string           // ID of the server run whose relay log could not be applied
-	contacts      map[cluster.NodeName]lostNodeStatus
+	mu             sync.Mutex
+	journal        *journal         // nil unless this node's part of a recovery is unfinished
+	isRestarting   bool             // the agent is about to restart; the new agent completes the journal
+	isOpeningStore bool             // the agent has passed LeaveOldStore
+	cancelledAt    string           // when the latest cancelled recovery was started, which identifies it
+	waitingFor     string           // what the unfinished recovery is waiting for
+	superseded     generationNotice // announces the recovery that left this node out; zero if none
+	isUnsaved      bool             // the field superseded has not been saved to disk yet
+	lastErrant     gtid.Set         // the errant transactions found by the previous comparison
+	contacts       map[cluster.NodeName]lostNodeStatus
 }
 
 // New returns a Manager, and loads the recovery state that was saved on this node's disk.
@@ -128,10 +130,11 @@ func New(o Options) (*Manager, error) {
 
 // The agent-to-agent request paths of a recovery.
 const (
-	inspectPath = "recovery/inspect"
-	beginPath   = "recovery/begin"
-	noticePath  = "recovery/notice"
-	readmitPath = "recovery/readmit"
+	inspectPath  = "recovery/inspect"
+	beginPath    = "recovery/begin"
+	decisionPath = "recovery/decision"
+	noticePath   = "recovery/notice"
+	readmitPath  = "recovery/readmit"
 )
 
 // AttachPeerLink registers the handlers for requests from other agents, and lets the Manager call
@@ -142,6 +145,7 @@ func (m *Manager) AttachPeerLink(link PeerLink) {
 		return m.inspectLocalNode(ctx, s), nil
 	}))
 	link.Handle(beginPath, peer.JSONHandler(m.handleBeginRequest))
+	link.Handle(decisionPath, peer.JSONHandler(m.handleDecision))
 	// Accept these requests from lost nodes too: if two parts of a cluster were recovered
 	// separately, each part lists the other as lost.
 	link.HandleIncludingLostNodes(readmitPath, peer.JSONHandler(m.handleReadmit))

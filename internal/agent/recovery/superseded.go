@@ -124,7 +124,7 @@ func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 // cluster has a higher generation number and does not include this node.
 func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeName, n generationNotice) (generationNoticeResponse, error) {
 	c, own := m.opts.ActiveConfig(), m.noticeOfOwnGeneration()
-	if err := m.checkNotRemoved(from); err != nil {
+	if err := errors.Join(m.checkNotRemoved(from), m.checkMayFence()); err != nil {
 		return generationNoticeResponse{}, err
 	}
 	snap, _ := m.opts.Snapshot()
@@ -154,8 +154,8 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 		}
 		return
 	}
-	if !m.applyRelayLog(ctx, own.Server) {
-		return
+	if r := own.Server.Replica; r.Applier && r.Delay == 0 && !own.Server.Executed.Contains(r.Received) {
+		return // the main loop applies the relay log first
 	}
 	// The two GTID positions are read at different times, so report the difference only if the
 	// previous comparison had the same result.
@@ -167,30 +167,6 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 	if isStable {
 		m.opts.Agent.ReportErrantTransactions(errant)
 	}
-}
-
-// applyRelayLog makes a restarted server apply its relay log, because only transactions in the
-// binary log can be reported and rewound. It reports whether the server has applied all the
-// transactions that it can.
-func (m *Manager) applyRelayLog(ctx context.Context, srv cluster.ServerFact) (isDone bool) {
-	m.mu.Lock()
-	hasFailed := m.applyFailedOn == srv.Incarnation
-	m.mu.Unlock()
-	if hasFailed || srv.Replica.Delay > 0 || srv.Executed.Contains(srv.Replica.Received) {
-		return true
-	}
-	if srv.Replica.Applier {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, m.opts.Config.Timing.Beat) // only the wait times out; the applier keeps running
-	defer cancel()
-	if err := m.opts.Agent.ApplyRelayLog(ctx, srv.Replica.Received); err != nil && ctx.Err() == nil {
-		m.opts.Log.Warn("failed to apply the relay log of this lost node", "err", err)
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.applyFailedOn = srv.Incarnation
-	}
-	return false
 }
 
 // handleReadmit makes this lost node restart with the settings of the recovered cluster.

@@ -16,6 +16,8 @@ import (
 type Recoverer interface {
 	// Recover plans or starts a recovery, or returns the progress of one that has started.
 	Recover(ctx context.Context, q api.RecoveryRequest) (api.Recovery, error)
+	// CheckMayProceed returns an error while a recovery keeps the agent from opening the store.
+	CheckMayProceed() error
 	// ReadmitNode performs the next step of a lost node's return.
 	ReadmitNode(ctx context.Context, n cluster.NodeName) (api.Readmission, error)
 }
@@ -31,8 +33,13 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	if err := validateReasonLength(q.Why); err != nil {
 		return err
 	}
+	isCancel := q.Decision == api.CancelRecovery
 	switch {
-	case (q.LostSite == "") == (len(q.Lost) == 0):
+	case q.Decision != "" && !isCancel && q.Decision != api.ContinueRecovery:
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("the decision %q is unknown", q.Decision), Hint: `use "cancel" or "continue"`}
+	case isCancel && (q.DryRun || q.ConfirmationText() != ""):
+		return &api.Error{Status: http.StatusBadRequest, Message: "a request to cancel takes no lost nodes and has no dry run", Hint: `send {"decision": "cancel"}`}
+	case !isCancel && (q.LostSite == "") == (len(q.Lost) == 0):
 		return &api.Error{Status: http.StatusBadRequest, Message: "the request must specify either lost_site or lost", Hint: "send for example " + example}
 	case !q.DryRun && q.Confirm != q.ConfirmationText():
 		return &api.Error{Status: http.StatusBadRequest, Message: "the recovery is not confirmed",
@@ -44,8 +51,12 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	if err == nil {
 		return writeJSON(w, http.StatusOK, progress)
 	}
+	what := "recover without " + q.ConfirmationText()
+	if isCancel {
+		what = "cancel the recovery"
+	}
 	if !q.DryRun {
-		s.auditActionResult(r.Context(), s.auditActionStart(r, auth.Action{What: "recover without " + q.ConfirmationText(), Why: q.Why}), err)
+		s.auditActionResult(r.Context(), s.auditActionStart(r, auth.Action{What: what, Why: q.Why}), err)
 	}
 	return err
 }

@@ -126,6 +126,11 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 
 func (s *Server) snapshot() (api.Snapshot, error) {
 	snap, ok := s.Live.Snapshot()
+	if !ok && s.Recoverer != nil {
+		if err := s.Recoverer.CheckMayProceed(); err != nil {
+			return api.Snapshot{}, &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error()}
+		}
+	}
 	if !ok {
 		return api.Snapshot{}, &api.Error{Status: http.StatusServiceUnavailable,
 			Message: "the agent has only just started and has not read the store yet", Hint: "try again in a moment"}

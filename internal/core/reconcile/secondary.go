@@ -46,6 +46,17 @@ func planNonPrimary(in Input, plan *Plan) {
 		planReplication(in, plan)
 	case cluster.PhaseHandoff:
 		planSwitchoverOnReplica(in, plan)
+	case cluster.PhaseFencing:
+		planApplyOnSupersededNode(in, plan)
+	}
+}
+
+// planApplyOnSupersededNode applies the relay log of a node that `baton recover` has declared lost,
+// because only transactions in the binary log can be reported and rewound.
+func planApplyOnSupersededNode(in Input, plan *Plan) {
+	srv := in.LocalFact.Server
+	if in.Record.Reason == cluster.Superseded && srv.State == cluster.ServerUp && !srv.Replica.Broken && isStoppedWithUnappliedRelayLog(srv) {
+		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: in.Record.Epoch, Position: srv.Replica.Received})
 	}
 }
 

@@ -22,3 +22,19 @@ func MoveDataAside(dataDir, suffix string) error {
 	}
 	return atomicfile.Sync(filepath.Dir(dataDir))
 }
+
+// MoveDataBack undoes MoveDataAside, and deletes the member that was created in the meantime. It can
+// be repeated after a crash.
+func MoveDataBack(dataDir, suffix string) error {
+	dataDir = filepath.Clean(dataDir)
+	for _, path := range []string{dataDir, Options{DataDir: dataDir}.withDefaults().MarkerFile} {
+		_, err := os.Lstat(path + suffix)
+		if err == nil {
+			err = errors.Join(os.RemoveAll(path), os.Rename(path+suffix, path))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("restore the data of the old store: %w", err)
+		}
+	}
+	return atomicfile.Sync(filepath.Dir(dataDir))
+}
