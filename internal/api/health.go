@@ -280,7 +280,8 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 	case isExplained:
 	case n.Held != "":
 		all = warning(cluster.RejectedOnHold, n.Held, "")
-	case st.HasRecord && st.Phase == cluster.PhaseSteady && !st.Service && n.CanLag() && st.servingNode() != "" && (!n.Receiving || n.ApplierStopped):
+	case st.HasRecord && st.Phase == cluster.PhaseSteady && !st.Service && n.CanLag() && st.servingNode() != "" &&
+		st.ObserveReplica(n).ReplicationState(cluster.NoLagLimit) != cluster.ReplicaStateHealthy:
 		all = warning(cluster.ReplicationStopped, "it does not replicate", "")
 	case n.ConfigDiffers:
 		all = warning(cluster.ConfigDiffers, "its settings differ from those of "+string(st.Node), "")

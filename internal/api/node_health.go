@@ -2,7 +2,6 @@ package api
 
 import (
 	"slices"
-	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/reasons"
@@ -60,22 +59,20 @@ func nodeHealthOf(s Snapshot, st Status, n NodeStatus) NodeHealth {
 // replicationStateOf returns the state of a node's replication, or "" if the node is not meant to
 // replicate.
 func replicationStateOf(s Snapshot, n NodeStatus) ReplicationState {
-	r := s.Facts[n.Name].Value.Server.Replica
-	switch {
-	case s.Settings.Service || !n.CanLag() || n.Name == s.Record.Primary:
+	if s.Settings.Service || !n.CanLag() || n.Name == s.Record.Primary {
 		return ""
-	case n.RuntimeRole == RoleUnreachable || n.Server == cluster.ServerHung || n.Server == cluster.ServerUnknown:
-		return ReplicationUnknown
-	case n.Server != cluster.ServerUp || n.Source == "":
-		return ReplicationStopped
-	case r.Broken || r.Purged || r.Error != "" && !r.Started && !r.Receiver:
-		return ReplicationBroken
-	case !r.Applier || !r.Started && !r.Receiver:
-		return ReplicationStopped
-	case !r.Receiving:
-		return ReplicationConnecting
-	case s.lagOf(n.Name).Time > time.Duration(r.Delay)*time.Second+s.Settings.HandoffTimeout:
-		return ReplicationLagging
 	}
-	return Replicating
+	o := cluster.ReplicaObservation{IsAgentSilent: n.RuntimeRole == RoleUnreachable, Server: n.Server,
+		Replica: s.Facts[n.Name].Value.Server.Replica, Lag: s.lagOf(n.Name)}
+	return replicationStates[o.ReplicationState(s.Settings.HandoffTimeout)]
+}
+
+var replicationStates = map[cluster.ReplicaState]ReplicationState{
+	cluster.ReplicaStateUnknown:    ReplicationUnknown,
+	cluster.ReplicaStateBroken:     ReplicationBroken,
+	cluster.ReplicaStateStopped:    ReplicationStopped,
+	cluster.ReplicaStateConnecting: ReplicationConnecting,
+	cluster.ReplicaStateLagging:    ReplicationLagging,
+	cluster.ReplicaStateLagUnknown: Replicating, // the status shows the lag in a field of its own
+	cluster.ReplicaStateHealthy:    Replicating,
 }

@@ -393,26 +393,3 @@ func (st Status) Headline() string {
 	}
 	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terminology().PrimaryRoleName(), st.Primary)
 }
-
-// IsSettled reports whether the cluster is stable: a primary serves and every other server
-// replicates from it, or the service is healthy on all nodes. In observe mode, it reports whether
-// all agents respond.
-func (s Status) IsSettled() bool {
-	observed := !s.HasRecord && s.Mode == cluster.ModeObserve
-	busy := s.Rejoin != nil || s.Store.Unreachable || s.Store.Healthy < s.Store.Members
-	if !observed && (s.Phase != cluster.PhaseSteady || busy) {
-		return false
-	}
-	return !slices.ContainsFunc(s.Nodes, func(r NodeStatus) bool {
-		switch r.RuntimeRole {
-		case RoleWitness:
-			return false
-		case RolePrimary, RoleReplica:
-			if s.Service {
-				return !r.IsServiceHealthy() && !observed
-			}
-			return r.RuntimeRole == RoleReplica && !r.Receiving && !observed
-		}
-		return !observed || r.RuntimeRole == RoleUnreachable
-	})
-}

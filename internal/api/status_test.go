@@ -2,12 +2,14 @@ package api_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func TestStatus_ShowsCurrentRoleOfEachNode(t *testing.T) {
@@ -107,6 +109,12 @@ func TestStatus_ReportsWhetherClusterIsStable(t *testing.T) {
 		change(&s)
 		return s
 	}
+	withLag := func(seconds time.Duration, atLeast bool, delay int) api.Status {
+		return with(func(s *api.Status) {
+			n := &s.Nodes[1]
+			n.Lag, n.LagAtLeast, n.DelaySeconds = new(timeline.Millis(seconds*time.Second)), atLeast, delay
+		})
+	}
 
 	for name, tt := range map[string]struct {
 		status api.Status
@@ -116,6 +124,20 @@ func TestStatus_ReportsWhetherClusterIsStable(t *testing.T) {
 		"an election":                           {api.NewStatus(apitest.BrokenCluster()), false},
 		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].RuntimeRole = api.RoleStandalone }), false},
 		"a replica that is not receiving":       {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
+		"a stopped applier":                     {with(func(s *api.Status) { s.Nodes[1].ApplierStopped = true }), false},
+		"a replication error":                   {with(func(s *api.Status) { s.Nodes[1].ReplError = "1062" }), false},
+		"a writable replica":                    {with(func(s *api.Status) { s.Nodes[1].ReadOnly = false }), false},
+		"a source outside the cluster":          {with(func(s *api.Status) { s.Nodes[1].Source = "other:3306" }), false},
+		"a primary that does not serve":         {with(func(s *api.Status) { s.Nodes[0].Serving = 0 }), false},
+		"a lagging replica":                     {withLag(50, false, 0), false},
+		"a small lag":                           {withLag(2, false, 0), true},
+		"a small lower bound of the lag":        {withLag(2, true, 0), false},
+		"a delayed replica":                     {withLag(3602, false, 3600), true},
+		"a delayed replica after a restart":     {withLag(2, true, 3600), true},
+		"a delayed replica that lags":           {withLag(3650, false, 3600), false},
+		"an unknown lag":                        {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, nil }), false},
+		"an older agent without a backlog":      {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, new(uint64) }), true},
+		"an older agent with a backlog":         {with(func(s *api.Status) { s.Nodes[1].Lag, s.Nodes[1].Behind = nil, new(uint64(9)) }), false},
 		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
 		"a member of the store is missing":      {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
 		"the store is unreachable":              {with(func(s *api.Status) { s.Store.Unreachable = true }), false},

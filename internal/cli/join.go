@@ -149,6 +149,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	}
 
 	row := st.Nodes[i]
+	state, _ := st.ObserveReplica(row).Assess(cluster.NoLagLimit)
 	switch {
 	case row.Role == cluster.WitnessRole:
 		return "", nil
@@ -177,7 +178,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, StripControlChars(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
-	case row.RuntimeRole != api.RoleReplica || !row.Receiving || row.Behind == nil:
+	case st.Phase != cluster.PhaseSteady || state != cluster.ReplicaStateHealthy || row.Behind == nil:
 		return "the server is starting to replicate from " + DashIfEmpty(string(st.Primary)), nil
 	case *row.Behind > maxCaughtUpLag:
 		return "the server is catching up", nil

@@ -17,15 +17,16 @@ import (
 
 func newStatusCommand(e *Env) *cobra.Command {
 	var watch bool
-	var wait time.Duration
+	var wait, maxLag time.Duration
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the primary and the state of every node",
 		Long: `Shows the cluster as seen by this host's agent. With --watch, a terminal is redrawn on
 every change; other outputs get one line per change.
 
-With --wait, the status is shown once the cluster is stable: a primary serves and every
-other server replicates from it. After two minutes (or, with --wait=10m, ten), the current
-status is shown and the exit code is 5.
+With --wait, the status is shown once the cluster is stable: a primary serves, and every
+other server, even one in maintenance, receives and applies its transactions and is known
+to lag by at most --max-lag plus its configured delay. After two minutes (or, with
+--wait=10m, ten), the current status and the reasons are shown, and the exit code is 5.
 
 In the table of nodes, SOURCE is the node that a server replicates from, and TX BEHIND is
 the number of transactions that it lacks. ACKS shows whether it acknowledges commits, GATE
@@ -40,10 +41,13 @@ failures. Such a cluster is stable once all nodes listen and pass their checks.`
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			if maxLag < 0 {
+				return UsageErrorf("--max-lag %s is negative: use a duration such as 30s", maxLag)
+			}
 			if watch {
 				return e.watchStatus(ctx, c)
 			}
-			st, timeoutErr, err := waitForStableStatus(ctx, c, wait)
+			st, timeoutErr, err := waitForStableStatus(ctx, c, wait, maxLag)
 			if err != nil {
 				return err
 			}
@@ -55,21 +59,22 @@ failures. Such a cluster is stable once all nodes listen and pass their checks.`
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and show every change")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this `duration` until the cluster is stable")
 	cmd.Flags().Lookup("wait").NoOptDefVal = "2m"
+	cmd.Flags().DurationVar(&maxLag, "max-lag", api.DefaultMaxLag, "with --wait, the replication lag up to which a replica counts as caught up")
 	cmd.MarkFlagsMutuallyExclusive("watch", "wait")
 	return cmd
 }
 
 // waitForStableStatus returns the status as soon as the cluster is stable. After the timeout it
 // returns the current status and a timeout error.
-func waitForStableStatus(ctx context.Context, c *api.Client, timeout time.Duration) (st api.Status, timeoutErr, err error) {
+func waitForStableStatus(ctx context.Context, c *api.Client, timeout, maxLag time.Duration) (st api.Status, timeoutErr, err error) {
 	const retryInterval = 200 * time.Millisecond
 	for begun := time.Now(); ; {
 		st, err = c.Status(ctx)
-		switch {
-		case timeout == 0, err == nil && st.IsSettled():
+		switch why := st.WhyUnsettled(maxLag); {
+		case timeout == 0, err == nil && len(why) == 0:
 			return st, nil, err
 		case time.Since(begun) > timeout:
-			return st, exitErrorf(exitTimeout, "the cluster is not stable after %s", timeout), err
+			return st, exitErrorf(exitTimeout, "the cluster is not stable after %s: %s", timeout, StripControlChars(strings.Join(why, "; "))), err
 		}
 		select {
 		case <-ctx.Done():

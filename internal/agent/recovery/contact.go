@@ -150,7 +150,7 @@ func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 		snap, _ := m.opts.Snapshot()
 		detail, relaxed := "", c.Shared.Recovery.Relaxed
 		if snap.Record.Primary == c.Node {
-			if len(c.LostNodes) == 0 && len(relaxed) > 0 && clock.Now() >= retryAt && areAllReplicasReceiving(api.NewStatus(snap)) {
+			if len(c.LostNodes) == 0 && len(relaxed) > 0 && clock.Now() >= retryAt && areAllReplicasHealthy(api.NewStatus(snap)) {
 				originals := map[string]string{}
 				for _, r := range relaxed {
 					originals[r.Key] = r.Original
@@ -167,9 +167,10 @@ func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 	})
 }
 
-func areAllReplicasReceiving(st api.Status) bool {
+func areAllReplicasHealthy(st api.Status) bool {
 	return st.Phase == cluster.PhaseSteady && st.Rejoin == nil && len(st.Acks.Members) > 0 && !slices.ContainsFunc(st.Nodes, func(n api.NodeStatus) bool {
-		return n.Role == cluster.DataRole && n.Name != st.Primary && (n.RuntimeRole != api.RoleReplica || !n.Receiving)
+		state, _ := st.ObserveReplica(n).Assess(cluster.NoLagLimit)
+		return n.CanLag() && state != cluster.ReplicaStateHealthy
 	})
 }
 

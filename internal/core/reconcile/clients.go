@@ -1,9 +1,6 @@
 package reconcile
 
 import (
-	"cmp"
-	"fmt"
-
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -45,19 +42,16 @@ func WhyNotHealthyReplica(in Input) string {
 	if why := WhyCannotServeReads(in.Self, in.LocalFact, in.Host.Gate, in); why != "" || in.Settings.Service {
 		return why
 	}
-	if r := in.LocalFact.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
-		return fmt.Sprintf("the server does not receive or apply transactions from %s", in.Record.Primary)
-	}
-	return ""
+	_, why := observeReplica(in.Self, in.LocalFact, in.Host.Gate, in).Assess(cluster.NoLagLimit)
+	return why
 }
 
 // WhyCannotServeReads returns why reads must not be routed to a node, regardless of its lag, or "" if
 // they may. During a failover or switchover, replicas are changing their source, so the source is
 // not checked.
 func WhyCannotServeReads(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) string {
-	r, srv := in.Record, fact.Server
+	r := in.Record
 	self, _ := in.Settings.Node(node)
-	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
 	case self.Role != cluster.DataRole:
 		return in.Settings.Terminology().Reword("a witness has no server")
@@ -69,21 +63,19 @@ func WhyCannotServeReads(node cluster.NodeName, fact cluster.Fact, gate GateMode
 		return "this node is in maintenance"
 	case in.Settings.Service:
 		return whyNotHealthyStandby(fact)
-	case srv.State != cluster.ServerUp:
-		return "the server is " + cmp.Or(string(srv.State), "not known")
-	case fact.HoldReason != "":
-		return "the node is held: " + fact.HoldReason
-	case !srv.ReadOnly:
-		return "the server accepts writes but is not primary"
-	case fact.Mode == cluster.ModeActive && behindGate:
-		return "the gate is closed"
-	case srv.Replica.Error != "":
-		return "replication has stopped: " + srv.Replica.Error
-	case r.Phase != cluster.PhaseSteady:
-		return ""
-	case !in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary):
-		return fmt.Sprintf("the server does not replicate from %s", r.Primary)
 	}
+	return observeReplica(node, fact, gate, in).WhyUnusable()
+}
 
-	return ""
+func observeReplica(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) cluster.ReplicaObservation {
+	r, srv := in.Record, fact.Server
+	return cluster.ReplicaObservation{Server: srv.State, ReadOnly: srv.ReadOnly, IsGateClosed: IsGateClosedToReaders(fact.Mode, gate),
+		HoldReason: fact.HoldReason, Errant: fact.Errant.String(), Primary: r.Primary, IsPrimaryChanging: r.Phase != cluster.PhaseSteady,
+		HasValidSource: in.Settings.IsValidSource(node, srv.Replica.Source, r.Primary), Replica: srv.Replica}
+}
+
+// IsGateClosedToReaders reports whether the gate of a replica is in any state other than those that
+// admit readers.
+func IsGateClosedToReaders(mode cluster.Mode, gate GateMode) bool {
+	return mode == cluster.ModeActive && gate != GateOpenRead && gate != GateMissing
 }

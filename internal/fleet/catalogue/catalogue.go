@@ -17,7 +17,6 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fleet"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
@@ -117,7 +116,6 @@ func rowForHostOrEndpoint(st api.Status, item api.Item) Row {
 
 // whyUnhealthy returns why clients should not use a node in its role, or "" if they may.
 func whyUnhealthy(st api.Status, n api.NodeStatus) string {
-	gate := reconcile.GateMode(n.Gate)
 	switch {
 	case n.RuntimeRole == api.RoleUnreachable:
 		return "its agent does not respond"
@@ -131,22 +129,9 @@ func whyUnhealthy(st api.Status, n api.NodeStatus) string {
 		return "it does not serve clients"
 	case n.Name == st.Primary, st.Service:
 		return ""
-	case n.Held != "":
-		return "the node is held: " + n.Held
-	case !n.ReadOnly:
-		return "the server accepts writes but is not primary"
-	case n.Mode == cluster.ModeActive && gate != reconcile.GateOpenRead && gate != reconcile.GateMissing:
-		return "the gate is closed"
-	case n.ReplError != "":
-		return "replication has stopped: " + n.ReplError
-	case st.HasRecord && st.Phase != cluster.PhaseSteady:
-		return "" // During a failover or switchover, replicas stop briefly to change their source.
-	case !n.Receiving || n.ApplierStopped:
-		return "the server does not receive or apply transactions"
-	case !slices.ContainsFunc(st.Nodes, func(source api.NodeStatus) bool { return string(source.Name) == n.Source }):
-		return "the server replicates from outside the cluster"
 	}
-	return ""
+	_, why := st.ObserveReplica(n).Assess(cluster.NoLagLimit)
+	return why
 }
 
 // column is one field of a row in CSV and in SQL. value returns a string, an *int64 or a time.Time.

@@ -79,23 +79,19 @@ func waitStepUntilNodeHealthy(st api.Status, n api.NodeStatus, maxLag time.Durat
 	if s, waits := waitStepUntilServerUp(st, n); waits || st.Service || n.Role == cluster.WitnessRole || n.Name == st.Primary {
 		return s, waits
 	}
-	switch {
-	case n.Held != "":
-		return waitStep("%s is held: %s", n.Name, n.Held), true
-	case n.Errant != "":
-		return waitStep("%s has the errant transactions %s", n.Name, n.Errant), true
-	case n.ReplError != "":
-		return waitStep("replication on %s fails: %s", n.Name, n.ReplError), true
-	case n.RuntimeRole != api.RoleReplica || !n.Receiving:
-		return waitStep("%s does not replicate", n.Name), true
-	case n.Lag == nil || n.Behind == nil:
-		return waitStep("the replication lag of %s is unknown", n.Name), true
-	case n.Lag.Duration() > maxLag+time.Duration(n.DelaySeconds)*time.Second:
-		s := waitStep("%s lags by %s, and the limit is %s (--max-lag)", n.Name, n.LagText(), maxLag)
-		s.backlog = *n.Behind
-		return s, true
+	replica := st.ObserveReplica(n)
+	state, why := replica.Assess(maxLag)
+	s := waitStep("%s: %s", n.Name, why)
+	switch state {
+	case cluster.ReplicaStateHealthy:
+		return step{}, false
+	case cluster.ReplicaStateLagging:
+		s = waitStep("%s lags by %s, and the limit is %s (--max-lag)", n.Name, n.LagText(), maxLag)
+		s.backlog = replica.Lag.Transactions
+	case cluster.ReplicaStateLagUnknown:
+		s.backlog = replica.Lag.Transactions
 	}
-	return step{}, false
+	return s, true
 }
 
 // waitStepUntilNodesHealthy is like waitStepUntilNodeHealthy for all nodes for which matches is true.

@@ -8,10 +8,12 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
@@ -190,17 +192,9 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 	}
 }
 
-// describeUnhealthyNodes returns the cluster's one-line status, followed by the nodes that are not a
-// primary, a witness or a working replica.
+// describeUnhealthyNodes returns why the cluster is not stable.
 func describeUnhealthyNodes(st api.Status) string {
-	text := st.Headline()
-	for _, n := range st.Nodes {
-		follows := n.RuntimeRole == api.RoleReplica && n.Receiving
-		if !follows && n.RuntimeRole != api.RolePrimary && n.RuntimeRole != api.RoleWitness {
-			text += fmt.Sprintf(", %s is %s", n.Name, n.RuntimeRole)
-		}
-	}
-	return text
+	return cmp.Or(strings.Join(st.WhyUnsettled(api.DefaultMaxLag), "; "), st.Headline())
 }
 
 // completeReport adds the observations to the report. It also runs if the operator has interrupted

@@ -33,7 +33,7 @@ func (d *drill) checkPreconditions(ctx context.Context) (expected string, err er
 	case st.Cluster != c.Cluster:
 		return "", conflictError("see --config and --socket", "the agent that responded belongs to cluster %s", st.Cluster)
 	case st.Primary == "" || !st.IsSettled():
-		return "", conflictError("see `baton status`", "cluster %s is not healthy (%s)", st.Cluster, st.Headline())
+		return "", conflictError("see `baton status`", "cluster %s is not healthy (%s)", st.Cluster, describeUnhealthyNodes(st))
 	case st.Paused != nil:
 		return "", conflictError("run `baton resume` first", "cluster %s is paused and would not fail over", st.Cluster)
 	case d.fault.OnPrimaryHost && !d.isPrimaryLocal():

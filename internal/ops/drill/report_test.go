@@ -95,8 +95,10 @@ func TestHTMLReport_PositionsOutagesOnTimelineBar(t *testing.T) {
 
 func TestUnhealthyClusterDescription_NamesNodeHeldForOperator(t *testing.T) {
 	got := describeUnhealthyNodes(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
-		{Name: "db1", RuntimeRole: api.RolePrimary}, {Name: "db2", RuntimeRole: api.RoleHeld}, {Name: "db3", RuntimeRole: api.RoleReplica, Receiving: true}}})
-	if got != "steady, primary db1, db2 is held" {
+		{Name: "db1", RuntimeRole: api.RolePrimary, Server: cluster.ServerUp},
+		{Name: "db2", RuntimeRole: api.RoleHeld, Server: cluster.ServerUp, Held: "diverged"},
+		{Name: "db3", RuntimeRole: api.RoleReplica, Server: cluster.ServerUp, ReadOnly: true, Source: "db1", Receiving: true, Behind: new(uint64)}}})
+	if got != "db2: the node is held: diverged" {
 		t.Errorf("got %s", got)
 	}
 }
