@@ -107,8 +107,11 @@ func (a recoveryAgentAdapter) ReportErrantTransactions(errant gtid.Set) {
 	a.tryPostEvent(func(l *mainLoop) { l.Divergence.Errant = errant })
 }
 
-func (a recoveryAgentAdapter) ReportLostNodes(detail string) {
-	a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.NodesLost, detail) })
+func (a recoveryAgentAdapter) ReportLostNodes(detail string, errant map[cluster.NodeName]gtid.Set) {
+	a.postEvent(func(l *mainLoop) {
+		l.Conditions.Set(cluster.NodesLost, detail)
+		l.ErrantOnLostNodes = errant
+	})
 }
 
 // fenceAfterRecoveryElsewhere fences this node, because a recovered cluster (generation g) has

@@ -3,11 +3,14 @@ package agent
 import (
 	"context"
 	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // serviceProber probes another node of a service cluster. It always probes the node's host, and
@@ -21,10 +24,17 @@ type serviceProber struct {
 	record       func() cluster.Record
 
 	// answeredEpoch is the last epoch in which the service's port answered. Until the port has
-	// answered in the current epoch, failed probes are ignored: a firewall may block this host, or
-	// the VIP may still be moving.
-	answeredEpoch cluster.Epoch
+	// answered in the current epoch, failed probes do not mark it as down: a firewall may block this
+	// host, or the VIP may still be moving. Lasting failures go to reportUnreached instead.
+	answeredEpoch   cluster.Epoch
+	failingEpoch    cluster.Epoch
+	failingSince    cluster.Instant
+	reportedEpoch   cluster.Epoch
+	reportUnreached func(cluster.Epoch) // 0 withdraws the report
 }
+
+// vipSettleTime is how long routers and neighbors may take to find a VIP that has moved.
+const vipSettleTime = 10 * time.Second
 
 func newServiceProber(a *Agent, c *config.Config, n cluster.NodeName, at netip.AddrPort) (*serviceProber, error) {
 	target := serviceProbeTarget(c, n, at)
@@ -35,7 +45,15 @@ func newServiceProber(a *Agent, c *config.Config, n cluster.NodeName, at netip.A
 	if vips := c.WriterVIPsOf(n); len(vips) > 0 {
 		target.Address = vips[0].Address
 	}
-	return &serviceProber{Prober: host, node: n, clientTarget: target, record: func() cluster.Record { return a.host.clusterRecord() }}, nil
+	hasAnsweredAtTarget := func(other config.Node) bool {
+		vips := c.WriterVIPsOf(other.Name)
+		return a.lastResponses.get(other.Name) != 0 && (other.Name == n || len(vips) > 0 && vips[0].Address == target.Address)
+	}
+	return &serviceProber{Prober: host, node: n, clientTarget: target, record: func() cluster.Record { return a.host.clusterRecord() },
+		reportUnreached: func(epoch cluster.Epoch) {
+			u := cluster.UnreachedService{Epoch: epoch, AnsweredEarlier: epoch != 0 && slices.ContainsFunc(c.Nodes, hasAnsweredAtTarget)}
+			a.postEvent(func(l *mainLoop) { l.UpdateProbeResultsFor(n, func(v *cluster.NodeView) { v.Unreached = u }) })
+		}}, nil
 }
 
 // serviceProbeTarget returns the target for probing the service of node n at its own address.
@@ -51,14 +69,28 @@ func (p *serviceProber) Probe(ctx context.Context, layer detect.ProbeKind) probe
 	}
 	if epoch := p.activeEpoch(); epoch != 0 {
 		r := probe.ProbePortOnce(ctx, p.clientTarget)
-		if r.Responded() {
-			p.answeredEpoch = epoch
+		if _, isEvidence := r.ToDetectorResult(); isEvidence && p.answeredEpoch != epoch {
+			p.awaitFirstAnswer(epoch, r.Responded(), clock.Now())
 		}
 		if p.answeredEpoch == epoch && p.activeEpoch() == epoch {
 			return r
 		}
 	}
 	return probe.Result{Layer: layer, Class: probe.ClassNotApplicable}
+}
+
+// awaitFirstAnswer records a probe of a port that had not answered in this epoch before.
+func (p *serviceProber) awaitFirstAnswer(epoch cluster.Epoch, hasAnswered bool, now cluster.Instant) {
+	switch {
+	case hasAnswered:
+		p.answeredEpoch = epoch
+		p.reportUnreached(0) // also withdraws a report from before a reload
+	case p.failingEpoch != epoch:
+		p.failingEpoch, p.failingSince = epoch, now
+	case p.reportedEpoch != epoch && now.Sub(p.failingSince) >= vipSettleTime:
+		p.reportedEpoch = epoch
+		p.reportUnreached(epoch)
+	}
 }
 
 // activeEpoch returns the current epoch if the probed node is the active node and no failover or

@@ -29,7 +29,7 @@ func newTestServiceProber(t *testing.T, record func() cluster.Record) (*serviceP
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Close)
-	p.record = record
+	p.record, p.reportUnreached = record, func(cluster.Epoch) {}
 	return p, service
 }
 

@@ -57,10 +57,27 @@ type nodeReadmission struct {
 	client *api.Client
 	// repair is the rejoin request to submit if the node cannot replicate. Its Method field may be
 	// empty.
-	repair               api.OperationRequest
-	hasStarted, isMember bool
-	repairID             string // the ID of the rejoin request, once it is submitted
-	isRepaired           bool
+	repair                    api.OperationRequest
+	hasStarted, isMember      bool
+	repairID                  string // the ID of the rejoin request, once it is submitted
+	isRepaired                bool
+	firstErrorAt, lastErrorAt time.Time // the current series of replication errors
+}
+
+// replicationErrorLimit is how long replication may fail before a readmission gives up.
+const replicationErrorLimit = 15 * time.Second
+
+// hasLastingReplicationError records the node's replication error, and reports whether errors have
+// lasted for too long. An error disappears briefly whenever the agent restarts replication.
+func (r *nodeReadmission) hasLastingReplicationError(row api.NodeStatus, now time.Time) bool {
+	if row.ReplError == "" || row.Held != "" {
+		return false
+	}
+	if now.Sub(r.lastErrorAt) > replicationErrorLimit {
+		r.firstErrorAt = now
+	}
+	r.lastErrorAt = now
+	return now.Sub(r.firstErrorAt) >= replicationErrorLimit
 }
 
 func (e *Env) readmitNode(ctx context.Context, c *api.Client, repair api.OperationRequest) error {
@@ -116,6 +133,9 @@ func (r *nodeReadmission) runNextStep(ctx context.Context) (string, error) {
 		return "", nil
 	case r.repairID != "" && !r.isRepaired:
 		return r.checkRejoinProgress(st)
+	case st.Rejoin == nil && r.hasLastingReplicationError(row, time.Now()):
+		return "", exitErrorf(exitFailed, "%[1]s is a member again, but does not replicate: %[2]s. Fix that, or review `baton lost` on %[1]s and run `baton rejoin %[1]s --reclone`",
+			n, StripControlChars(row.ReplError))
 	case !needsRepair || st.Rejoin != nil && st.Rejoin.Node == n:
 		return r.env.joinWaitReason(ctx, r.client, n, new(false))
 	case r.isRepaired:

@@ -34,6 +34,7 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 		t.Fatalf("got condition detail %q and error %v, want a duplicate entry error", detail, err)
 	}
 	waitUntilOutOfAckSet(t, l, primary, broken)
+	requireBatonFails(t, l, broken, 5, broken+": replication has stopped", "status", "--wait=1s")
 
 	mustInjectFault(t, l, "power", primary)
 	waitUntilPrimary(t, l, next)

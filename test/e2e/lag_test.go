@@ -139,6 +139,10 @@ func testLagWithBlockedApplier(t *testing.T, l *lab.Lab) {
 	noError(t, l.Agents.Start(ctx, "w1"))
 	awaitLag(t, l, []string{"w1"}, late, transactions, oldest)
 
+	waitForThrottleStatus(t, l, []string{primary}, "?lag=12s", http.StatusTooManyRequests)
+	requireBatonFails(t, l, primary, 5, late+": the replication lag is", "status", "--wait=1s")
+	mustRunBaton(t, l, primary, "status", "--wait", "--max-lag", "1h")
+
 	retryBatonUntilSuccess(t, l, primary, "maintenance", late, "on")
 	waitForThrottleStatus(t, l, l.Nodes(), "", http.StatusOK)
 	caller.expectResponse(t, agentURL(l, "http", "w1")+"/throttle", "", http.StatusOK, "ignored: "+late+" (maintenance)")

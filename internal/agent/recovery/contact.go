@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -113,6 +115,9 @@ func (m *Manager) SendRecoveryNotice(ctx context.Context, n cluster.NodeName) (i
 		m.opts.Log.Warn("a lost node responds", "lost", n, "state", state)
 	}
 	m.contacts[n] = state
+	if err == nil {
+		m.errantOf[n] = response.Errant
+	}
 	return state == contactFenced || state == contactRival, err
 }
 
@@ -143,6 +148,7 @@ const restoreRetryInterval = 10 * time.Second
 // lost and all replicas replicate from the primary.
 func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 	var reported string
+	var reportedErrant map[cluster.NodeName]gtid.Set
 	var restoreErr error
 	var retryAt cluster.Instant
 	clock.RunEvery(ctx, m.opts.Config.Timing.Beat, func() {
@@ -160,11 +166,19 @@ func (m *Manager) watchPostRecoveryState(ctx context.Context) {
 			}
 			detail = m.describePostRecoveryState(restoreErr)
 		}
-		if detail != reported {
-			reported = detail
-			m.opts.Agent.ReportLostNodes(detail)
+		if errant := m.errantOnLostNodes(); detail != reported || !maps.EqualFunc(errant, reportedErrant, gtid.Set.Equal) {
+			reported, reportedErrant = detail, errant
+			m.opts.Agent.ReportLostNodes(detail, errant)
 		}
 	})
+}
+
+func (m *Manager) errantOnLostNodes() map[cluster.NodeName]gtid.Set {
+	r := m.opts.ActiveConfig().Shared.Recovery
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.errantOf, func(n cluster.NodeName, errant gtid.Set) bool { return errant.IsZero() || !r.IsLost(n) })
+	return maps.Clone(m.errantOf)
 }
 
 func areAllReplicasHealthy(st api.Status) bool {

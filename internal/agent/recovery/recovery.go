@@ -61,8 +61,8 @@ type Agent interface {
 	// recovered cluster lacks.
 	ReportErrantTransactions(errant gtid.Set)
 	// ReportLostNodes shows a warning that nodes are still lost, or settings still relaxed, after a
-	// recovery. An empty detail clears the warning.
-	ReportLostNodes(detail string)
+	// recovery. An empty detail clears the warning. errant holds their errant transactions.
+	ReportLostNodes(detail string, errant map[cluster.NodeName]gtid.Set)
 }
 
 // Settings gives access to the cluster settings.
@@ -117,11 +117,12 @@ type Manager struct {
 	isUnsaved      bool             // the field superseded has not been saved to disk yet
 	lastErrant     gtid.Set         // the errant transactions found by the previous comparison
 	contacts       map[cluster.NodeName]lostNodeStatus
+	errantOf       map[cluster.NodeName]gtid.Set // as last reported by each lost node
 }
 
 // New returns a Manager, and loads the recovery state that was saved on this node's disk.
 func New(o Options) (*Manager, error) {
-	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]lostNodeStatus{}}
+	m := &Manager{opts: o, startedAt: clock.Now(), contacts: map[cluster.NodeName]lostNodeStatus{}, errantOf: map[cluster.NodeName]gtid.Set{}}
 	if err := m.loadJournal(); err != nil {
 		return nil, err
 	}

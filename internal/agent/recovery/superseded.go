@@ -33,6 +33,7 @@ type generationNotice struct {
 type generationNoticeResponse struct {
 	Own          generationNotice   `json:"own"` // the generation to which the node belongs
 	SupersededBy cluster.Generation `json:"superseded_by,omitempty"`
+	Errant       gtid.Set           `json:"errant,omitzero"`
 }
 
 // supersedes reports whether the recovery that n announces has replaced the cluster of node self,
@@ -134,7 +135,7 @@ func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeNam
 			return generationNoticeResponse{}, err
 		}
 	}
-	response := generationNoticeResponse{Own: own, SupersededBy: m.SupersededBy()}
+	response := generationNoticeResponse{Own: own, SupersededBy: m.SupersededBy(), Errant: snap.Facts[c.Node].Value.Errant}
 	if response.SupersededBy == n.Generation && !n.Position.IsZero() {
 		m.findErrantTransactions(ctx, snap.Facts[c.Node].Value, n.Position)
 	}
@@ -158,8 +159,9 @@ func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, 
 		return // the main loop applies the relay log first
 	}
 	// The two GTID positions are read at different times, so report the difference only if the
-	// previous comparison had the same result.
-	errant := own.Server.Executed.Subtract(primary)
+	// previous comparison had the same result. Keep what was found earlier: on MariaDB, the primary
+	// seems to have these transactions once the server that wrote them writes again.
+	errant := own.Server.Executed.Subtract(primary).Union(own.Errant)
 	m.mu.Lock()
 	isStable := errant.Equal(m.lastErrant)
 	m.lastErrant = errant

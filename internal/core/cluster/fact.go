@@ -115,6 +115,9 @@ type Fact struct {
 	UnprotectedEpoch Epoch `json:"unprotected_epoch,omitempty"`
 	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
+	// ErrantOnLostNodes holds the errant transactions that the nodes which a recovery has declared
+	// lost have reported to this node.
+	ErrantOnLostNodes map[NodeName]gtid.Set `json:"errant_on_lost,omitempty"`
 	// ErrantReport summarizes the errant transactions once Baton has analyzed them.
 	ErrantReport ErrantSummary `json:"lost,omitzero"`
 	// Isolation describes what separated the server from its agent when the server last ran.

@@ -117,6 +117,8 @@ const (
 	CheckFlapping  Reason = "check-flapping"  // health checks fail and recover repeatedly; also a reason to defer a failover
 	NoHealthyNode  Reason = "no-healthy-node" // the active node fails a health check, and no other node passes its checks
 	AwaitingChecks Reason = "awaiting-checks" // it is not known yet whether the active node's failing check fails on the other nodes too
+
+	ServiceUnreachable Reason = "service-unreachable" // no other node reaches the service of the active node
 )
 
 // Results of a backfill, in which the new primary copies missing transactions from the failed

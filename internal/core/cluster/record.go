@@ -83,6 +83,9 @@ type Record struct {
 	// Failed are the nodes that failed as primary or candidate during the current failover. The
 	// election avoids them.
 	Failed []NodeName `json:"failed,omitempty"`
+	// Unreached are the nodes of a service that have lost the VIP, in consecutive failovers, because
+	// it never answered there. The list is valid only while Reason is PrimaryUnreachable.
+	Unreached []NodeName `json:"unreached,omitempty"`
 
 	// Voters are the nodes that grant the primary's lease. The lease is valid while a majority of
 	// the voters grants it. If Voters is empty, the primary renews the lease in the store instead.

@@ -31,6 +31,16 @@ type NodeView struct {
 	Port     HealthResult `json:"port,omitzero"`     // result of the TCP connection to the database port
 	Server   HealthResult `json:"server,omitzero"`   // result of the MySQL handshake and SELECT 1, with a deadline
 	Business HealthResult `json:"business,omitzero"` // result of the user-defined SQL check
+
+	Unreached UnreachedService `json:"unreached,omitzero"`
+}
+
+// UnreachedService reports that the service of the active node has not answered the observer once
+// in an epoch, although the VIP has had time to move. NodeView.Port has no state meanwhile.
+type UnreachedService struct {
+	Epoch Epoch `json:"epoch"`
+	// AnsweredEarlier is true if the same address answered this observer in an earlier epoch.
+	AnsweredEarlier bool `json:"answered_earlier,omitempty"`
 }
 
 // HealthResult is the state of one health check, with its evidence.

@@ -25,6 +25,8 @@ type primaryFailure struct {
 	// byOperator is true if the operator caused the failover, by a request or by shutting down the
 	// server. The failover limits do not apply to such a failover and do not count it.
 	byOperator bool
+	// unreached is the next value of Record.Unreached. The election avoids these nodes.
+	unreached []cluster.NodeName
 }
 
 // findFailureRequiringFailover returns the failure that requires replacing the primary now, or the
@@ -316,6 +318,9 @@ func endEpoch(w World, f primaryFailure) Outcome {
 
 	if !f.notAtFault && !slices.Contains(r.Failed, r.Primary) {
 		next.Failed = append(slices.Clone(r.Failed), r.Primary)
+	}
+	if next.Unreached = f.unreached; len(f.unreached) > 0 {
+		next.Failed = f.unreached
 	}
 	if f.fenced {
 		next = w.withReleasedLease(next, r.Primary)

@@ -159,6 +159,9 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 	if !ok {
 		return refuseForLackOfCandidate(w, q, choice)
 	}
+	if why := w.whySwitchoverHidesErrantTransactions(choice.Winner); why != "" {
+		return refuseRequest(q, why)
+	}
 
 	if out, caughtUp := evaluateCatchUp(w, q, choice.Winner); !caughtUp {
 		return out

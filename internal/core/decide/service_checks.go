@@ -45,10 +45,16 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	p := w.Record.Primary
 	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
-		return primaryFailure{why: cluster.PrimaryUnreachable, detail: fmt.Sprintf("%s cannot reach the service of %s", formatNames(down), p)}, Outcome{}
+		return primaryFailure{why: cluster.PrimaryUnreachable, detail: w.describeUnreachableService(down)}, Outcome{}
+	}
+	if f := detectUnreachedService(w, now); f.why != cluster.NoReason {
+		return f, Outcome{}
 	}
 
 	var held Outcome
+	if detail := DescribeUnreachedService(w, now); detail != "" {
+		held = noChange(cluster.ServiceUnreachable, detail)
+	}
 	for _, c := range w.fact(p).Service.ChecksInStates(cluster.CheckFailing) {
 		failure := fmt.Sprintf("%s fails its check %s", p, c)
 		target, at := w.earliestTakeoverByStandby(c, now)
@@ -75,10 +81,10 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 
 // hasHealthyStandby reports whether a standby node with a working network and passing health checks
 // could take over. Without such a node, an election would choose the unreachable active node again.
-func (w World) hasHealthyStandby(now cluster.Instant) bool {
+func (w World) hasHealthyStandby(now cluster.Instant, except ...cluster.NodeName) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		f := w.fact(n.Name)
-		return f.Service.IsHealthy() && !isCheckFailing(f.Network) && w.canTakeOver(n, w.Record.Primary, now)
+		return !slices.Contains(except, n.Name) && f.Service.IsHealthy() && !isCheckFailing(f.Network) && w.canTakeOver(n, w.Record.Primary, now)
 	})
 }
 

@@ -41,6 +41,17 @@ func withCheck(state cluster.CheckState, names ...cluster.NodeName) worldOption 
 	return editFacts(names, func(f *cluster.Fact) { f.Service.Checks = []cluster.CheckResult{c} })
 }
 
+// withUnreachedService lets db2 and db3 report that db1 has not answered in an epoch.
+func withUnreachedService(epoch cluster.Epoch, answeredEarlier bool, tried ...cluster.NodeName) worldOption {
+	return func(w *World) {
+		w.Record.Reason, w.Record.Unreached = cluster.PrimaryUnreachable, tried
+		for _, n := range []cluster.NodeName{"db2", "db3"} {
+			withView(n, cluster.HealthUnknown, "db1")(w)
+			w.Views[n].Value.Nodes["db1"] = cluster.NodeView{Unreached: cluster.UnreachedService{Epoch: epoch, AnsweredEarlier: answeredEarlier}}
+		}
+	}
+}
+
 func editFacts(names []cluster.NodeName, edit func(*cluster.Fact)) worldOption {
 	return func(w *World) {
 		for _, n := range names {
@@ -145,7 +156,13 @@ func TestServiceCluster_DecidesWhenToFailOver(t *testing.T) {
 		{"unreachable right after a failover", time.Hour, options{unreachable, oneFailover}, cluster.PrimaryUnreachable, "", ""},
 		{"unreachable again and again", time.Hour, options{unreachable, limitsReached}, cluster.TooManyFailovers, "", ""},
 		{"network lost again and again", time.Hour, options{withNetworkState("db1", cluster.HealthDown), limitsReached}, cluster.TooManyFailovers, "", ""},
-		{"unreachable without a healthy node", time.Hour, options{unreachable, withCheck(cluster.CheckSuspect, "db2", "db3")}, cluster.NoReason, "", ""},
+		{"unreachable without a healthy node", time.Hour, options{unreachable, withCheck(cluster.CheckSuspect, "db2", "db3")}, cluster.ServiceUnreachable, "", ""},
+		{"never reached on this node", time.Hour, options{withUnreachedService(5, true)}, cluster.PrimaryUnreachable, "", "db2, db3 cannot reach"},
+		{"never reached on any node", time.Hour, options{withUnreachedService(5, false)}, cluster.ServiceUnreachable, "", "db2, db3 cannot reach"},
+		{"not reached in an earlier epoch", time.Hour, options{withUnreachedService(4, true)}, cluster.NoReason, "", ""},
+		{"never reached, with one node left", time.Hour, options{withUnreachedService(5, true, "db2")}, cluster.PrimaryUnreachable, "", ""},
+		{"never reached, with all nodes tried", time.Hour, options{withUnreachedService(5, true, "db2", "db3")}, cluster.ServiceUnreachable, "", ""},
+		{"never reached, and elected again", time.Hour, options{withUnreachedService(5, true, "db1")}, cluster.ServiceUnreachable, "", ""},
 		{"unreachable with flapping nodes", time.Hour, options{unreachable, flapping}, cluster.PrimaryUnreachable, "", ""},
 		{"resource check with flapping nodes", time.Hour, options{degraded, flapping}, cluster.NoReason, "", ""},
 

@@ -27,6 +27,7 @@ func (n *Node) LocalFact() cluster.Fact {
 		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
 		ForeignAcks: n.UnmanagedReplicas.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
 		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult, Verification: n.Verification,
+		ErrantOnLostNodes: n.ErrantOnLostNodes,
 	}
 }
 

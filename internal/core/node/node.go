@@ -112,6 +112,7 @@ type Node struct {
 	// restarts.
 	OutsideSource string
 
+	ErrantOnLostNodes  map[cluster.NodeName]gtid.Set
 	Divergence         reconcile.DivergenceDetector
 	sourceRefusal      reconcile.SourceRefusalTracker
 	ErrantReport       cluster.ErrantSummary // summary of the errant transaction report
@@ -223,6 +224,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.checkHistory = n.checkHistory.Update(w, now)
 	w.CheckHistory = n.checkHistory
 	n.updateNoHealthyNodeCondition(w, now)
+	n.updateServiceUnreachableCondition(w, now)
 	n.JoinBackoff = n.JoinBackoff.Update(w, now)
 	w.JoinBackoff = n.JoinBackoff
 	if n.AckMissingSince = decide.TrackMissingAcks(n.AckMissingSince, w, now); s.StoreUnavailable {

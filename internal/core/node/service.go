@@ -74,3 +74,13 @@ func (n *Node) updateNoHealthyNodeCondition(w decide.World, now cluster.Instant)
 	}
 	n.Conditions.Set(cluster.NoHealthyNode, detail)
 }
+
+// updateServiceUnreachableCondition sets the condition ServiceUnreachable if no other node reaches
+// the service of this active node.
+func (n *Node) updateServiceUnreachableCondition(w decide.World, now cluster.Instant) {
+	detail := ""
+	if n.Settings.Service && w.Record.Primary == n.Self && n.Server.State == cluster.ServerUp {
+		detail = decide.DescribeUnreachedService(w, now)
+	}
+	n.Conditions.Set(cluster.ServiceUnreachable, detail)
+}

@@ -1,0 +1,67 @@
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/process"
+)
+
+// TestService_VIPLeavesNodeBehindHostFirewall switches over to a node whose local checks pass, but
+// whose firewall blocks the service. It then blocks the service on both nodes.
+func TestService_VIPLeavesNodeBehindHostFirewall(t *testing.T) {
+	t.Parallel()
+	l, ctx := startServiceLab(t, lab.Options{Service: &lab.ServiceOptions{Program: lab.HAProxy}}), testContext(t)
+	active := currentPrimary(t, l)
+	standby := replicaNames(l, active)[0]
+	before, err := l.Agents.Status(ctx, active)
+	noError(t, err)
+	witness := api.NewClient(l.ControlSocket("w1"))
+	defer witness.Close()
+	nft := func(node, command string) {
+		noError(t, process.Run(ctx, "ip", "netns", "exec", l.Network.Namespace(node), "nft", command))
+	}
+	block := fmt.Sprintf("table inet host { chain input { type filter hook input priority 0; iifname != lo tcp dport %d drop; }; }", before.Nodes[0].Ports[0].Port)
+	waitUntilReached := func() {
+		waitForCondition(t, "the witness reaches the VIP", func(ctx context.Context) error {
+			facts, err := witness.RawFacts(ctx)
+			if port := facts.Views["w1"].Nodes[facts.Record.Primary].Port; err == nil && port.State != cluster.HealthUp {
+				err = fmt.Errorf("its probe says %+v", port)
+			}
+			return err
+		})
+	}
+
+	waitUntilReached()
+	nft(standby, block)
+	mustRunBaton(t, l, active, "switchover", "--to", standby)
+	noError(t, waitStatus(oneMinuteContext(t), l, "the VIP has moved back", l.Nodes(), func(st api.Status) error {
+		if st.Phase != cluster.PhaseSteady || string(st.Primary) != active || st.Epoch == before.Epoch {
+			return fmt.Errorf("the cluster is %s and %s", st.Headline(), st.Health.State)
+		}
+		return nil
+	}))
+
+	waitUntilReached()
+	nft(active, block)
+	var last string
+	noError(t, waitStatus(oneMinuteContext(t), l, "the VIP stays once both nodes were tried", []string{"w1"}, func(st api.Status) error {
+		facts, err := witness.RawFacts(ctx)
+		last = string(st.Primary)
+		if err == nil && (st.Verdict == nil || st.Verdict.Reason != cluster.ServiceUnreachable || len(facts.Record.Unreached) == 0 ||
+			facts.Views["w1"].Nodes[st.Primary].Unreached.Epoch != st.Epoch) {
+			err = fmt.Errorf("the cluster is %s with the verdict %v", st.Headline(), st.Verdict)
+		}
+		return err
+	}))
+	requireCondition(t, l, last, cluster.ServiceUnreachable, "w1", replicaNames(l, last)[0])
+	nft(last, "delete table inet host")
+	requireNoCondition(t, l, last, cluster.ServiceUnreachable)
+	if now := currentPrimary(t, l); now != last {
+		t.Errorf("the VIP has moved again, from %s to %s", last, now)
+	}
+}
