@@ -8,7 +8,6 @@ import (
 
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fleet/catalogue"
 	"github.com/baton-db/baton/internal/fleet/fleettest"
 )
@@ -18,9 +17,6 @@ func TestFleetExport_ListsHealthOfHostsAndEndpoints(t *testing.T) {
 	s := apitest.OneHostDown()
 	s.Settings.Nodes[0].Site = markup
 	s.Addresses.Ports = map[cluster.NodeName]int{"db1": 3306, "db2": 3307, "db3": 3306}
-	db2 := s.Facts["db2"]
-	db2.Value.Gate = string(reconcile.GateOpenRead)
-	s.Facts["db2"] = db2
 	f.Add("shop", s, "note="+markup)
 	f.Add("edge", apitest.WithFailingCheck(apitest.HealthyService(), "lb2", "status 500"))
 	dropConnections(f.Add("down", apitest.HealthyCluster()).Agent)

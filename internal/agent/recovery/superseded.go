@@ -125,8 +125,18 @@ func (m *Manager) checkNotRemoved(n cluster.NodeName) error {
 // cluster has a higher generation number and does not include this node.
 func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeName, n generationNotice) (generationNoticeResponse, error) {
 	c, own := m.opts.ActiveConfig(), m.noticeOfOwnGeneration()
-	if err := errors.Join(m.checkNotRemoved(from), m.checkMayFence()); err != nil {
+	if err := m.checkNotRemoved(from); err != nil {
 		return generationNoticeResponse{}, err
+	}
+	if j, _ := m.unfinishedRecovery(); j.HasEnteredNewStore && n.supersedes(own, c.Node) {
+		// A later recovery has finished without this node, which ends this node's own recovery.
+		if err := m.fenceAndSaveNotice(n, string(from)); err != nil {
+			return generationNoticeResponse{}, err
+		}
+		m.logFailure(m.finishRecovery())
+	}
+	if err := m.checkMayFence(); err != nil {
+		return generationNoticeResponse{}, err // the response would reveal this node's generation
 	}
 	snap, _ := m.opts.Snapshot()
 	isJoining := m.opts.SavedEpoch == 0 && (snap.Rev == 0 || snap.Record.Epoch.Generation() >= n.Generation)

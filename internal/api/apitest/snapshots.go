@@ -252,7 +252,7 @@ func newNodeFact(n cluster.NodeName, state cluster.ServerState, executed string)
 
 func replicaNodeFact(n cluster.NodeName, executed string) cluster.Fact {
 	f := newNodeFact(n, cluster.ServerUp, executed)
-	f.Server.ReadOnly, f.Gate = true, "readers"
+	f.Server.ReadOnly, f.Gate = true, "read-only"
 	f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true, SemiSync: true}
 	return f
 }

@@ -116,6 +116,8 @@ var chinesePageMessages = []bilingualText{
 	{"revoke the token %w", "吊销令牌 %s"},
 	{"invite the node %w at %w", "邀请节点 %s（%s）"},
 	{"remove the node %w", "移除节点 %s"},
+	{"cancel the recovery without %l", "取消缺少 %s 的恢复"},
+	{"continue the recovery without %l", "继续缺少 %s 的恢复"},
 	{"recover without %s", "在缺少 %s 的情况下恢复"},
 	{"roll the settings back to version %d", "将设置回滚到版本 %s"},
 	{"change the settings", "修改设置"},

@@ -32,6 +32,7 @@ var exemptSources = []string{
 	"core/reconcile/service.go:DescriptionForCluster", "core/reconcile/service.go:whyNotHealthyStandby", "core/detect/limits.go",
 	"core/flavor/support.go", "agent/notify/", "agent/membership/", "agent/recovery/inspect.go", "agent/recovery/journal.go",
 	"agent/recovery/plan.go", "agent/recovery/recover.go", "agent/recovery/superseded.go", "agent/certificates/", "agent/restart.go",
+	"agent/recovery/decision.go", "agent/recovery/supervise.go", "core/cluster/replica_health.go", "api/settled.go",
 	"agent/settings/propose.go", "agent/settings/validate.go", "agent/settings/versions.go", "agent/http_server.go:unhealthyReason",
 	"agent/clientconn/takeover.go", "agent/clientconn/pending_conns.go", "agent/clientconn/ledger.go:streamChanges",
 	"agent/clientconn/ledger_copy.go:Snapshot", "agent/client_ledger.go", "agent/preheat/", "agent/errant/row_comparison.go", "api/public/", "api/client",
