@@ -33,7 +33,7 @@ have moved, and open connections are reset.`,
   baton switchover --to db2 --at 03:10
   baton switchover --wait=false -o json`,
 	}, &force, func(api.Status) error { return nil })
-	cmd.Flags().BoolVar(&force, "force", false, "accept a node with different data or its own replication filters, or a primary that cannot be fenced")
+	cmd.Flags().BoolVar(&force, "force", false, "accept a node with different data or its own replication filters, a primary that cannot be fenced, or hiding the errant transactions of another node")
 	return cmd
 }
 

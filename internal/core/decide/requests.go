@@ -159,7 +159,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 	if !ok {
 		return refuseForLackOfCandidate(w, q, choice)
 	}
-	if why := w.whySwitchoverHidesErrantTransactions(choice.Winner); why != "" {
+	if why := w.whySwitchoverHidesErrantTransactions(choice.Winner); why != "" && !q.Force {
 		return refuseRequest(q, why)
 	}
 
