@@ -111,6 +111,7 @@ func (c recloneCase) testExternalLogs(t *testing.T) {
 	execOn(t, l, c.primary, "CREATE TABLE app.sessions (id INT PRIMARY KEY) ENGINE=MEMORY")
 	execOn(t, l, c.primary, "INSERT INTO app.kept VALUES (1, 'old')")
 	waitSteady(t, l)
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	release := func() {}
 	if l.Flavor == flavor.MySQL { // mariadb-backup would wait for the blocked applier
 		var err error
@@ -163,6 +164,7 @@ func (c recloneCase) testMyISAMTable(t *testing.T) {
 	noError(t, execOnReadOnlyServer(t, l, c.donor, "SET sql_log_bin = 0", "DROP TABLESPACE far"))
 
 	// The automatic copy to an empty server is refused too.
+	noError(t, l.WaitForAutomaticVerification(testContext(t)))
 	noError(t, l.Agents.Stop(testContext(t), c.node))
 	noError(t, l.Servers.Exec(testContext(t), c.node, "STOP REPLICA", "RESET REPLICA ALL", "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0",
 		"DROP DATABASE app", "DELETE FROM baton.epochs", "DELETE FROM mysql.user WHERE user NOT REGEXP '^(baton|mysql|root)'", "SET GLOBAL super_read_only = ON"))
@@ -199,6 +201,8 @@ func (c recloneCase) testExternalInnoDBFiles(t *testing.T) {
 	c.restartNode(t, func() {
 		appendToFile(t, optionFilePath(c.l, c.node), "innodb_log_group_home_dir="+c.moveFilesOut(t, "ib_logfile*", "redo")+"\n")
 	})
+	waitSteady(t, c.l)
+	noError(t, c.l.WaitForAutomaticVerification(testContext(t)))
 	for _, n := range c.l.DataNodes() { // the lab's servers share a file system, so each needs its own path
 		execOn(t, c.l, n, "SET STATEMENT sql_log_bin = 0 FOR CREATE TABLE app.far (id INT PRIMARY KEY) DATA DIRECTORY = '"+filepath.Join(c.l.Dir, n)+"'")
 	}
