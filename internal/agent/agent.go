@@ -187,7 +187,8 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	}
 
 	l.Cache.NewestEpoch, l.Divergence.Errant = max(state.Epoch, c.Shared.Recovery.Generation.StartEpoch()), state.Errant
-	l.OutsideSource = state.OutsideSource
+	l.OutsideSource, l.Commits.CommitWatch = state.OutsideSource, state.PrimaryEpoch.Commits
+	l.Filters, l.FiltersUnknown = state.Filters, !state.HasFilters && !a.settings.Service && c.LocalNode().Role == cluster.DataRole
 	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
@@ -255,8 +256,8 @@ func (a *Agent) onRecordSwapResult(request recordSwapRequest, rev cluster.Revisi
 	if c := request.outcome.Choice; c != nil {
 		a.recorder.RecordCandidateChoice(request.nextRecord.Epoch, *c)
 	}
-	if request.outcome.Why == cluster.ElectionDecided || len(request.outcome.LossRisks) > 0 {
-		a.recorder.RecordDataLossCheck(request.outcome.LossRisks)
+	if verdict := request.outcome.Loss; verdict != nil && (!request.nextRecord.Planned || !verdict.IsLossless()) {
+		a.recorder.RecordDataLossCheck(verdict.Risks)
 	}
 	a.postEvent(func(l *mainLoop) { l.onRecordWrittenByThisNode(request, rev) })
 }

@@ -153,6 +153,13 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 	e := h.executor
 	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
 	e.Database, e.Process, e.OpenReplica, e.CommitDelay = server, h.process, a.newCandidatePositionReader, h.commitDelay
+	e.CompleteCommitWatch = func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, lastStatusTimeout)
+		defer cancel()
+		if s, err := h.observer.observe(ctx); err == nil {
+			a.postEvent(func(l *mainLoop) { l.CompleteCommitWatch(s) })
+		}
+	}
 	e.Observe, e.IsServerHung, e.WriteTimedOut = h.observer.observe, h.observer.isServerHung, h.writeTimedOut.Load
 	e.Progress = fencingProgressMonitor{&h.progress, h.observer.hangTimeout}
 	e.ReplicationUser, e.Source = own.Replication.User, h.channel.prepareSource
@@ -178,6 +185,7 @@ func (h *databaseHost) initDatabaseServer(a *Agent) error {
 		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
 			a.postEvent(func(l *mainLoop) { l.onErrantReport(errant, lost) })
 		},
+		OnLostWrites: a.recorder.RecordLostWrites,
 		OnDropped: func(detail string) {
 			a.postEvent(func(l *mainLoop) { l.Conditions.Set(cluster.RecoveryTruncatedBinlog, detail) })
 		}})

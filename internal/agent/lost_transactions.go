@@ -31,8 +31,10 @@ func (l *mainLoop) updateErrantState() {
 	m.OutsideSource = l.OutsideSource
 	if l.errantData != nil {
 		m.PrimaryEpoch = l.errantData.UpdateNodeState(&l.Node, m.PrimaryEpoch)
+		m.Filters, m.HasFilters = l.Filters, !l.FiltersUnknown
 	}
-	if m.Errant.Equal(l.state.Errant) && m.PrimaryEpoch.Equal(l.state.PrimaryEpoch) && m.OutsideSource == l.state.OutsideSource {
+	if m.Errant.Equal(l.state.Errant) && m.PrimaryEpoch.Equal(l.state.PrimaryEpoch) && m.OutsideSource == l.state.OutsideSource &&
+		m.HasFilters == l.state.HasFilters && slices.Equal(m.Filters, l.state.Filters) {
 		return
 	}
 

@@ -19,12 +19,15 @@ const fitnessCheckInterval = 10 * time.Second
 // until ctx is cancelled. If a check cannot be performed, the previous result stays in effect.
 func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) {
 	c := a.Config
-	var reported, start string
+	var start string
 	var checkedAt cluster.Instant
 	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.TimeUntilNextTick(time.Second))
 		_, peers := h.executor.ClusterState()
 		now, server := clock.Now(), peers[c.Node].Server
+		if start == "" {
+			next.Reset(processSearchInterval) // the loss verdict is "possibly" until the first check
+		}
 		if server.State != cluster.ServerUp || server.Incarnation == start && now.Sub(checkedAt) < fitnessCheckInterval {
 			continue
 		}
@@ -35,9 +38,8 @@ func (h *databaseHost) watchSuitabilityAsPrimary(ctx context.Context, a *Agent) 
 		cancel()
 		if err != nil {
 			a.Log.Debug("failed to check whether the server is suitable as the primary", "err", err)
-		} else if unfit != reported {
-			reported = unfit
-			a.postEvent(func(l *mainLoop) { l.UnfitReason, l.Filters = unfit, filters })
+		} else {
+			a.postEvent(func(l *mainLoop) { l.UnfitReason, l.Filters, l.FiltersUnknown = unfit, filters, false })
 		}
 	}
 }

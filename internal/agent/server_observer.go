@@ -13,6 +13,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
+// lastStatusTimeout limits the status query with which fencing begins. Without its result, the commits
+// that were waiting count as possibly acknowledged.
+const lastStatusTimeout = 500 * time.Millisecond
+
 // serverObserver polls this host's server over its unix socket. It classifies a server that does
 // not respond: the server is hung after the hang timeout, and stopped if it has no process.
 type serverObserver struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/gtid"
 )
 
 // buildAPISnapshot returns the cluster state as this node knows it, for the API. ownState is this
@@ -148,6 +149,7 @@ func (l *mainLoop) planSwitchover(w decide.World, force bool, now cluster.Instan
 			plan.Rejected[i].Eligible = r.Eligible || force && r.Reason == cluster.DataDiffers
 		}
 		plan = excludeLaggingCandidates(plan, w)
+		plan.MayLoseWrites = plan.Candidate != "" && !decide.AssessSwitchover(w, plan.Candidate, gtid.Set{}).IsLossless()
 	}
 	plan.Waits = []api.WaitCondition{
 		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,

@@ -118,7 +118,7 @@ type SwitchPlan struct {
 	DecidedBy cluster.Reason   `json:"by,omitempty"`
 	// Blocked is the reason why a failover would start but not promote another node.
 	Blocked *Verdict `json:"blocked,omitempty"`
-	// MayLoseWrites is true if the candidate of a failover could lack acknowledged writes.
+	// MayLoseWrites is true if the candidate could lack acknowledged writes.
 	MayLoseWrites bool `json:"may_lose_writes,omitempty"`
 	// Rejected lists the data nodes that would not be promoted.
 	Rejected []RejectedCandidate `json:"passed,omitempty"`

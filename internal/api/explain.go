@@ -215,7 +215,7 @@ func newFailoverForecast(s Snapshot, forecast decide.FailoverForecast, past []ti
 		}
 	}
 
-	if !forecast.ProvenLossless && !forecast.Unreplicated.IsZero() {
+	if (forecast.Choice.Winner == "" || !forecast.Loss.IsLossless()) && !forecast.Unreplicated.IsZero() {
 		g.MaxLostTransactions, g.LostGTIDs = forecast.Unreplicated.Count(), forecast.Unreplicated.String()
 	}
 	lease := s.World.Lease
@@ -246,7 +246,7 @@ func describeFailoverRisks(s Snapshot, decision decide.FailoverForecast, forecas
 		add("writes would be unavailable until %s or another node with the data is back", decision.Primary)
 	case forecast.Blocked != nil:
 		add("writes would be unavailable until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that may have been acknowledged to clients", decision.Primary, decision.ForcedWinner, forecast.MaxLostTransactions)
-	case decision.ProvenLossless:
+	case decision.Loss.IsLossless():
 		add("no acknowledged write would be lost")
 	case s.Record.CurrentAckQuorum().K > 0:
 		add("acknowledged writes could be lost although commits wait for replicas")
@@ -257,7 +257,7 @@ func describeFailoverRisks(s Snapshot, decision decide.FailoverForecast, forecas
 	}
 
 	switch fill := s.Settings.BackFill; {
-	case forecast.Blocked != nil || decision.ProvenLossless || s.Settings.Service || s.Settings.Durability != cluster.Async:
+	case forecast.Blocked != nil || decision.Loss.IsLossless() || s.Settings.Service || s.Settings.Durability != cluster.Async:
 	case fill == 0:
 		add("they would also be lost if only its server crashed, because nothing is fetched from its binary log (durability.back_fill: 0)")
 	default:

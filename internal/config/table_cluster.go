@@ -120,7 +120,8 @@ func durabilityKeys() []Key {
 				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),
 		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().asReloadable().
 			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. The new primary fetches the transactions from the old primary's agent, and only if that agent reports that its server is down. 0 disables the fetch.",
-				"The fetch delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
+				"The fetch delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched.",
+				"In lossless mode, the new primary fetches only if the old primary may have confirmed a commit without an acknowledgement, as in a shutdown. The limit is then at least one minute."),
 	}
 }
 

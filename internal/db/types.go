@@ -43,7 +43,9 @@ type Identity struct {
 	// NoPerformanceSchema is true for MySQL with performance_schema disabled. Baton then cannot see
 	// that a replication heartbeat has arrived.
 	NoPerformanceSchema bool
-	// RelayLogRecovery is true for MySQL with relay_log_recovery enabled. Such a server discards
+	// SkippedErrors is the value of slave_skip_errors.
+	SkippedErrors string
+	// RelayLogRecovery is true for a server with relay_log_recovery enabled. Such a server discards
 	// received but unapplied transactions at every start.
 	RelayLogRecovery bool
 

@@ -86,7 +86,7 @@ func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 	step("one of three hosts partitioned", func(t *testing.T) {
 		mustInjectFault(t, l, "partition-nodes", second)
 		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
-		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.StoreUnavailable}.await(t, l, second)
+		expectedReadiness{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.StoreUnavailable}.await(t, l, second)
 		_, err := l.Faults.Heal(ctx)
 		must(t, err)
 		must(t, l.RestoreSteadyState(ctx))

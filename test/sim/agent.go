@@ -49,7 +49,8 @@ type agent struct {
 	writesFailingSince  cluster.Instant                   // when writes began to fail; 0 if they succeed
 	peerWatchers        []*peerWatcher
 
-	auditedErrant gtid.Set // errant transactions whose audit has started or finished
+	assessedErrant gtid.Set // errant transactions whose loss verdict was checked
+	auditedErrant  gtid.Set // errant transactions whose audit has started or finished
 }
 
 // outbox holds the newest value that is waiting to be written to the store. Only one write is in
@@ -75,6 +76,7 @@ func (h *host) startAgent() {
 	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, ConfigHash: configVersion, Cache: node.NewClusterCache(),
 		Conditions: node.Conditions{}}
 	a.n.Cache.NewestEpoch, a.n.Divergence.Errant = h.persistedEpoch, h.errant
+	a.n.Commits.CommitWatch = h.commits
 	if h.pendingRewind != nil {
 		a.n.Host.UnfinishedRewind = rewindInProgress
 	}
@@ -158,7 +160,8 @@ func (a *agent) tick() {
 	tickResult := a.n.Tick(a.buildTickInput(now))
 	a.lastTick = tickResult
 	w.result.Steps++
-	a.h.errant = a.n.Divergence.Errant
+	a.h.errant, a.h.commits = a.n.Divergence.Errant, a.n.Commits.CommitWatch
+	a.checkErrantVerdict()
 	a.auditErrant()
 	if tickResult.Fact != nil {
 		a.facts.next = tickResult.Fact
@@ -254,6 +257,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 	}
 	next := *out.Next
 	next.By = a.n.Self
+	oldPrimary := tickResult.World.Facts[tickResult.World.Record.CurrentAckQuorum().Primary].Value
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
@@ -270,6 +274,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 			switch {
 			case err == nil:
 				a.w.trace(string(a.h.name), "record updated: %s, %s", out.Why, out.Detail)
+				a.w.recordLossVerdict(tickResult.World.Record, next, oldPrimary, out.Loss)
 				if key != nil {
 					kept := a.leaseHolder.RecordLeaseVoterChangeApplied(rev, sent, a.h.clock())
 					if kept.ExtendGate {

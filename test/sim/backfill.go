@@ -14,17 +14,20 @@ import (
 func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	w, own, sleep := a.w, a.h.srv, hostTime{a}.Sleep
 	from, until := w.hostByName(s.Node), w.now+int64(w.settings.BackFill)
+	if s.On {
+		until = w.now + int64(time.Minute)
+	}
 	on := adminSession{a: a, incarnation: own.incarnation}
 	incarnation := from.srv.incarnation
 
 	sleep(ctx, w.randomDuration(time.Millisecond, 20*time.Millisecond))
 	for more := s.SkipReason == ""; more && ctx.Err() == nil; {
-		if from.srv.isExiting() {
+		if from.srv.isExiting() && !s.On {
 			sleep(ctx, 5*time.Millisecond)
 			continue
 		}
 		dead := !from.srv.up && from.srv.incarnation == incarnation // its binlog no longer changes
-		reachable := dead && from.up && from.agent != nil && from.frozenUntil <= w.now && w.net.isConnected(a.h.i, from.i)
+		reachable := (dead || s.On) && from.up && from.agent != nil && from.frozenUntil <= w.now && w.net.isConnected(a.h.i, from.i)
 		if !reachable || w.now >= until {
 			break
 		}

@@ -13,7 +13,11 @@ type clientWrite struct {
 	acked   bool // the client was notified of the commit
 	ackedBy cluster.NodeName
 	ackedAt int64
+	epoch   cluster.Epoch // the epoch of the primary that wrote it
 	size    txnCost
+	// isReleased is true if KILL QUERY ended the wait for an acknowledgement. A failover may lose such
+	// a write, but must report it.
+	isReleased bool
 	// mayBeLost is true if the guarantees allow baton recover to lose this write.
 	mayBeLost bool
 }
@@ -84,6 +88,7 @@ func (c *client) writeNext() {
 // acknowledge records that the commit response for a write was sent to the client.
 func (w *world) acknowledge(v *clientWrite, h *host) {
 	v.acked, v.ackedBy, v.ackedAt = true, h.name, w.now
+	v.epoch = h.commits.Epoch
 	v.mayBeLost, h.lastAckAt = w.mayLoseInRecovery(h), w.now
 	w.checkStrictAck(v, h)
 	w.result.AckedWrites++

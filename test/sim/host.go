@@ -11,11 +11,12 @@ import (
 
 // host is a simulated machine with a kernel, a clock, a database server or a service, and an agent.
 type host struct {
-	w      *world
-	i      int
-	name   cluster.NodeName
-	site   string
-	isData bool
+	commits cluster.CommitWatch // saved by the agent
+	w       *world
+	i       int
+	name    cluster.NodeName
+	site    string
+	isData  bool
 	// store is the store that the host's agent uses. It differs from the world's store if the cluster
 	// was recovered without this host.
 	store *store

@@ -141,7 +141,8 @@ func (w *world) checkNoAckedWriteLost(s *server) {
 	}
 }
 
-// missingAckedWrites returns the acknowledged writes that are not in the server's log.
+// missingAckedWrites returns the acknowledged writes that are not in the server's log, except
+// those that KILL QUERY released.
 func (w *world) missingAckedWrites(s *server) (missing []*clientWrite) {
 	held := make([]bool, len(w.writes))
 	for _, t := range s.log {
@@ -150,7 +151,7 @@ func (w *world) missingAckedWrites(s *server) (missing []*clientWrite) {
 		}
 	}
 	for _, v := range w.writes {
-		if v.acked && !held[v.n] {
+		if v.acked && !v.isReleased && !held[v.n] {
 			missing = append(missing, v)
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -48,6 +49,7 @@ func (w *world) lostNodes() []*host {
 // only the survivors, and with a new store. All other nodes count as lost afterwards.
 func (w *world) recoverOn(survivors []*host) {
 	r, replaced := w.recovery, w.settings
+	w.checkForecastVerdict(survivors, cmp.Or(r.linkCutAt, w.now))
 	var names []cluster.NodeName
 	var newest cluster.Epoch
 	for _, h := range survivors {

@@ -59,7 +59,7 @@ func (w *world) checkRecoveredWrites(s *server) {
 
 // checkStrictAck checks that in strict mode, another site has a write before h acknowledges it.
 func (w *world) checkStrictAck(v *clientWrite, h *host) {
-	if !h.baseSettings().StrictAcrossSites {
+	if !h.baseSettings().StrictAcrossSites || v.isReleased {
 		return
 	}
 	hasWrite := func(log []txn) bool {

@@ -16,6 +16,7 @@ type Summary struct {
 	Service     bool // the runs simulated service clusters
 	Recovery    bool // the runs simulated baton recover
 	Readiness   ReadinessProbes
+	Verdicts    VerdictChecks
 	VirtualTime time.Duration
 	Coverage    map[Fault]map[cluster.Phase]int
 	FailedSeeds []uint64 // seeds whose run violated an invariant
@@ -36,6 +37,7 @@ func (s *Summary) Add(r Result) {
 	s.Rewound += r.Rewound
 	s.VirtualTime += r.VirtualTime
 	s.Readiness.add(r.Readiness)
+	s.Verdicts.add(r.Verdicts)
 	if r.Forced {
 		s.Forced++
 	}
@@ -65,6 +67,8 @@ func (s *Summary) String(took time.Duration) string {
 			s.AckedWrites, s.LostWrites, s.Backfilled, s.Rewound, s.Recloned, s.Forced, s.VoterRenewals, s.RenewalsWithoutStore)
 		fmt.Fprintf(&b, "readiness checks: the primary was powered off after %d ready verdicts, %d of them in a degraded cluster; %d states were not ready\n",
 			s.Readiness.Ready, s.Readiness.Degraded, s.Readiness.NotReady)
+		fmt.Fprintf(&b, "the loss verdict \"no\" was checked for %d promotions, %d forecasts and %d errant writes; %d lost writes got \"possibly\"\n",
+			s.Verdicts.Promotions, s.Verdicts.Forecasts, s.Verdicts.Errant, s.Verdicts.Reported)
 	}
 	phases := []cluster.Phase{"none", cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,
 		cluster.PhaseElecting, cluster.PhasePromoting}

@@ -211,7 +211,8 @@ func (a *agent) auditErrant() {
 			}
 		}
 		a.n.AuditedErrant = errant
-		a.n.ErrantReport = cluster.ErrantSummary{What: "some rows", ReportPath: "a file", Unacknowledged: !acked, Undoable: true, NoDataChanged: !wrote}
+		a.n.ErrantReport = cluster.ErrantSummary{What: "some rows", ReportPath: "a file", Unacknowledged: !acked, Undoable: true, NoDataChanged: !wrote,
+			WrittenAsReplica: !wrote}
 		a.tick()
 	})
 }

@@ -64,7 +64,8 @@ type server struct {
 	log             []txn
 	semiSyncSource  bool
 	pendingCommits  []pendingCommit
-	readOnlyPending bool // a statement is waiting for the lock that read_only needs
+	releasedCommits uint64 // commits that stopped waiting without an acknowledgement
+	readOnlyPending bool   // a statement is waiting for the lock that read_only needs
 	marker          cluster.Epoch
 
 	replica replicaState
@@ -284,6 +285,7 @@ func (s *server) setReadOnly(on bool, wait time.Duration, done func(error)) {
 	if !on {
 		s.readOnly = false
 		s.trace("writable")
+		s.w.checkPromotionVerdict(s)
 		if r := s.w.recovery; r != nil && r.generation != 0 {
 			s.w.checkRecoveredWrites(s)
 		} else {
@@ -336,6 +338,7 @@ func (s *server) waitForCommits(done func(error)) {
 func (s *server) setSourceSemiSync(on bool) {
 	s.semiSyncSource = on
 	if !on {
+		s.releasedCommits += uint64(len(s.pendingCommits))
 		s.handleAck(len(s.log))
 		s.applyNext()
 	}
@@ -344,6 +347,7 @@ func (s *server) setSourceSemiSync(on bool) {
 // killAckWaiters kills the connections whose commits are waiting for an acknowledgement.
 func (s *server) killAckWaiters() {
 	waiting := s.pendingCommits
+	s.releasedCommits += uint64(len(waiting))
 	s.pendingCommits = nil
 	for _, c := range waiting {
 		c.respond(false)
@@ -359,9 +363,9 @@ func (s *server) fact() (cluster.ServerFact, string) {
 	r := &s.replica
 	f := cluster.ServerFact{
 		Incarnation: s.incarnationID(), Flavor: "mariadb", Version: "10.11.6-MariaDB", ID: s.id,
-		ReadOnly: s.readOnly, BinLog: true, LogUpdates: true, Executed: s.executedGTIDs(), Marker: s.marker,
+		Durable: !s.w.params.truncateOnCrash, ReadOnly: s.readOnly, BinLog: true, LogUpdates: true, Executed: s.executedGTIDs(), Marker: s.marker,
 		SemiSyncSource: cluster.SemiSyncFact{Enabled: s.semiSyncSource, Active: s.semiSyncSource,
-			Waiting: len(s.pendingCommits), Clients: s.countSemiSyncReplicas()},
+			Released: s.releasedCommits, Waiting: len(s.pendingCommits), Clients: s.countSemiSyncReplicas()},
 	}
 
 	f.Replica.SemiSync = r.semiSync || r.connected && r.sendsAcks

@@ -50,6 +50,7 @@ type Result struct {
 	// promises. Writes may be lost in that case.
 	Forced    bool
 	Readiness ReadinessProbes
+	Verdicts  VerdictChecks
 	// Coverage counts the injected faults by type and by the cluster phase at the time of
 	// injection.
 	Coverage map[Fault]map[cluster.Phase]int
@@ -72,6 +73,7 @@ type world struct {
 	net              *network
 	clients          []*client
 	writes           []*clientWrite
+	losslessClaims   map[cluster.Epoch]losslessClaim
 	reportedLost     map[*clientWrite]bool // lost writes that were reported before their binlog was discarded
 	chaos            faultInjector
 	routineOps       *routineOps      // nil if the run has no routine operations
@@ -110,6 +112,7 @@ func Run(o Options) Result {
 	w.maybeAddSuperUser(o.Seed)
 	w.maybeAddTimingChange(o.Seed)
 	w.maybeAddLeaseFaults(o.Seed)
+	w.maybeAddQueryKiller(o.Seed)
 	w.addLoad(o.Seed)
 	w.runAndCheckReadiness()
 	return w.result
@@ -125,7 +128,8 @@ func (w *world) runAndCheckReadiness() {
 }
 
 func newWorld(o Options) *world {
-	w := &world{reportedLost: map[*clientWrite]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
+	w := &world{losslessClaims: map[cluster.Epoch]losslessClaim{},
+		reportedLost: map[*clientWrite]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
 	w.result = Result{Seed: o.Seed, Service: o.Service, Recovery: o.Recovery, Coverage: map[Fault]map[cluster.Phase]int{}}
 	return w
 }

@@ -41,6 +41,10 @@ func TestRun_InvariantsHoldUnderRandomFaults(t *testing.T) {
 		t.Errorf("too few readiness checks: %+v", p)
 	}
 
+	if c := sum.Verdicts; c.Promotions < 60 || c.Forecasts == 0 || c.Errant < 10 || c.Reported == 0 {
+		t.Errorf("too few checks of the loss verdict: %+v", c)
+	}
+
 	// Every fault type must occur in each of the long phases. In the short phases, several fault
 	// types are enough.
 	for f, phases := range sum.Coverage {

@@ -106,6 +106,7 @@ func (c *faultInjector) crashPrimarySite() {
 		mustFailOver = mustFailOver && (h == w.hostByName(p) || w.now-h.lastFaultAt > w.recoveryTime())
 	}
 	c.recordCoverage(SiteCrash)
+	w.checkForecastVerdict(slices.DeleteFunc(slices.Clone(w.nodes), func(h *host) bool { return slices.Contains(lost, h) }), w.now)
 	w.trace("***", "%s: site of %s; automatic failover expected: %t", SiteCrash, p, mustFailOver)
 	for _, h := range lost {
 		h.markFaulted()

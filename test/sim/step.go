@@ -25,6 +25,12 @@ func (a *agent) newExecutor() *executor.Host {
 		WriteTimedOut: func() bool { return a.writesFailingSince != 0 },
 		ClusterState:  func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
 		Source:        func(n cluster.NodeName) db.Source { return db.Source{Node: n} },
+		CompleteCommitWatch: func(context.Context) {
+			if s, _ := a.h.srv.fact(); a.h.srv.isResponsive() {
+				s.State = cluster.ServerUp
+				a.n.CompleteCommitWatch(s)
+			}
+		},
 		OnFenced: func(e cluster.Epoch) {
 			a.w.checkStepResult(a.h, node.StepResult{FencedEpoch: e})
 			a.n.MarkFenced(e)

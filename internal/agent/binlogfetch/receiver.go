@@ -26,6 +26,10 @@ const (
 	stopReceiverTimeout = 5 * time.Second // time limit for stopping replication after a back-fill
 )
 
+// minLosslessBackFillLimit is the lowest time limit of a back-fill in lossless mode, where the writes
+// matter more than the outage.
+const minLosslessBackFillLimit = time.Minute
+
 // Receiver makes this host's server replicate transactions from the log of another node's server.
 type Receiver struct {
 	Settings       func() cluster.Settings
@@ -68,6 +72,9 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 		return f, errors.New(s.SkipReason)
 	}
 	budget := t.Settings().BackFill
+	if s.On {
+		budget = max(budget, minLosslessBackFillLimit)
+	}
 	limited, cancel := context.WithTimeoutCause(ctx, budget,
 		fmt.Errorf("the time limit has expired (durability.back_fill, %s)", budget))
 	defer cancel()
@@ -83,7 +90,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	if err != nil {
 		return f, contextCauseOrError(limited, fmt.Errorf("read this server's GTID position: %w", err))
 	}
-	stream, err := t.requestLogTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
+	stream, err := t.requestLogTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget, Fenced: s.On})
 	if err != nil {
 		return f, contextCauseOrError(limited, err)
 	}

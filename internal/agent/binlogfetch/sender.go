@@ -55,6 +55,9 @@ type Request struct {
 	// An agent of an earlier version ignores this field, and refuses the request because its server
 	// is running.
 	Relay bool `json:"relay,omitempty"`
+	// Fenced requests the binary log as it is now, even if the server's process still exists. The log
+	// of a fenced server has every commit that a client saw, and a shutdown can take minutes.
+	Fenced bool `json:"fenced,omitempty"`
 }
 
 // RecordExecutedGTIDs saves the executed GTID set from an observation of the server.
@@ -102,15 +105,18 @@ func (k *Sender) sendMissingTransactions(ctx context.Context, from cluster.NodeN
 	}
 	ctx, cancel := context.WithTimeout(ctx, q.Limit)
 	defer cancel()
-	if r := k.ClusterRecord(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {
+	if r := k.ClusterRecord(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from && r.Primary != "" {
 		return fmt.Errorf("the promotion at epoch %d no longer applies to node %s", q.Epoch, from)
 	}
-	if !k.readMu.TryLock() {
+	if k.readMu.TryLock() {
+		defer k.readMu.Unlock()
+	} else if !q.Fenced {
 		return errors.New("the server is starting, or its binary log is being read for another node")
 	}
-	defer k.readMu.Unlock()
-	if err := k.awaitProcessExit(ctx); err != nil {
-		return err
+	if !q.Fenced {
+		if err := k.awaitProcessExit(ctx); err != nil {
+			return err
+		}
 	}
 	log, err := k.listBinlogFiles()
 	if err != nil {
@@ -120,7 +126,7 @@ func (k *Sender) sendMissingTransactions(ctx context.Context, from cluster.NodeN
 	if err := log.SendMissingTransactions(ctx, q.Have, w); err != nil {
 		return err
 	}
-	if !k.Process.HasExited() {
+	if !q.Fenced && !k.Process.HasExited() {
 		return errors.New("the server was started in the meantime")
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -43,10 +44,11 @@ type TransactionReport struct {
 	Dir     string // the directory of the report
 	Summary txreport.Summary
 
-	errant           gtid.Set
-	err              error
-	hasUnmanagedAcks bool           // a replica outside the cluster may have acknowledged commits
-	comparison       *RowComparison // comparison with the primary's rows; nil if not done yet
+	errant             gtid.Set
+	err                error
+	hasUnmanagedAcks   bool // a replica outside the cluster may have acknowledged commits
+	isWrittenAsReplica bool
+	comparison         *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
 // toErrantSummary returns the short form of the report, which this node publishes with its state.
@@ -63,7 +65,7 @@ func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 	return cluster.ErrantSummary{
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
 		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangesNoData(),
-		ForeignAcks: a.hasUnmanagedAcks,
+		ForeignAcks: a.hasUnmanagedAcks, WrittenAsReplica: a.isWrittenAsReplica,
 	}
 }
 
@@ -93,11 +95,13 @@ func (a *auditor) run(ctx context.Context) {
 		}
 
 		found := a.findOrCreateReport(ctx, now)
-		found.hasUnmanagedAcks = now.primaryEpoch.ForeignAcks
+		found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
+		found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
 		if ctx.Err() != nil {
 			return
 		}
 		a.OnAudit(found.errant, found.toErrantSummary())
+		a.reportLostWrites(now, now.primaryEpoch.Commits, found)
 		if found.err == nil {
 			s, err := found.LastComparison()
 			if errors.Is(err, fs.ErrNotExist) {
@@ -193,12 +197,15 @@ func (a *auditor) newReportJob(ctx context.Context, now nodeState) (txreport.Rep
 	if err != nil {
 		return txreport.ReportJob{}, err
 	}
-	acks, why := now.ackClassifier()
-	return txreport.ReportJob{
+	job := txreport.ReportJob{
 		DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
-		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditWarnings(),
-	}, nil
+		DescribeTable: a.describeTable, StartCommand: startLowPriorityProcess, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditWarnings(),
+	}
+	wasShutDown, err := job.HasShutdownAfterErrantGTIDs(ctx, now.server.Executed)
+	job.AckStatusOf, job.AckReason = now.ackClassifier(loss.Errant{Transactions: now.errant, Commits: now.primaryEpoch.Commits,
+		EndsInCrash: err == nil && !wasShutDown})
+	return job, nil
 }
 
 func (a *auditor) describeTable(ctx context.Context, database, table string) (txreport.Table, error) {
@@ -216,45 +223,6 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 		now.CascadingKeys = append(now.CascadingKeys, txreport.CascadingForeignKey(f))
 	}
 	return now, nil
-}
-
-// ackClassifier returns a function that determines whether a client may have received a successful
-// commit response for an errant transaction. It also returns an explanation for the operator.
-//
-// If semi-sync was on during the whole epoch, a commit succeeded only after a replica had validly
-// acknowledged it. Unless a failover is forced, the new primary has all acknowledged transactions.
-// So no client saw the commit of a transaction that the new primary lacks (docs/dev/safety.md,
-// rules 15 to 19).
-func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, explanation string) {
-	maybe := func(gtid.Set) txreport.AckStatus { return txreport.PossiblyAcknowledged }
-	t, forced := s.primaryEpoch, s.record.ForcedEpoch
-	switch {
-	case !s.lossless:
-		return maybe, "durability.mode is async: commits return without waiting for a replica"
-	case t.Epoch == 0:
-		return maybe, "this node has no record of having been the primary: the transactions may have been written here manually"
-	case !t.CommitsWaited:
-		return maybe, fmt.Sprintf("commits of epoch %d did not all wait for an acknowledgement", t.Epoch)
-	case t.ForeignAcks:
-		return maybe, fmt.Sprintf("in epoch %d a replica outside the cluster acknowledged commits, "+
-			"so clients may have seen them succeed", t.Epoch)
-	case forced > t.Epoch:
-		return maybe, fmt.Sprintf("the election of epoch %d was decided by force, "+
-			"so acknowledged transactions may be missing", forced)
-	}
-
-	classify = func(one gtid.Set) txreport.AckStatus {
-		// The epoch of a transaction is unknown on MySQL, or if another server wrote the
-		// transaction. If the epoch is unknown and any failover was ever forced, the transaction
-		// may have been acknowledged.
-		known := one.FilterByServerID(s.server.ID).Equal(one) || forced == 0
-		if known && t.FinalPosition.Contains(one) {
-			return txreport.NotAcknowledged
-		}
-		return txreport.PossiblyAcknowledged
-	}
-	return classify, fmt.Sprintf("no, for transactions that this server had when its epoch %d ended: commits waited for a replica, "+
-		"and no later election was forced; possibly, for transactions written here later or by another server", t.Epoch)
 }
 
 // startLowPriorityProcess starts a program at the lowest CPU priority.

@@ -9,60 +9,25 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// A transaction counts as unacknowledged only if all the evidence supports that.
-func TestAckClassifier_FindsUnacknowledgedTransactions(t *testing.T) {
-	sure := nodeState{lossless: true, server: cluster.ServerFact{ID: 1},
-		primaryEpoch: PrimaryEpoch{Epoch: 5, CommitsWaited: true, FinalPosition: gtid.MustParse("0-1-110")}}
-	with := func(change func(*nodeState)) nodeState {
-		d := sure
-		change(&d)
-		return d
-	}
-
-	for name, tt := range map[string]struct {
-		of          nodeState
-		transaction string
-		want        txreport.AckStatus
-	}{
-		"written in its epoch, while commits waited": {sure, "0-1-105", txreport.NotAcknowledged},
-		"written manually after its epoch":           {sure, "0-1-111", txreport.PossiblyAcknowledged},
-		"asynchronous mode": {with(func(s *nodeState) { s.lossless = false }),
-			"0-1-105", txreport.PossiblyAcknowledged},
-		"semi-synchronous replication was off for a while": {with(func(s *nodeState) { s.primaryEpoch.CommitsWaited = false }),
-			"0-1-105", txreport.PossiblyAcknowledged},
-		"no epoch as primary is recorded": {with(func(s *nodeState) { s.primaryEpoch = PrimaryEpoch{} }),
-			"0-1-105", txreport.PossiblyAcknowledged},
-		"a later election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 6 }),
-			"0-1-105", txreport.PossiblyAcknowledged},
-		"an earlier election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 4 }),
-			"0-1-105", txreport.NotAcknowledged},
-		"written by another server, and an earlier election was forced": {
-			with(func(s *nodeState) { s.record.ForcedEpoch = 4; s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }),
-			"0-2-105", txreport.PossiblyAcknowledged},
-		"written by another server, and no election was ever forced": {
-			with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }), "0-2-105", txreport.NotAcknowledged},
-		"the final position is not known yet": {with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.Set{} }),
-			"0-1-105", txreport.PossiblyAcknowledged},
-	} {
-		t.Run(name, func(t *testing.T) {
-			one, err := gtid.ParseTransaction(tt.transaction)
-			if err != nil {
-				t.Fatal(err)
-			}
-			acks, why := tt.of.ackClassifier()
-			if got := acks(one); got != tt.want || why == "" {
-				t.Errorf("%s (%s), want %s", got, why, tt.want)
-			}
-		})
+func TestAckClassifier_JudgesEachTransaction(t *testing.T) {
+	s := nodeState{settings: cluster.Settings{Durability: cluster.Lossless},
+		record: cluster.Record{Epoch: 6, Primary: "db2", Lossless: cluster.LosslessEpochs{From: 5, Through: 6}}}
+	classify, why := s.ackClassifier(loss.Errant{Transactions: gtid.MustParse("0-1-111").Subtract(gtid.MustParse("0-1-104")),
+		Commits: cluster.CommitWatch{Epoch: 5, End: cluster.WatchComplete, After: gtid.MustParse("0-1-110")}})
+	for text, want := range map[string]txreport.AckStatus{"0-1-105": txreport.NotAcknowledged, "0-1-111": txreport.PossiblyAcknowledged} {
+		if one, err := gtid.ParseTransaction(text); err != nil || classify(one) != want || !strings.Contains(why, "did not write all") {
+			t.Errorf("%s: got %s (%s, error %v), want %s", text, classify(one), why, err, want)
+		}
 	}
 }
 
 // The epoch is recorded together with the server's position at its end.
-func TestPrimaryEpoch_TracksSemiSyncAndFinalPosition(t *testing.T) {
+func TestPrimaryEpoch_TracksFinalPosition(t *testing.T) {
 	var kept PrimaryEpoch
 	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Conditions: node.Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless}}
@@ -86,23 +51,19 @@ func TestPrimaryEpoch_TracksSemiSyncAndFinalPosition(t *testing.T) {
 	see("db2", 4, at("90", true))
 	want("the node was never the primary", PrimaryEpoch{})
 	see("db1", 5, at("100", false))
-	want("its epoch has begun", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
+	want("its epoch has begun", PrimaryEpoch{Epoch: 5})
 	see("", 6, at("105", false))
-	want("the epoch has ended, but the server is not read-only yet", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
+	want("the epoch has ended, but the server is not read-only yet", PrimaryEpoch{Epoch: 5})
 	see("", 6, cluster.ServerFact{State: cluster.ServerStopped, Executed: gtid.MustParse("0-1-105")})
-	want("the server is down", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
+	want("the server is down", PrimaryEpoch{Epoch: 5})
 	see("db2", 6, at("110", true))
 	see("db2", 6, at("111", true))
-	want("the final position is the first read-only one", PrimaryEpoch{Epoch: 5, CommitsWaited: true, FinalPosition: gtid.MustParse("0-1-110")})
-	n.Conditions.Set(cluster.SemiSyncOff, "it is off")
-	see("db1", 7, at("120", false))
-	n.Conditions.Set(cluster.SemiSyncOff, "")
-	see("db1", 7, at("120", false))
-	see("db1", 8, at("121", false))
-	want("commits did not wait in the directly preceding epoch", PrimaryEpoch{Epoch: 8})
-	see("db2", 9, at("122", true))
+	want("the final position is the first read-only one", PrimaryEpoch{Epoch: 5, FinalPosition: gtid.MustParse("0-1-110")})
+	if kept.isBefore(gtid.MustParse("0-1-111")) || !kept.isBefore(gtid.MustParse("0-1-111").Subtract(kept.FinalPosition)) {
+		t.Error("only the transactions after the final position were written as a replica")
+	}
 	see("db1", 10, at("123", false))
-	want("a new epoch after another node's", PrimaryEpoch{Epoch: 10, CommitsWaited: true})
+	want("a new epoch after another node's", PrimaryEpoch{Epoch: 10})
 }
 
 func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {

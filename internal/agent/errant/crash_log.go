@@ -14,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
@@ -327,9 +328,11 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	}
 
 	job.ErrantGTIDs = logged.Complete
-	s.primaryEpoch = metadata.PrimaryEpoch
-	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all logged transactions were written in the crashed primary's epoch
-	job.AckStatusOf, job.AckReason = s.ackClassifier()
+	commits := metadata.PrimaryEpoch.Commits
+	if !commits.HasAfter { // the crashed primary wrote its log until the end
+		commits.After = logged.Complete.FilterByServerID(s.server.ID).Union(logged.Complete.FilterByServerUUID(s.server.UUID))
+	}
+	job.AckStatusOf, job.AckReason = s.ackClassifier(loss.Errant{Transactions: logged.Complete, Commits: commits, RolledBack: true})
 	to := nextAuditDir(a.AuditDir, epoch)
 	sum, err := txreport.WriteReport(ctx, job, to)
 	if err != nil {
@@ -340,7 +343,9 @@ func (d *crashBinlogArchive) reportDroppedTransactions(ctx context.Context, s no
 	if err := os.RemoveAll(dir); err != nil { // the report has its own copy of the binary logs
 		return err
 	}
-	_, err = a.CompareRowsWithPrimary(ctx, primary, TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
+	report := TransactionReport{Dir: to, Summary: sum, errant: job.ErrantGTIDs}
+	a.reportLostWrites(s, commits, report)
+	_, err = a.CompareRowsWithPrimary(ctx, primary, report)
 	return err
 }
 

@@ -33,6 +33,9 @@ type Options struct {
 
 	OnAudit   func(errant gtid.Set, lost cluster.ErrantSummary) // called with the summary of a report
 	OnDropped func(detail string)                               // called with a description of dropped transactions; "" if none
+	// OnLostWrites is called if clients may have seen transactions commit that were lost in the change
+	// of the primary that began with the given epoch. It may be nil.
+	OnLostWrites func(cluster.Epoch, gtid.Set)
 }
 
 // Manager reports and undoes the errant transactions of this host's server. It also saves the

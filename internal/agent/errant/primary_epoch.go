@@ -1,6 +1,8 @@
 package errant
 
 import (
+	"reflect"
+
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
@@ -10,12 +12,8 @@ import (
 // determine later for which transactions a client may have received a successful commit response.
 type PrimaryEpoch struct {
 	Epoch cluster.Epoch `json:"epoch"`
-	// CommitsWaited means that commits waited for an acknowledgement whenever a replica was
-	// available.
-	CommitsWaited bool `json:"waited,omitempty"`
-	// ForeignAcks means that the latest commits may have been acknowledged only by a replica
-	// outside the cluster, which takes no part in elections.
-	ForeignAcks bool `json:"foreign_acks,omitempty"`
+	// Commits is the evidence about which commits waited for an acknowledgement.
+	Commits cluster.CommitWatch `json:"commits,omitzero"`
 	// Incarnation identifies the last run of the server that accepted writes in this epoch.
 	Incarnation string `json:"life,omitempty"`
 	// LogNotSaved means that the server was restarted before its agent could copy the end of its
@@ -28,7 +26,7 @@ type PrimaryEpoch struct {
 
 // Equal reports whether t and o have the same values.
 func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
-	return t.Epoch == o.Epoch && t.CommitsWaited == o.CommitsWaited && t.ForeignAcks == o.ForeignAcks &&
+	return t.Epoch == o.Epoch && reflect.DeepEqual(t.Commits, o.Commits) &&
 		t.Incarnation == o.Incarnation && t.LogNotSaved == o.LogNotSaved && t.FinalPosition.Equal(o.FinalPosition)
 }
 
@@ -37,6 +35,7 @@ func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
 // ended. isLogHandled reports whether the binary log of a server run was saved or skipped.
 func (t PrimaryEpoch) withNodeState(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
 	r, srv := n.Cache.Record, n.Server
+	t.Commits = n.Commits.CommitWatch
 	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
 		return t
 	}
@@ -44,20 +43,16 @@ func (t PrimaryEpoch) withNodeState(n *node.Node, isLogHandled func(incarnation 
 	logNotSaved := func(incarnation string) bool {
 		return incarnation != "" && srv.Incarnation != incarnation && !isLogHandled(incarnation)
 	}
-	_, semiSyncOff := n.Conditions[cluster.SemiSyncOff]
 	now := t
 	switch {
 	case r.Primary == n.Self:
 		if now.Epoch != r.Epoch {
-			now = PrimaryEpoch{Epoch: r.Epoch, LogNotSaved: t.isOngoing() && t.LogNotSaved, ForeignAcks: t.isOngoing() && t.ForeignAcks,
-				CommitsWaited: n.Settings.Durability == cluster.Lossless && (t.CommitsWaited || !t.isOngoing())}
+			now = PrimaryEpoch{Epoch: r.Epoch, LogNotSaved: t.isOngoing() && t.LogNotSaved, Commits: t.Commits}
 		}
 		if srv.State == cluster.ServerUp && !srv.ReadOnly {
 			now.LogNotSaved = now.LogNotSaved || t.isOngoing() && logNotSaved(t.Incarnation)
 			now.Incarnation = srv.Incarnation
 		}
-		now.CommitsWaited = now.CommitsWaited && !semiSyncOff
-		now.ForeignAcks = n.UnmanagedReplicas.Acks.Uncompensated || now.ForeignAcks && !n.UnmanagedReplicas.Verified
 
 	case now.Epoch != 0 && now.FinalPosition.IsZero() && srv.State == cluster.ServerUp && srv.ReadOnly:
 		now.FinalPosition = srv.Executed
@@ -88,7 +83,7 @@ type nodeState struct {
 	server       cluster.ServerFact
 	errant       gtid.Set
 	primaryEpoch PrimaryEpoch
-	lossless     bool
+	settings     cluster.Settings
 
 	isClusterSteady bool // no failover or switchover is running, and the primary serves clients
 	// peerPositions holds the GTID positions that this server's binary log is compared with. If
@@ -100,7 +95,7 @@ type nodeState struct {
 func nodeStateOf(n *node.Node, primaryEpoch PrimaryEpoch) nodeState {
 	r := n.Cache.Record
 	s := nodeState{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, primaryEpoch: primaryEpoch,
-		lossless:        n.Settings.Durability == cluster.Lossless,
+		settings:        n.Settings,
 		isClusterSteady: r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
 	for _, other := range n.Settings.DataNodes() {
 		held := n.Cache.Facts[other].Value.Server.Transactions()

@@ -80,6 +80,8 @@ type Host struct {
 	// remaining fencing operations continue. ReportProgress reports the progress of a long step.
 	OnFenced       func(cluster.Epoch)
 	ReportProgress func(string)
+	// CompleteCommitWatch reads the server's state for node.Node.CompleteCommitWatch. It may be nil.
+	CompleteCommitWatch func(context.Context)
 
 	// SessionUseMu is held while the database session is in use; only fencing does not take it.
 	// SessionOpenMu is held while a session is opened or closed. Both are interfaces because

@@ -34,6 +34,9 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	stuck := h.IsServerHung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
 	if !h.Process.IsSuspended() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
+		if h.CompleteCommitWatch != nil {
+			h.CompleteCommitWatch(ctx) // before fencing releases the waiting commits, which the server counts too
+		}
 		if failure = h.setReadOnlyWaitingIfBusy(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 	"github.com/baton-db/baton/internal/core/node"
 )
 
@@ -61,7 +63,8 @@ type planInput struct {
 	lost, survivors []cluster.NodeName
 	inspections     map[cluster.NodeName]survivorReport
 	next            config.Shared
-	primaryPosition gtid.Set // the last known position of the old primary
+	primaryPosition gtid.Set                          // the last known position of the old primary
+	lastFacts       map[cluster.NodeName]cluster.Fact // the last known state of each node
 	now             time.Time
 }
 
@@ -168,9 +171,11 @@ func (s planInput) describeConsequences() []string {
 func (s planInput) assessDataLoss() *api.RecoveryData {
 	var position gtid.Set
 	var record cluster.Record
-	data := s.survivingDataNodes()
+	data, facts := s.survivingDataNodes(), map[cluster.NodeName]cluster.Fact{}
+	maps.Copy(facts, s.lastFacts)
 	for _, n := range s.survivors {
 		found := s.inspections[n]
+		facts[n] = found.Fact
 		position = position.Union(found.Fact.Server.Transactions())
 		if found.Record.Epoch > record.Epoch || found.Record.Epoch == record.Epoch && n == s.self {
 			record = found.Record
@@ -180,11 +185,11 @@ func (s planInput) assessDataLoss() *api.RecoveryData {
 	add := func(format string, args ...any) { d.Findings = append(d.Findings, fmt.Sprintf(format, args...)) }
 	lastContact := s.now.Add(-s.timeSinceLastContact()).UTC().Format(time.RFC3339)
 
-	why := s.whyWritesMayBeMissing(record)
-	if d.HasAcknowledgedWrites = why == ""; d.HasAcknowledgedWrites {
+	verdict := loss.Assess(loss.Evidence{Situation: loss.Forecast, Settings: s.settings, Record: record, Facts: facts, Sources: data})
+	if d.HasAcknowledgedWrites = verdict.IsLossless(); d.HasAcknowledgedWrites {
 		add("every write that was acknowledged until the last contact (%s or earlier) is on %s", lastContact, api.JoinNames(data))
 	} else {
-		add("ACKNOWLEDGED WRITES MAY BE LOST: %s", why)
+		add("ACKNOWLEDGED WRITES MAY BE LOST: %s", verdict.Describe())
 	}
 	if missing := s.primaryPosition.Subtract(position); !missing.IsZero() {
 		d.Missing = missing.String()
@@ -196,40 +201,6 @@ func (s planInput) assessDataLoss() *api.RecoveryData {
 		add("if the lost nodes kept running after the last contact, their later commits exist only there")
 	}
 	return d
-}
-
-// whyWritesMayBeMissing returns why the surviving nodes may lack acknowledged writes. It returns ""
-// if an ordinary election among them would find every write that was acknowledged under the given
-// cluster record.
-func (s planInput) whyWritesMayBeMissing(r cluster.Record) string {
-	if s.settings.Durability != cluster.Lossless {
-		return "replication is asynchronous (durability.mode)"
-	}
-	if len(r.Quorums) == 0 {
-		return "the surviving nodes have no record of which replicas acknowledged"
-	}
-	for _, q := range r.Quorums {
-		promised := s.survivingDataNodes()
-		for _, n := range s.survivingDataNodes() {
-			incarnation := s.inspections[n].Fact.Server.Incarnation
-			if n == q.Primary && q.HasPrimaryRestarted(incarnation) {
-				promised = slices.DeleteFunc(promised, func(o cluster.NodeName) bool { return o == n })
-			}
-			if boot := q.BootIDs[n]; boot != "" && boot != cluster.BootIDOf(incarnation) {
-				q.RebootedMembers = append(q.RebootedMembers, n)
-			}
-		}
-		switch {
-		case q.IsSatisfiedBy(promised):
-		case len(q.Members) == 0:
-			return fmt.Sprintf("%s confirmed commits without any replica", q.Primary)
-		case len(q.RebootedMembers) > 0:
-			return fmt.Sprintf("%s rebooted after acknowledging, and may have lost the end of the relay log", api.JoinNames(q.RebootedMembers))
-		default:
-			return fmt.Sprintf("the latest commits of %s may have been acknowledged only by %s", q.Primary, api.JoinNames(q.MembersNotYetVoted(promised)))
-		}
-	}
-	return ""
 }
 
 func (s planInput) hasLostDataNodesInOnlyOneSite() bool {

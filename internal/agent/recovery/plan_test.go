@@ -25,6 +25,7 @@ func lostFirstSite() planInput {
 			{Name: "b1", Role: cluster.DataRole, Site: "b"}, {Name: "b2", Role: cluster.DataRole, Site: "b"},
 			{Name: "w1", Role: cluster.WitnessRole, Site: "a"},
 		}}}
+	s.lastFacts = map[cluster.NodeName]cluster.Fact{"a1": {Node: "a1", Commits: cluster.CommitWatch{Epoch: 3}}}
 	for _, n := range s.survivors {
 		s.inspections[n] = survivorReport{Silence: time.Minute,
 			Fact: cluster.Fact{Node: n, Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, Incarnation: "boot-1", Executed: gtid.MustParse("0-11-100")}},
@@ -99,15 +100,18 @@ func TestPlan_ReportsPossibleDataLoss(t *testing.T) {
 		"strict":                 {func(s *planInput) { s.settings.StrictAcrossSites = true }, true, "can acknowledge no later write"},
 		"strict with lost nodes in two sites": {func(s *planInput) { s.settings.StrictAcrossSites, s.settings.Nodes[1].Site = true, "c" },
 			true, "their later commits exist only there"},
-		"old primary logged more":   {func(s *planInput) { s.primaryPosition = gtid.MustParse("0-11-102") }, true, "which no surviving node has received"},
-		"asynchronous":              {func(s *planInput) { s.settings.Durability = cluster.Async }, false, "replication is asynchronous"},
-		"lost replica acknowledged": {ackSet("a2", "b1"), false, "acknowledged only by a2"},
-		"empty ack set":             {ackSet(), false, "a1 confirmed commits without any replica"},
-		"survivor rebooted":         {editInspection("b2", func(i *survivorReport) { i.Fact.Server.Incarnation = "other-1" }), false, "b2 rebooted"},
-		"no cluster record":         {func(s *planInput) { editInspection("b1", func(i *survivorReport) { i.Record.Quorums = nil })(s) }, false, "have no record"},
+		"old primary logged more":             {func(s *planInput) { s.primaryPosition = gtid.MustParse("0-11-102") }, true, "which no surviving node has received"},
+		"asynchronous":                        {func(s *planInput) { s.settings.Durability = cluster.Async }, false, "commits do not wait for any replica"},
+		"lost replica acknowledged":           {ackSet("a2", "b1"), false, "acknowledged only by a2"},
+		"nothing known about the old primary": {func(s *planInput) { s.lastFacts = nil }, false, "a1: its agent has not reported"},
+		"filtered survivor": {editInspection("b2", func(i *survivorReport) { i.Fact.Server.Filters = []string{"replicate_ignore_db = app"} }),
+			false, "replicate_ignore_db"},
+		"empty ack set":     {ackSet(), false, "a1: no replica acknowledges commits"},
+		"survivor rebooted": {editInspection("b2", func(i *survivorReport) { i.Fact.Server.Incarnation = "other-1" }), false, "b2 rebooted"},
+		"no cluster record": {func(s *planInput) { editInspection("b1", func(i *survivorReport) { i.Record.Quorums = nil })(s) }, false, "have no record"},
 		"another survivor knows a later epoch": {editInspection("b2", func(i *survivorReport) {
 			i.Record = cluster.Record{Epoch: 4, Quorums: []cluster.AckQuorum{{Epoch: 4, Primary: "a2", K: 1}}}
-		}), false, "a2 confirmed commits without any replica"},
+		}), false, "a2: no replica acknowledges commits"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := lostFirstSite()

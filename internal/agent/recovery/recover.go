@@ -52,6 +52,10 @@ func (m *Manager) Recover(ctx context.Context, q api.RecoveryRequest) (api.Recov
 	s.inspections, s.now = m.inspectSurvivors(ctx, s.next, s.survivors), m.opts.Wall()
 	snap, _ := m.opts.Snapshot()
 	s.primaryPosition = snap.Facts[cmp.Or(snap.Record.Primary, snap.Record.Previous)].Value.Server.Executed
+	s.lastFacts = map[cluster.NodeName]cluster.Fact{}
+	for n, f := range snap.Facts {
+		s.lastFacts[n] = f.Value
+	}
 	plan := s.plan()
 	switch {
 	case q.DryRun:

@@ -68,6 +68,7 @@ func HealthyCluster() api.Snapshot {
 	}
 
 	primary := newNodeFact("db1", "up", "0-1-4711")
+	primary.Commits.Epoch = 7
 	primary.ServingEpoch, primary.Gate, primary.Addresses = 7, "clients", []string{"10.77.0.50", "fd77::50"}
 	s.Facts["db1"] = nodeFactWithAge(primary, 40*time.Millisecond)
 	s.Facts["db2"] = nodeFactWithAge(replicaNodeFact("db2", "0-1-4711"), 900*time.Millisecond)

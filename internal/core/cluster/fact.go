@@ -113,6 +113,8 @@ type Fact struct {
 	// that its ack set (its semi-sync replicas) did not have. The value is the epoch of that time.
 	// It is kept after the server stops, because the failover report needs it.
 	UnprotectedEpoch Epoch `json:"unprotected_epoch,omitempty"`
+	// Commits is the evidence about the commits of this node's latest epoch as primary.
+	Commits CommitWatch `json:"commits,omitzero"`
 	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// ErrantOnLostNodes holds the errant transactions that the nodes which a recovery has declared
@@ -201,6 +203,9 @@ type ErrantSummary struct {
 	// ForeignAcks is true if this server was primary while a replica outside the cluster
 	// acknowledged commits. Clients may then have seen the errant transactions commit successfully.
 	ForeignAcks bool `json:"foreign_acks,omitempty"`
+	// WrittenAsReplica is true if none of the transactions is from an epoch in which this node was
+	// the primary.
+	WrittenAsReplica bool `json:"as_replica,omitempty"`
 	// Undoable is true if Baton can undo (rewind) the errant transactions. Otherwise UndoObstacle
 	// explains why not.
 	Undoable     bool   `json:"undoable,omitempty"`

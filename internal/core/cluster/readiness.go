@@ -1,5 +1,7 @@
 package cluster
 
+import "slices"
+
 // ReadinessState predicts whether an automatic failover would succeed after the loss of the
 // primary's host.
 type ReadinessState string
@@ -41,6 +43,7 @@ const (
 	PrimaryChangeInProgress Reason = "switch-in-progress"    // a failover or switchover is in progress
 	Asynchronous            Reason = "asynchronous"          // commits do not wait for any replica
 	ReplicationFilter       Reason = "replication-filter"    // a server needed for the failover has replication or binlog filters
+	EvidenceMissing         Reason = "evidence-missing"      // an observation that would rule out data loss is missing
 	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged from the binary log
 	ReplicaLag              Reason = "replica-lag"           // the failover would wait for a replica to catch up
 	SurvivorsPartitioned    Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
@@ -56,4 +59,14 @@ type StoreFact struct {
 	Unreachable []NodeName `json:"unreachable,omitempty"`
 	// Alarm names the active etcd alarms that make the store refuse writes.
 	Alarm string `json:"alarm,omitempty"`
+}
+
+// FindConditions returns the node's conditions that have one of the given reasons.
+func (f Fact) FindConditions(reasons ...Reason) (found []ReadinessReason) {
+	for _, c := range f.Conditions {
+		if slices.Contains(reasons, c.Reason) {
+			found = append(found, ReadinessReason{Reason: c.Reason, Node: f.Node, Detail: c.Detail})
+		}
+	}
+	return found
 }

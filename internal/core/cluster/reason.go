@@ -148,6 +148,7 @@ const (
 	ClonedServer              Reason = "cloned-server"         // two nodes have the same server_id or server_uuid
 	RecoveryTruncatedBinlog   Reason = "recovery-dropped"      // crash recovery removed transactions from a failed primary's binary log
 	SemiSyncOff               Reason = "semi-sync-off"         // lossless mode is configured, but commits do not wait for a replica's acknowledgement
+	CommitWithoutAck          Reason = "commit-without-ack"    // a commit may have returned OK although no replica has it
 	SemiSyncUnexpectedReplica Reason = "semi-sync-stranger"    // a replica acknowledges commits although it is not in the ack set
 	SemiSyncCompensated       Reason = "semi-sync-compensated" // a replica outside the cluster acknowledges commits, so commits wait for more replicas
 	ChannelNotOnPrimary       Reason = "channel-left-behind"   // a replication channel from outside the cluster does not run on the current primary

@@ -69,6 +69,11 @@ type Record struct {
 	// ForcedEpoch is the newest epoch whose election was forced, or may have been. Acknowledged
 	// writes of earlier epochs may be lost.
 	ForcedEpoch Epoch `json:"forced,omitempty"`
+	// Lossless is the range of epochs whose changes of the primary are proven to be lossless.
+	Lossless LosslessEpochs `json:"lossless,omitzero"`
+	// Backfill is set if the old primary may have confirmed commits without an acknowledgement. It
+	// applies only in its own epoch.
+	Backfill Backfill `json:"back_fill,omitzero"`
 
 	// Required is the GTID set that the new primary must have before it serves clients. The
 	// election determines this set.

@@ -46,6 +46,14 @@ type ServerFact struct {
 	// Filters are the server's replication filters and binary log filters, each as "name = value".
 	// The text in UnfitReason also names these filters.
 	Filters []string `json:"filters,omitempty"`
+	// FiltersUnknown is true if the agent has never been able to read the filters.
+	FiltersUnknown bool `json:"filters_unknown,omitempty"`
+	// SkippedErrors lists the replication errors that the server ignores (slave_skip_errors).
+	SkippedErrors string `json:"skipped_errors,omitempty"`
+	// Durable is true if a commit survives a power loss once the server has confirmed it.
+	Durable bool `json:"durable,omitempty"`
+	// DiscardsRelayLog is true if the server discards its relay log at startup (relay_log_recovery).
+	DiscardsRelayLog bool `json:"discards_relay_log,omitempty"`
 	// ReadOnly is true only if the agent has read from the running server that it is read-only.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// WriteError is set if the write probe (the agent's periodic test write) has failed for the
@@ -165,6 +173,9 @@ type SemiSyncFact struct {
 	// Stuck is true if sessions have been waiting for some time while nothing was committed. An
 	// acknowledgement may have been lost.
 	Stuck bool `json:"stuck,omitempty"`
+	// Released is a counter that changes whenever a commit may have stopped waiting without an
+	// acknowledgement.
+	Released uint64 `json:"-"`
 }
 
 // IsEnforced reports whether every commit waits for a replica's acknowledgement, with no fallback

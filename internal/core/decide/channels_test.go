@@ -50,7 +50,8 @@ func TestAutomaticRewind_SkippedWhenUnsafe(t *testing.T) {
 	}{
 		"unacknowledged":                    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true})), true},
 		"unacknowledged, with a channel":    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true}), hasChannel("db3", "feed", false)), false},
-		"written on the last candidate":     {newWorld(diverged(cluster.ErrantSummary{})), true},
+		"written on the last candidate":     {newWorld(diverged(cluster.ErrantSummary{WrittenAsReplica: true})), true},
+		"written when it was the primary":   {newWorld(diverged(cluster.ErrantSummary{})), false},
 		"acknowledged by a foreign replica": {newWorld(diverged(cluster.ErrantSummary{ForeignAcks: true})), false},
 	} {
 		t.Run(name, func(t *testing.T) {

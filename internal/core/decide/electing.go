@@ -7,6 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // decideInElectingPhase waits until enough nodes have voted, and then chooses the new primary.
@@ -64,13 +65,16 @@ func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	}
 
 	next := recordForPromotingWinner(w, choice, now)
+	verdict := w.assessElection(choice, now)
+	next.Lossless = loss.ExtendLosslessEpochs(w.Record, next.Epoch, verdict.IsEstablished(loss.Replicated))
+	next.Backfill = w.chooseBackfill(choice.Winner, verdict, now)
 	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.DecidedBy)
 	if w.Record.Force {
 		next.ForcedEpoch = next.Epoch
 		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
-	o.Choice, o.LossRisks = &choice, w.electionDataLossRisks(choice.Winner, w.nodesWithValidVote(promised, now))
+	o.Choice, o.Loss = &choice, &verdict
 	return o
 }
 

@@ -25,7 +25,7 @@ func rejoinPolicyIs(m cluster.RejoinMethod) worldOption {
 }
 
 func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
-	otherDiverged := errantOn("db2", "0-2-101..101", cluster.ErrantSummary{})
+	otherDiverged := errantOn("db2", "0-2-101..101", cluster.ErrantSummary{WrittenAsReplica: true})
 	otherHeld := editRecord(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db2"} })
 	elected := editRecord(func(r *cluster.Record) { r.Required = mustParseGTID("0-3-40") })
 	for name, tt := range map[string]struct {
@@ -33,20 +33,20 @@ func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
 		begins bool
 	}{
 		"last candidate, written on the replica": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{})), true},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{WrittenAsReplica: true})), true},
 		"last candidate, written by the primary": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-1-5..100", cluster.ErrantSummary{})), false},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-1-5..100", cluster.ErrantSummary{WrittenAsReplica: true})), false},
 		"last candidate, written by a third server": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-2-5..100", cluster.ErrantSummary{})), false},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-2-5..100", cluster.ErrantSummary{WrittenAsReplica: true})), false},
 		"last candidate, server_id is not unique": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{}),
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{WrittenAsReplica: true}),
 				editFact("db2", func(f *cluster.Fact) { f.Server.ID = 3 })), false},
 		"no data changed, written by the primary": {
 			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{NoDataChanged: true})), false},
 		"rewind policy, written by the primary": {
-			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind)), false},
+			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{WrittenAsReplica: true}), rejoinPolicyIs(cluster.RejoinRewind)), false},
 		"reclone policy, written by the primary": {
-			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinReclone)), false},
+			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{WrittenAsReplica: true}), rejoinPolicyIs(cluster.RejoinReclone)), false},
 		"unacknowledged, but the primary was elected with them": {
 			newWorld(elected, errantOn("db3", "0-3-40", cluster.ErrantSummary{Unacknowledged: true}), rejoinPolicyIs(cluster.RejoinRewind)), false},
 		"unacknowledged tail of the previous primary": {
@@ -62,7 +62,7 @@ func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
 }
 
 func TestPlanRejoin_ReclonesIfRewindWouldDeleteRowsThatPrimaryHas(t *testing.T) {
-	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind))
+	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{WrittenAsReplica: true}), rejoinPolicyIs(cluster.RejoinRewind))
 	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, testNow); !strings.Contains(p.Refused, "--reclone") {
 		t.Errorf("a rewind would delete rows that the primary has: %+v", p)
 	}
@@ -72,7 +72,7 @@ func TestPlanRejoin_ReclonesIfRewindWouldDeleteRowsThatPrimaryHas(t *testing.T) 
 }
 
 func TestPlanRejoin_RefusesRewindIfNewWritesAreNotAnalyzedYet(t *testing.T) {
-	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), editFact("db3", func(f *cluster.Fact) {
+	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{WrittenAsReplica: true}), editFact("db3", func(f *cluster.Fact) {
 		f.Server.Executed = mustParseGTID("0-1-100,0-3-105")
 		f.ErrantReport.Undoable, f.ErrantReport.UndoObstacle = false, "0-3-102 came after the first of them"
 	}))

@@ -6,6 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // FailoverForecast predicts what would happen if the primary's whole host were lost now, which is
@@ -38,8 +39,8 @@ type FailoverForecast struct {
 	// would lack, according to the newest published states. The new primary is the election's
 	// winner or ForcedWinner.
 	Unreplicated gtid.Set
-	// ProvenLossless is true if the voting nodes would have every acknowledged write.
-	ProvenLossless bool
+	// Loss says whether the remaining nodes could lack acknowledged writes.
+	Loss loss.Verdict
 	// ToApply is how many transactions the winner would have to apply.
 	ToApply uint64
 	// CriticalNodes lists each node whose loss together with the primary would block the election.
@@ -76,6 +77,16 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 // forecastFailoverAfterLossOf simulates the loss of the given hosts, which include the primary's. It
 // does not set CriticalNodes.
 func (w World) forecastFailoverAfterLossOf(lostNodes []cluster.NodeName, now cluster.Instant) FailoverForecast {
+	o := w.forecastElectionAfterLossOf(lostNodes, now)
+	sources := o.Promised
+	if len(o.MissingQuorums) > 0 { // there would be no election, but a recovery would use these nodes
+		sources = o.survivors.nodesWithUsableData()
+	}
+	o.Loss = loss.Assess(w.lossEvidence(loss.Forecast, o.Choice.Winner, sources))
+	return o
+}
+
+func (w World) forecastElectionAfterLossOf(lostNodes []cluster.NodeName, now cluster.Instant) FailoverForecast {
 	p := w.Record.Primary
 	o := FailoverForecast{Primary: p}
 	s := w.simulateLossOfHosts(now, lostNodes...)
@@ -121,7 +132,6 @@ func (w World) forecastFailoverAfterLossOf(lostNodes []cluster.NodeName, now clu
 		return o
 	}
 	o.Choice, o.nextRecord = *out.Choice, *out.Next
-	o.ProvenLossless = len(w.dataLossRisks(winner)) == 0
 	return o
 }
 

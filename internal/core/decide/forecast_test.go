@@ -22,7 +22,7 @@ type forecastSummary struct {
 
 func summarizeForecast(o FailoverForecast) forecastSummary {
 	t := forecastSummary{Winner: o.Choice.Winner, Forced: o.ForcedWinner, By: o.Choice.DecidedBy, Held: o.DeferReason, Stuck: o.BlockReason,
-		Needed: o.CriticalNodes, Proven: o.ProvenLossless,
+		Needed: o.CriticalNodes, Proven: o.Choice.Winner != "" && o.Loss.IsLossless(),
 		Unheard: o.Unreplicated.String(), ToApply: o.ToApply}
 	for _, p := range o.Choice.Rejected {
 		if t.Passed == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // decideInHandoffPhase makes the decisions during a switchover. In this phase, the primary lets
@@ -89,9 +90,11 @@ func completeSwitchover(w World, final cluster.Position, now cluster.Instant) Ou
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
 	next = w.endRejoinOfNewPrimary(next)
+	verdict := AssessSwitchover(w, r.Candidate, final.At)
+	next.Lossless = loss.ExtendLosslessEpochs(r, next.Epoch, verdict.IsEstablished(loss.Replicated))
 	o := replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
 		fmt.Sprintf(w.terminology().SelectMessage("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).onlyIfLeaseUnchanged(w)
-	o.LossRisks = w.switchoverDataLossRisks(r.Candidate)
+	o.Loss = &verdict
 	return o
 }
 
@@ -105,6 +108,7 @@ func rollBackSwitchover(w World, why cluster.Reason, detail string) Outcome {
 	next.Previous = r.Primary
 	next.Planned = false
 	next.Source = ""
+	next.Lossless = loss.ExtendLosslessEpochs(r, next.Epoch, true) // the same server process continues
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Primary, r.CurrentAckQuorum().Members)
 	if q := r.CurrentAckQuorum(); q.Primary == r.Primary {
 		// Keep the identity of the server process from before the switchover. If the server has

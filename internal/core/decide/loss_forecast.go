@@ -11,7 +11,7 @@ import (
 // ForecastLossOfHosts predicts what would happen if the hosts of the given nodes were lost now and
 // at the same time. Like AssessReadiness, it runs the real decision code on a simulated state.
 func ForecastLossOfHosts(w World, lost []cluster.NodeName, now cluster.Instant) cluster.LossForecast {
-	f := cluster.LossForecast{Outcome: cluster.LossUnknown}
+	f := cluster.LossForecast{Outcome: cluster.LossUnknown, MayLoseWrites: !w.Settings.Service}
 	switch {
 	case w.RecordRev == 0 || w.Record.Primary == "" || w.whyCannotDecide(now).Why != cluster.NoReason:
 		f.Reasons = []cluster.ReadinessReason{whyNoPrimary(w, now)}
@@ -35,7 +35,6 @@ func (w World) forecastLossIncludingPrimary(lost []cluster.NodeName, now cluster
 	f := cluster.LossForecast{Outcome: cluster.LossNeedsOperator, Primary: r.Winner, MayLoseWrites: r.MayLoseWrites, Reasons: r.Reasons}
 	switch next := o.nextRecord.CurrentAckQuorum(); {
 	case r.State == cluster.FailoverNotPossible:
-		f.MayLoseWrites = f.MayLoseWrites || !o.survivors.hasAllAcknowledgedWrites()
 		if len(o.MissingQuorums) > 0 {
 			f.Command = o.survivors.recoverCommand()
 		} else {
@@ -100,13 +99,6 @@ func (s survivingCluster) whyCommitsBlockOnAnyPrimary(now cluster.Instant) (reas
 		reasons = []cluster.ReadinessReason{blockedCommitsReason(q)}
 	}
 	return reasons
-}
-
-// hasAllAcknowledgedWrites reports whether the servers that would still run have every acknowledged
-// write, even if they could not hold an election.
-func (s survivingCluster) hasAllAcknowledgedWrites() bool {
-	running := s.nodesWithUsableData()
-	return s.Settings.Service || !slices.ContainsFunc(s.Record.Quorums, func(q cluster.AckQuorum) bool { return !q.IsSatisfiedBy(running) })
 }
 
 // nodesWithUsableData returns the surviving data nodes whose data a new primary could use.

@@ -54,14 +54,14 @@ func TestForecastLossOfHosts_PredictsOutcomeAndOperatorCommand(t *testing.T) {
 		"2+1, the local replica":  {nil, nodeNames{"db2"}, "no-change db1"},
 		"2+1, the majority site":  {nil, siteA, "needs-operator no-store-quorum `baton recover --lost-site a`"},
 		"2+1, the majority site while only it acknowledges": {options{withAckSet("db2")}, siteA,
-			"needs-operator lossy no-store-quorum `baton recover --lost-site a`"},
+			"needs-operator lossy no-store-quorum awaiting-promises `baton recover --lost-site a`"},
 		"2+1, the majority site, and no survivor may be promoted": {options{never}, siteA, "needs-operator no-store-quorum"},
 		"2+1, the other site": {nil, nodeNames{"db3"}, "commits-stall db1 acks-of-one-site"},
 		"2+1, the other site, strict": {options{strict}, nodeNames{"db3"},
 			"needs-operator db1 too-few-ack-replicas `baton config set durability.across_sites=true --without db3`"},
 		"2+1, the other site while a node is down": {options{withStaleFact("db2")}, nodeNames{"db3"},
 			"needs-operator no-store-quorum `baton recover --lost db2,db3`"},
-		"2+1, all nodes": {nil, nodeNames{"db1", "db2", "db3"}, "needs-operator lossy no-store-quorum"},
+		"2+1, all nodes": {nil, nodeNames{"db1", "db2", "db3"}, "needs-operator lossy no-store-quorum awaiting-promises"},
 
 		"external store, the majority site": {options{withExternalStore("e1", "e2", "e3"), leaseKeptByNodes}, siteA,
 			"needs-operator no-lease-quorum assuming the store `baton recover --lost-site a`"},
@@ -84,8 +84,8 @@ func TestForecastLossOfHosts_PredictsOutcomeAndOperatorCommand(t *testing.T) {
 		"three locations, site b, asynchronous": {options{withThreeLocations, async}, siteB, "no-change db1"},
 		"three locations, site a of a service":  {options{withThreeLocations, service}, siteA, "failover db3"},
 
-		"no primary":   {options{electingAfterDb1}, siteA, "unknown no-primary"},
-		"no store now": {options{func(w *World) { w.StoreUnavailable = true }}, siteA, "unknown store-silent"},
+		"no primary":   {options{electingAfterDb1}, siteA, "unknown lossy no-primary"},
+		"no store now": {options{func(w *World) { w.StoreUnavailable = true }}, siteA, "unknown lossy store-silent"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(append(options{withTwoSites}, tt.changes...)...)

@@ -34,7 +34,7 @@ func TestElection_ReportsDataLossRisks(t *testing.T) {
 	} {
 		out := Next(tt.world, testNow)
 		var got []cluster.Reason
-		for _, risk := range out.LossRisks {
+		for _, risk := range out.Loss.Risks {
 			got = append(got, risk.Reason)
 		}
 		if out.Why != cluster.ElectionDecided || !slices.Equal(got, tt.want) {
@@ -47,8 +47,25 @@ func TestSwitchover_OnlyDataLossRiskIsReplicationFilterOnCandidate(t *testing.T)
 	w := newWorld(asyncMode, editFact("db2", func(f *cluster.Fact) { f.Server.Filters = []string{"replicate_ignore_db=app"} }))
 	for candidate, want := range map[cluster.NodeName]int{"db2": 1, "db3": 0} {
 		w.Record.Candidate = candidate
-		if got := completeSwitchover(w, cluster.Position{}, testNow).LossRisks; len(got) != want {
+		if got := completeSwitchover(w, cluster.Position{}, testNow).Loss.Risks; len(got) != want {
 			t.Errorf("switchover to %s: got the risks %v, want %d", candidate, got, want)
+		}
+	}
+}
+
+func TestElection_OrdersBackfillIfCommitsDidNotWait(t *testing.T) {
+	shutDown := editFact("db1", func(f *cluster.Fact) { f.Commits.Gap = cluster.GapShutdown })
+	for name, tt := range map[string]struct {
+		options []worldOption
+		from    cluster.NodeName
+	}{
+		"crash":                   {nil, ""},
+		"shutdown":                {[]worldOption{shutDown}, "db1"},
+		"shutdown of a lost host": {[]worldOption{shutDown, withStaleFact("db1")}, ""},
+	} {
+		out := Next(newWorld(append([]worldOption{electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100")}, tt.options...)...), testNow)
+		if out.Next.Backfill.From != tt.from || out.Loss.IsLossless() != (tt.options == nil) {
+			t.Errorf("%s: got the back-fill %+v and the verdict %+v", name, out.Next.Backfill, out.Loss)
 		}
 	}
 }

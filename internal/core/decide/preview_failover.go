@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // FailoverPreview is the expected result of an operator's failover request.
@@ -49,6 +50,8 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 
 	unforced := *asked.Next
 	unforced.Force = false
-	p.MayLoseWrites = len(w.dataLossRisks(p.Choice.Winner)) > 0 || force && s.simulateElectionForRecord(unforced, now).Next == nil
+	e := w.lossEvidence(loss.Forecast, p.Choice.Winner, s.nodesWithUsableData())
+	e.Forced = force && s.simulateElectionForRecord(unforced, now).Next == nil
+	p.MayLoseWrites = !loss.Assess(e).IsLossless()
 	return p
 }

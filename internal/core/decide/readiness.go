@@ -3,7 +3,6 @@ package decide
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -16,7 +15,8 @@ import (
 func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	o, ok := ForecastFailover(w, now)
 	if !ok {
-		return cluster.Readiness{State: cluster.FailoverNotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
+		return cluster.Readiness{State: cluster.FailoverNotPossible, MayLoseWrites: !w.Settings.Service,
+			Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
 	}
 	return w.assessFailoverForecast(o, now)
 }
@@ -37,8 +37,9 @@ func (w World) assessFailoverForecast(forecast FailoverForecast, now cluster.Ins
 		obstacles = append(obstacles, cluster.ReadinessReason{Reason: forecast.BlockReason, Detail: forecast.BlockDetail})
 	}
 
-	losses := w.dataLossRisks(forecast.Choice.Winner)
-	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || forecast.BlockReason == cluster.AwaitingPromises}
+	// Do not repeat the reason for which the election would be blocked.
+	losses := slices.DeleteFunc(slices.Clone(forecast.Loss.Risks), func(r cluster.ReadinessReason) bool { return r.Reason == forecast.BlockReason })
+	r := cluster.Readiness{MayLoseWrites: !w.Settings.Service && !forecast.Loss.IsLossless()}
 	if len(obstacles) > 0 {
 		r.State, r.Reasons = cluster.FailoverNotPossible, slices.Concat(obstacles, losses, risks)
 		return r
@@ -46,6 +47,13 @@ func (w World) assessFailoverForecast(forecast FailoverForecast, now cluster.Ins
 
 	r.State, r.Winner = cluster.FailoverReady, forecast.Choice.Winner
 	r.Reasons = slices.Concat(losses, risks, w.clusterWideFailoverRisks(forecast, now), w.electionWinnerRisks(forecast), w.catchUpRisks(forecast, now))
+	for _, n := range forecast.Promised { // the verdict covers only the winner, but any of these nodes may be needed
+		for _, risk := range w.fact(n).FindConditions(cluster.DataDiffers, cluster.FirewallGateUnavailable) {
+			if !w.Settings.Service && !slices.Contains(r.Reasons, risk) {
+				r.Reasons = append(r.Reasons, risk)
+			}
+		}
+	}
 	if len(r.Reasons) > 0 {
 		r.State = cluster.FailoverAtRisk
 	}
@@ -65,58 +73,6 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 		r.Reason, r.Detail = cluster.ObserveOnly, w.terminology().Reword("the cluster is not managed while a data node runs with mode: observe")
 	}
 	return r
-}
-
-// dataLossRisks lists why acknowledged writes could be missing although an election has all the votes
-// that it needs. winner may be empty.
-func (w World) dataLossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
-	if w.Settings.Service {
-		return nil
-	}
-	var all []cluster.ReadinessReason
-	q := w.Record.CurrentAckQuorum()
-	switch {
-	case slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 }):
-		all = append(all, cluster.ReadinessReason{Reason: cluster.Asynchronous,
-			Detail: "commits do not wait for any replica, so the newest transactions may exist only on the primary"})
-	case len(q.Members) == 0 && !w.Settings.WaitsOnEmptyAckSet():
-		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
-			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
-	}
-	all = append(all, w.conditionsOf(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncUnexpectedReplica, cluster.HistoryChanged)...)
-	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditionsOf(q.Primary, cluster.SemiSyncUnexpectedReplica) == nil {
-		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncUnexpectedReplica, Node: q.Primary,
-			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
-	}
-
-	// An ack set member may be the only replica that has received a transaction. The election
-	// winner then fetches the transaction from that member's binary log, and misses any changes
-	// that the member's replication filters dropped.
-	for _, n := range w.Settings.DataNodes() {
-		filters := w.fact(n).Server.Filters
-		switch {
-		case n == q.Primary: // the primary does not replicate, so only its binary log filters matter
-			filters = slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return !strings.HasPrefix(f, "binlog_") })
-		case n != winner && !slices.Contains(q.Members, n):
-			continue
-		}
-		if len(filters) > 0 {
-			all = append(all, cluster.ReadinessReason{Reason: cluster.ReplicationFilter, Node: n,
-				Detail: "the new primary could lack the changes that it omits: " + strings.Join(filters, ", ") +
-					"; removing the filter does not restore them, a reclone does"})
-		}
-	}
-	return all
-}
-
-// conditionsOf returns the conditions of node n that have one of the given reasons.
-func (w World) conditionsOf(n cluster.NodeName, reasons ...cluster.Reason) (found []cluster.ReadinessReason) {
-	for _, c := range w.fact(n).Conditions {
-		if slices.Contains(reasons, c.Reason) {
-			found = append(found, cluster.ReadinessReason{Reason: c.Reason, Node: n, Detail: c.Detail})
-		}
-	}
-	return found
 }
 
 // clusterWideFailoverRisks lists the cluster-wide problems that could affect a failover even if its
@@ -139,12 +95,10 @@ func (w World) clusterWideFailoverRisks(forecast FailoverForecast, now cluster.I
 		}
 	}
 	for _, n := range forecast.Promised {
-		all = append(all, w.conditionsOf(n, cluster.ClonedServer)...)
+		all = append(all, w.fact(n).FindConditions(cluster.ClonedServer)...)
 		// The node's agent needs several seconds to confirm errant transactions. It may then
 		// exclude the node (put it on hold) in the middle of the election.
-		srv := w.fact(n).Server
-		own := srv.Executed.FilterByServerID(srv.ID).Union(srv.Executed.FilterByServerUUID(srv.UUID))
-		if errant := own.Subtract(w.fact(forecast.Primary).Server.Executed); !errant.IsZero() {
+		if errant := w.fact(n).Server.OwnTransactions().Subtract(w.fact(forecast.Primary).Server.Executed); !errant.IsZero() {
 			add(cluster.Diverged, n, "it has transactions that the primary lacks: %s", errant)
 		}
 	}
@@ -182,7 +136,7 @@ func blockedCommitsReason(q cluster.AckQuorum) cluster.ReadinessReason {
 // problems wins only if there is no better node.
 func (w World) electionWinnerRisks(forecast FailoverForecast) []cluster.ReadinessReason {
 	winner := forecast.Choice.Winner
-	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
+	all := w.fact(winner).FindConditions(cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
 	for _, check := range w.Settings.FailOverOn {
 		if s := w.fact(winner).FindCheckBreach(check); s != nil {

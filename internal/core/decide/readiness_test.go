@@ -117,7 +117,7 @@ func TestAssessReadiness_ReportsFailoverRisksAndObstacles(t *testing.T) {
 			"not-possible, no-store-quorum"},
 		"host down, its stored fact just read": {[]worldOption{func(w *World) {
 			w.Facts["db3"] = ObservedValue[cluster.Fact]{Value: w.fact("db3"), At: testNow, AgeUnknown: true}
-		}}, "not-possible, no-store-quorum"},
+		}}, "not-possible lossy, no-store-quorum, awaiting-promises"},
 		"witness down":                                {[]worldOption{db3IsWitness, withStaleFact("db3")}, "not-possible, no-store-quorum"},
 		"one of four hosts down":                      {[]worldOption{withWitnesses("w1"), withStaleFact("w1")}, "not-possible, no-store-quorum"},
 		"one of five hosts down":                      {[]worldOption{withWitnesses("w1", "w2"), db3Down}, "ready db2"},
@@ -139,16 +139,16 @@ func TestAssessReadiness_ReportsFailoverRisksAndObstacles(t *testing.T) {
 			"at-risk db2, survivors-partitioned(db2)"},
 		"a replica cannot reach the winner's server": {[]worldOption{withView("db3", cluster.HealthDown, "db2")},
 			"at-risk db2, survivors-partitioned(db3)"},
-		"no store contact": {[]worldOption{func(w *World) { w.StoreUnavailable = true }}, "not-possible, store-silent"},
-		"store went back":  {[]worldOption{func(w *World) { w.StoreRollback = "older" }}, "not-possible, store-went-back"},
-		"newer schema":     {[]worldOption{func(w *World) { w.DecodeError = "newer" }}, "not-possible, newer-schema"},
+		"no store contact": {[]worldOption{func(w *World) { w.StoreUnavailable = true }}, "not-possible lossy, store-silent"},
+		"store went back":  {[]worldOption{func(w *World) { w.StoreRollback = "older" }}, "not-possible lossy, store-went-back"},
+		"newer schema":     {[]worldOption{func(w *World) { w.DecodeError = "newer" }}, "not-possible lossy, newer-schema"},
 
 		"paused":                     {[]worldOption{paused}, "not-possible, paused"},
 		"paused with a dead primary": {[]worldOption{paused, withStaleFact("db1")}, "not-possible, paused"},
 		"replicas observe": {[]worldOption{editFact("db2", observing), editFact("db3", observing)},
 			"not-possible lossy, observe-only, awaiting-promises"},
-		"not managed":            {[]worldOption{func(w *World) { w.RecordRev = 0 }, editFact("db2", observing)}, "not-possible, observe-only"},
-		"election in progress":   {[]worldOption{electingAfterDb1}, "not-possible, no-primary"},
+		"not managed":            {[]worldOption{func(w *World) { w.RecordRev = 0 }, editFact("db2", observing)}, "not-possible lossy, observe-only"},
+		"election in progress":   {[]worldOption{electingAfterDb1}, "not-possible lossy, no-primary"},
 		"switchover in progress": {[]worldOption{inPhase(cluster.PhaseHandoff, 0)}, "at-risk db2, switch-in-progress"},
 		"lease not taken":        {[]worldOption{func(w *World) { w.Lease.Holder = "" }}, "not-possible, switch-in-progress"},
 		"the cool-down does not apply to a lost host": {

@@ -183,8 +183,7 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 func (w World) shouldRewindToGetCandidate(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
-	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // if true, no old primary has acknowledged writes that the cluster lacks
-		!w.fact(n).ErrantReport.ForeignAcks
+	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && w.fact(n).ErrantReport.WrittenAsReplica
 	return lossless && !node.NeverPromote && n != r.Previous && w.wroteAllErrantTransactions(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
 		return o.Role == cluster.DataRole && !o.NeverPromote && o.Name != n && o.Name != r.Primary &&
 			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).HoldReason == ""

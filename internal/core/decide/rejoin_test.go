@@ -264,7 +264,7 @@ func TestRejoin_RewindsOnRequestOrByPolicy(t *testing.T) {
 	}
 
 	ask := withRequest(cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinRewind, Epoch: 5, At: "now"})
-	summary := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true}
+	summary := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true, WrittenAsReplica: true}
 	untold := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true, Unacknowledged: true}
 	for name, tt := range map[string]struct {
 		world World

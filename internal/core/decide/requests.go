@@ -7,6 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // receiverReconnectTime is how long a switchover request waits for a candidate's replication
@@ -168,6 +169,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 	}
 	next := r
 	next.Epoch++
+	next.Lossless = loss.ExtendLosslessEpochs(w.Record, next.Epoch, true) // the primary has not changed yet
 	next.Phase = cluster.PhaseHandoff
 	next.Candidate = choice.Winner
 	next.Previous = ""

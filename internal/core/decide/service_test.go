@@ -204,8 +204,8 @@ func TestServiceCluster_DecidesWhenToFailOver(t *testing.T) {
 			if out.Next != nil {
 				active = out.Next.Primary
 			}
-			if out.Why != c.why || active != c.active || !strings.Contains(out.Detail, c.detail) || len(out.LossRisks) > 0 {
-				t.Errorf("got %s (%s) with active node %q and loss risks %v, want %s (%s) with %q", out.Why, out.Detail, active, out.LossRisks, c.why, c.detail, c.active)
+			if out.Why != c.why || active != c.active || !strings.Contains(out.Detail, c.detail) || out.Loss != nil && !out.Loss.IsLossless() {
+				t.Errorf("got %s (%s) with active node %q and loss risks %v, want %s (%s) with %q", out.Why, out.Detail, active, out.Loss, c.why, c.detail, c.active)
 			}
 			requireServiceWords(t, out.Detail)
 			if out.Choice != nil {

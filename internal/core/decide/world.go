@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/loss"
 )
 
 // ObservedValue is a value that the nodes share, with its store revision and the time when this
@@ -149,9 +150,8 @@ type Outcome struct {
 	WakeAt cluster.Instant
 	// Choice is the result of the election, if one took place.
 	Choice *candidate.Choice
-	// LossRisks are the reasons why the new primary may lack acknowledged writes.
-	// They are only reported; no decision uses them.
-	LossRisks []cluster.ReadinessReason
+	// Loss is the loss verdict on the new primary, if the outcome names one.
+	Loss *loss.Verdict
 
 	awaitedCatchUp *cluster.CatchUpState // set if a switchover request waits for its candidate to catch up
 

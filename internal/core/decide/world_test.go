@@ -58,6 +58,7 @@ func newWorld(changes ...worldOption) World {
 				BinLog: true, LogUpdates: true, Executed: mustParseGTID("0-1-100"), Marker: 5}}
 		if n == "db1" {
 			f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch = 5, 5, 5
+			f.Commits = cluster.CommitWatch{Epoch: 5, Incarnation: f.Server.Incarnation}
 			f.Server.SemiSyncSource = cluster.SemiSyncFact{Enabled: true, Active: true, Clients: 2}
 		} else {
 			f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Started: true, Applier: true, Receiving: true,

@@ -43,7 +43,8 @@ func (n *Node) onlyFieldsCriticalForFailover(f cluster.Fact) cluster.Fact {
 		}
 	}
 	return cluster.Fact{
-		Agent: f.Agent, Promise: f.Promise, FencedEpoch: f.FencedEpoch, ClientsReset: f.ClientsReset,
+		Commits: cluster.CommitWatch{Gap: f.Commits.Gap},
+		Agent:   f.Agent, Promise: f.Promise, FencedEpoch: f.FencedEpoch, ClientsReset: f.ClientsReset,
 		ServingEpoch: f.ServingEpoch, MarkerAckedEpoch: f.MarkerAckedEpoch, Server: cluster.ServerFact{State: f.Server.State, Incarnation: f.Server.Incarnation},
 	}
 }

@@ -73,7 +73,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	setIf(cluster.ReplicaBroken, up && broken != "", "%s", broken)
 	setIf(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
 	setIf(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
-	wait := reconcile.CommitsNeedAck(r, n.Settings)
+	wait := reconcile.CommitsNeedAck(r, n.Settings) && (r.Joining == "" || n.Settings.WaitsOnEmptyAckSet()) // no election relies on a joining replica
 	setIf(cluster.SemiSyncOff, serving && wait && !(srv.SemiSyncSource.IsEnforced() && srv.SemiSyncSource.Active),
 		"commits do not wait although %s must acknowledge%s", cluster.JoinNames(r.CurrentAckQuorum().Members), formatCauseSuffix(srv.SemiSyncSource.WeakSetting))
 	setIf(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,

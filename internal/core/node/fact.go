@@ -62,8 +62,9 @@ func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.LocalFact()
 	f.ServingEpoch = reconcile.ServingEpoch(in)
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
-	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.RefusedBySource = n.sourceRefusal.IsPersistent()
+	f.Server.UnfitReason, f.Server.Filters, f.Server.FiltersUnknown = n.UnfitReason, n.Filters, n.FiltersUnknown
+	f.Commits = n.Commits.CommitWatch
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store, f.Unconfirmed = n.Store, n.cannotRuleOutRecoveryElsewhere(in.Now)
 	f.RunsCatchUp, f.CatchUp = true, n.switchoverCatchUpProgress()
@@ -151,6 +152,7 @@ func (n *Node) republishInterval() time.Duration {
 // positions change with every commit, so they are kept only if keepPositions is true.
 func withoutVolatileFields(f cluster.Fact, keepPositions bool) cluster.Fact {
 	f.Seq, f.WallTime, f.Server.ReadCount, f.Connections = 0, 0, 0, nil
+	f.Server.SemiSyncSource.Released, f.Commits.Released = 0, 0
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
 	if !keepPositions {
 		f.Server.Executed, f.Server.Replica.Received, f.Progress = gtid.Set{}, gtid.Set{}, ""

@@ -90,6 +90,7 @@ type Node struct {
 	Isolation        cluster.Isolation
 	UnfitReason      string   // why the server's settings are unsuitable for a primary
 	Filters          []string // the server's replication and binary log filters
+	FiltersUnknown   bool
 	Progress         string
 	CheckBreaches    []cluster.CheckBreach    // resource checks whose thresholds this host exceeds
 	UnknownChecks    string                   // describes the resource checks that cannot be measured
@@ -105,6 +106,7 @@ type Node struct {
 
 	UnmanagedReplicas     reconcile.UnmanagedReplicaTracker
 	UnmanagedReplicaHosts string // addresses of the replicas outside the cluster, for operators
+	Commits               CommitWatcher
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
 	// OutsideSource is the source of the default replication channel if the operator, not Baton,
@@ -206,6 +208,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	in.UnmanagedReplicas = n.UnmanagedReplicas
 	n.sourceRefusal = n.sourceRefusal.Update(in)
 	in.SourceRefusal = n.sourceRefusal
+	n.updateCommitWatch(in)
 	in.LocalFact = n.buildFullFact(in, s.WallTime)
 	in.LocalFact.Links, in.LocalFact.RoundTrips = n.reachablePeers(now), n.links.roundTrips.published
 	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1
@@ -407,6 +410,7 @@ func (n *Node) UpdateServerStatus(s cluster.ServerFact, queryStartedAt cluster.I
 		n.readAt = queryStartedAt
 	}
 	n.Server = s
+	n.watchServerStatus(s)
 }
 
 // MarkServerGone records that the server's process is exiting or gone, before a status query can
@@ -414,6 +418,7 @@ func (n *Node) UpdateServerStatus(s cluster.ServerFact, queryStartedAt cluster.I
 func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 	n.Server.State = state
 	n.Server.ShutDown = n.Server.ShutDown || shutDown
+	n.watchServerStatus(n.Server)
 	n.WriteError, n.WriteErrorReason = "", cluster.NoReason
 	n.stepEffects = nil
 }

@@ -6,29 +6,45 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// needsBackfill reports whether a candidate must still do the backfill: fetch the transactions that
-// the previous primary committed and no replica received. A candidate does so once per epoch.
-// Lossless mode needs no backfill, because a commit without an acknowledgement was never confirmed
-// to a client.
+// backfillSource returns the node from which the new primary fetches the transactions that no replica
+// received, or "". In lossless mode that is needed only if the election ordered it.
+func backfillSource(in Input) cluster.NodeName {
+	switch r, s := in.Record, in.Settings; {
+	case isBackfillOrdered(r):
+		return r.Backfill.From
+	case s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned:
+		return r.LastWritablePrimary()
+	}
+	return ""
+}
+
+func isBackfillOrdered(r cluster.Record) bool {
+	return r.Backfill.From != "" && r.Backfill.Epoch == r.Epoch
+}
+
+// needsBackfill reports whether a candidate must still do the backfill. A candidate does so once per
+// epoch, before it accepts writes.
 func needsBackfill(in Input) bool {
-	r, s := in.Record, in.Settings
-	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.LastWritablePrimary() != "" && r.LastWritablePrimary() != in.Self &&
-		in.Host.CompletedSteps[StepBackfill] != r.Epoch
+	from := backfillSource(in)
+	return from != "" && from != in.Self && in.LocalFact.Server.ReadOnly && in.Host.CompletedSteps[StepBackfill] != in.Record.Epoch
 }
 
 func planBackfill(in Input, plan *Plan) {
-	if n := in.Record.LastWritablePrimary(); needsBackfill(in) {
-		plan.addStep(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: WhyBinlogCannotBeFetched(n, in.Peers[n])})
+	if !needsBackfill(in) {
+		return
 	}
+	s := Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: backfillSource(in), On: isBackfillOrdered(in.Record)}
+	if !s.On {
+		s.SkipReason = WhyBinlogCannotBeFetched(s.Node, in.Peers[s.Node])
+	}
+	plan.addStep(LaneServer, s)
 }
 
 // isBackfillSource reports whether the failover candidate may be reading the binary log of this
-// host's stopped server. Starting the server would run crash recovery, which may truncate that log.
+// host's server. Starting the server would run crash recovery, which may truncate that log.
 func isBackfillSource(in Input) bool {
-	r, s := in.Record, in.Settings
-	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned &&
-		r.Phase == cluster.PhasePromoting && r.LastWritablePrimary() == in.Self &&
-		in.Peers[r.Primary].ServingEpoch != r.Epoch
+	r := in.Record
+	return r.Phase == cluster.PhasePromoting && backfillSource(in) == in.Self && in.Peers[r.Primary].ServingEpoch != r.Epoch
 }
 
 // WhyBinlogCannotBeFetched returns why the binary log of node n cannot be fetched, according to the

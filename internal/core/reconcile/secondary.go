@@ -247,6 +247,8 @@ func planReplication(in Input, plan *Plan) {
 	case isHeldForPositionCheck(in):
 		planPositionCheck(in, plan)
 		return
+	case isBackfillOrdered(r) && isBackfillSource(in):
+		return // the primary may still get transactions that this server wrote and lost (rule 22)
 	case in.LocalFact.HoldReason != "":
 		plan.WaitReason = in.LocalFact.HoldReason
 		if srv.Replica.Receiver && !mustKeepReceiverRunning(in) {

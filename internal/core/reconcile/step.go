@@ -46,7 +46,7 @@ const (
 	StepElectionPromise  StepKind = "promise"      // vote in an election: block the source, stop receiving, read the GTID position
 	StepReplicate        StepKind = "follow"       // replicate from Step.Node
 	StepApply            StepKind = "apply"        // wait until Step.Position is applied
-	StepBackfill         StepKind = "back-fill"    // fetch transactions from the binary log of the failed server on Step.Node
+	StepBackfill         StepKind = "back-fill"    // fetch transactions from the binary log of the failed server on Step.Node; with Step.On, its process may still exist
 	StepFetchRelayLog    StepKind = "relay-log"    // fetch the transactions that Step.Node has received but not applied
 	StepRotateBinlog     StepKind = "begin-log"    // rotate the binary log, so that replicas find their position sooner
 	StepPromote          StepKind = "promote"      // prepare the server to be primary; first block traffic to Step.Node, if set

@@ -71,7 +71,7 @@ func (t UnmanagedReplicaTracker) Update(in Input) UnmanagedReplicaTracker {
 	if len(in.Record.CurrentAckQuorum().Members) == 0 {
 		foreign = 0
 	}
-	caughtUp := t.hasCheckpoint && ackSetHasPosition(in, t.checkpoint)
+	caughtUp := t.hasCheckpoint && AckSetHasPosition(in, t.checkpoint)
 	t.updateRequiredAcks(in, foreign, caughtUp)
 
 	t.Compensated = foreign > 0 && srv.SemiSyncSource.WaitCount >= in.Settings.Acks+foreign
@@ -120,7 +120,7 @@ func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, unmanagedCount in
 	}
 	// If commits still wait although the ack set has received them, they must be waiting for an
 	// unmanaged replica.
-	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && ackSetHasPosition(in, srv.Executed)
+	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && AckSetHasPosition(in, srv.Executed)
 	if stalled && t.Compensated {
 		t.suspendedUntil = in.Now.Add(extraAcksSuspension)
 	}
@@ -171,9 +171,9 @@ func countUnmanagedReplicas(in Input) (count int, names string) {
 	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
 }
 
-// ackSetHasPosition reports whether enough members of the ack set have received the given GTID
+// AckSetHasPosition reports whether enough members of the ack set have received the given GTID
 // position that any election is certain to find its transactions.
-func ackSetHasPosition(in Input, position gtid.Set) bool {
+func AckSetHasPosition(in Input, position gtid.Set) bool {
 	_, holds := in.Record.CurrentAckQuorum().MembersAfterRemoval(nil, position,
 		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return holds

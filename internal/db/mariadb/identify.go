@@ -11,7 +11,7 @@ import (
 func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SELECT @@version, @@global.server_id, @@global.log_bin, @@global.log_slave_updates,
 		@@global.binlog_format, @@global.gtid_strict_mode, @@global.event_scheduler, @@datadir, @@port, @@extra_port, @@pid_file,
-		@@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit`)
+		@@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit, @@global.relay_log_recovery, @@global.slave_skip_errors`)
 	if err != nil {
 		return db.Identity{}, err
 	}
@@ -31,6 +31,8 @@ func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity
 		ExtraPort:                 int(sqlbase.ParseNumber(v["@@extra_port"])),
 		NonDurableSettings:        sqlbase.NonDurableSettings(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
 		CommitNeedsBinlogRecovery: v["@@global.innodb_flush_log_at_trx_commit"] == "1",
+		RelayLogRecovery:          sqlbase.IsOn(v["@@global.relay_log_recovery"]),
+		SkippedErrors:             v["@@global.slave_skip_errors"],
 		PID:                       sqlbase.ReadPIDFile(v["@@pid_file"]),
 	}
 	return id, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
@@ -24,7 +25,8 @@ const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id A
 	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
 	@@global.rpl_semi_sync_master_timeout AS semi_timeout, @@global.rpl_semi_sync_master_wait_point AS semi_point,
-	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
+	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone,
+	@@global.sync_binlog = 1 AND @@global.innodb_flush_log_at_trx_commit = 3 AS durable;
 	` + showReplicaStatusSQL + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	` + sqlbase.SelectEpochMarkerSQL
@@ -58,15 +60,21 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	if !complete {
 		o.IncompleteReason = "still reading the relay log from before the server's last restart"
 	}
+	released, err := countReleasedCommits(ctx, l, id, semi)
+	if err != nil {
+		return sqlbase.ObservationSample{}, err
+	}
 	o.Server = cluster.ServerFact{
+		Durable:  sqlbase.IsOn(v["durable"]),
 		ID:       uint32(sqlbase.ParseNumber(v["server_id"])),
 		ReadOnly: sqlbase.IsReadOnly(v["read_only"]),
 		Executed: executed,
 		SemiSyncSource: cluster.SemiSyncFact{
-			Enabled: sqlbase.IsOn(v["source_semi"]),
-			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
-			Clients: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_clients"])),
-			Waiting: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_wait_sessions"])),
+			Enabled:  sqlbase.IsOn(v["source_semi"]),
+			Active:   sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
+			Clients:  int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_clients"])),
+			Waiting:  int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_wait_sessions"])),
+			Released: released,
 			WeakSetting: sqlbase.DescribeUnsafeSemiSyncSettings(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
@@ -75,6 +83,20 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	}
 	return sqlbase.ObservationSample{Observation: o, Replica: r.Replica, Received: received, MarkerResult: results[3:],
 		ReplicaSemiSync: sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])}, nil
+}
+
+// countReleasedCommits returns cluster.SemiSyncFact.Released. Older releases count an interrupted wait
+// as acknowledged, so on those every KILL and every statement timeout counts.
+func countReleasedCommits(ctx context.Context, l *sqlbase.Connection, id db.Identity, semiSyncStatus map[string]string) (uint64, error) {
+	count := sqlbase.ParseNumber(semiSyncStatus["Rpl_semi_sync_master_no_tx"]) + sqlbase.ParseNumber(semiSyncStatus["Rpl_semi_sync_master_no_times"])
+	if flavor.NeedsInitRplRole(id.Flavor, id.Version) { // these releases are newer than the corrected counter
+		return count, nil
+	}
+	rows, err := l.Query(ctx, "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_kill', 'Max_statement_time_exceeded')")
+	for _, value := range sqlbase.ParseVariables(rows) {
+		count += sqlbase.ParseNumber(value)
+	}
+	return count, err
 }
 
 // parseExecutedGTIDs converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.

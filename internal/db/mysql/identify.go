@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -16,7 +17,7 @@ func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'log_slave_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
 		'admin_address', 'admin_port', 'pid_file', 'sync_binlog', 'innodb_flush_log_at_trx_commit',
-		'relay_log_recovery', 'performance_schema') OR Variable_name LIKE 'rpl_semi_sync%enabled'`)
+		'relay_log_recovery', 'slave_skip_errors', 'replica_skip_errors', 'performance_schema') OR Variable_name LIKE 'rpl_semi_sync%enabled'`)
 	if err != nil {
 		return db.Identity{}, err
 	}
@@ -39,6 +40,7 @@ func readServerIdentity(ctx context.Context, l *sqlbase.Connection) (db.Identity
 
 		NoGTID:              !strings.EqualFold(v["gtid_mode"], "ON") || !strings.EqualFold(v["enforce_gtid_consistency"], "ON"),
 		NoPerformanceSchema: !sqlbase.IsOn(v["performance_schema"]),
+		SkippedErrors:       cmp.Or(v["replica_skip_errors"], v["slave_skip_errors"]),
 		RelayLogRecovery:    sqlbase.IsOn(v["relay_log_recovery"]),
 	}
 

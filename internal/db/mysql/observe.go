@@ -28,6 +28,7 @@ type parsedGTIDCache struct {
 const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
 		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index, @@global.gtid_mode AS gtid_mode,
+		@@global.sync_binlog = 1 AND @@global.innodb_flush_log_at_trx_commit = 1 AS durable,
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
@@ -69,6 +70,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		Purged:   o.History.Base,
 		ID:       uint32(sqlbase.ParseNumber(v["server_id"])),
 		ReadOnly: readOnly,
+		Durable:  sqlbase.IsOn(v["durable"]),
 		Executed: executed,
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled:     sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]),
@@ -76,6 +78,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			Clients:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_clients"])),
 			Waiting:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_wait_sessions"])),
 			WaitCount:   int(sqlbase.ParseNumber(semi["rpl_semi_sync_source_wait_for_replica_count"])),
+			Released:    sqlbase.ParseNumber(semi["Rpl_semi_sync_source_no_tx"]) + sqlbase.ParseNumber(semi["Rpl_semi_sync_source_no_times"]),
 			WeakSetting: sqlbase.DescribeUnsafeSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), reported, s.RequiredAcks),
 		},
 	}

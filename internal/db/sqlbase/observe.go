@@ -52,6 +52,9 @@ func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.O
 	f.State = cluster.ServerUp
 	f.Incarnation, f.StartedAt, f.Flavor, f.Version = id.Incarnation, id.StartedAt, id.Flavor, id.Version
 	f.BinLog, f.LogUpdates = id.BinLog, id.LogUpdates
+	if f.DiscardsRelayLog = id.RelayLogRecovery; id.SkippedErrors != "OFF" {
+		f.SkippedErrors = id.SkippedErrors
+	}
 
 	var conflicting []string
 	f.Channels, conflicting = s.splitChannelsBySource(sample.Replica.NamedChannels)

@@ -20,6 +20,7 @@ var databaseOnlyReasons = []cluster.Reason{
 	cluster.HistoryChanged, cluster.LogsPurged, cluster.ClonedServer, cluster.RecoveryTruncatedBinlog, cluster.SemiSyncOff,
 	cluster.ServerFilesDiffer, cluster.GTIDsDisabled, cluster.PositionUnverified,
 	cluster.SemiSyncUnexpectedReplica, cluster.SemiSyncCompensated, cluster.ChannelNotOnPrimary, cluster.ChannelOnReplica,
+	cluster.CommitWithoutAck, cluster.EvidenceMissing,
 	cluster.AckSetEmpty, cluster.AcksFromOneSite, cluster.ReaderAddressUnbound, cluster.UnfitAsPrimary, cluster.OlderServer,
 	cluster.MisconfiguredNode, cluster.AccountRefused, cluster.HostBlocked, cluster.ReplicationTLS, cluster.BusinessWriteFailing,
 	cluster.BusinessReadFailing, cluster.ScheduledEventsUnknown, cluster.NoRemoteAck, cluster.ReplicationStopped,

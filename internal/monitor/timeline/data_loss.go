@@ -2,10 +2,12 @@ package timeline
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
 )
 
 // RecordDataLossCheck records in the timeline why the new primary may lack acknowledged writes. If
@@ -19,11 +21,38 @@ func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 	}
 }
 
+// RecordLostWrites adds to the timeline of an earlier epoch that its new primary lacks transactions
+// for which clients of this node may have received OK.
+func (r *Recorder) RecordLostWrites(epoch cluster.Epoch, transactions gtid.Set) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.findOrCreateTimeline(epoch); p.LostWrites != transactions.String() {
+		p.LostWrites = transactions.String()
+		p.Seq++
+	}
+}
+
+// collectLostWrites returns the value of Switch.LostWrites.
+func collectLostWrites(timelines []NodeTimeline) (lost map[cluster.NodeName]string) {
+	for _, p := range timelines {
+		if p.LostWrites != "" {
+			if lost == nil {
+				lost = map[cluster.NodeName]string{}
+			}
+			lost[p.Node] = max(lost[p.Node], p.LostWrites)
+		}
+	}
+	return lost
+}
+
 // DescribeDataLoss describes whether the failover or switchover lost acknowledged writes. It
 // reports "none" only if the recorded history proves that, and returns "" for a service and for the
 // first epoch of a cluster.
 func (s Switch) DescribeDataLoss() string {
 	risks, allChecked := s.dataLossRisks()
+	for _, n := range slices.Sorted(maps.Keys(s.LostWrites)) {
+		risks = append(risks, ReplaceControlChars(fmt.Sprintf("clients of %[1]s may have seen %[2]s commit: run `baton lost` on %[1]s", n, s.LostWrites[n])))
+	}
 	switch {
 	case s.Kind == KindBootstrap, s.Service:
 		return ""
@@ -32,6 +61,9 @@ func (s Switch) DescribeDataLoss() string {
 		// the general warning about asynchronous replication. The other data loss risks are still
 		// reported.
 		risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.Asynchronous)) })
+		if s.BackFill.Known && s.BackFill.Missing == 0 && s.BackFill.From == s.From {
+			risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.CommitWithoutAck)) })
+		}
 		if len(risks) > 0 {
 			return "possible: " + strings.Join(risks, "; ") + "; " + ReplaceControlChars(s.BackFill.String())
 		}
@@ -42,17 +74,21 @@ func (s Switch) DescribeDataLoss() string {
 		return fmt.Sprintf("unknown: the end of the %s is not recorded", s.Kind)
 	case s.Kind == KindRolledBack:
 		return fmt.Sprintf("none: %s remained the primary", s.From)
-	case s.Kind == KindSwitchover && slices.ContainsFunc(s.Changes, Change.isPlannedPromotion):
+	case s.Kind == KindSwitchover && slices.ContainsFunc(s.Changes, Change.isCheckedSwitchover):
 		return fmt.Sprintf("none: %s applied all transactions of %s before it took over", s.To, s.From)
 	case allChecked:
-		// The election's data loss check can miss a loss: the old primary may have stopped waiting
-		// for semi-sync acknowledgements just before it failed.
+		// The check uses the old primary's last report. That node adds what happened afterwards when
+		// it returns (see RecordLostWrites).
 		return fmt.Sprintf("none detected: %s has all writes that replicas acknowledged", s.To)
 	}
 	return "unknown: the history has no result of the data loss check"
 }
 
-func (c Change) isPlannedPromotion() bool { return c.Phase == cluster.PhasePromoting && c.Planned }
+// isCheckedSwitchover reports whether c completes a switchover, and the history has the timeline of
+// the node that decided it. Only that node records Why and the data loss check.
+func (c Change) isCheckedSwitchover() bool {
+	return c.Phase == cluster.PhasePromoting && c.Planned && c.Why != cluster.NoReason
+}
 
 // dataLossRisks returns the data loss risks that the elections of this failover recorded.
 // allChecked is true if there was an election and the data loss check of every election is

@@ -44,7 +44,7 @@ func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
 	if len(changes) == 0 {
 		return Switch{}, false
 	}
-	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(timelines),
+	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(timelines), LostWrites: collectLostWrites(timelines),
 		Service: slices.ContainsFunc(timelines, func(p NodeTimeline) bool { return p.Service })}
 	alignClocks(sources, changes)
 	assignRecordChangeTimes(sources, changes)

@@ -3,6 +3,7 @@ package timeline
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -73,6 +74,9 @@ func (s Switch) HasCompleteSummary() bool {
 	_, hasLossChecks := s.dataLossRisks()
 	if s.Service {
 		return s.Ended && s.Serving != nil && hasLastWrite
+	}
+	if s.Kind == KindSwitchover && !hasLossChecks && !slices.ContainsFunc(s.Changes, Change.isCheckedSwitchover) {
+		return false
 	}
 	return s.Ended && hasFirstWrite && hasLastWrite && (s.Kind != KindFailover || hasLossChecks)
 }

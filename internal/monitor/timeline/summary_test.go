@@ -59,7 +59,7 @@ func TestWriteShortReport_FitsOneScreenWithLongValues(t *testing.T) {
 func TestDescribeDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
 	edit := func(s Switch, change func(*Switch)) Switch { change(&s); return s }
 	promotion := func(epoch cluster.Epoch, planned bool) Change {
-		return Change{ClusterRecordSummary: ClusterRecordSummary{Epoch: epoch, Phase: cluster.PhasePromoting, Planned: planned}}
+		return Change{Why: cluster.DrainedAndApplied, ClusterRecordSummary: ClusterRecordSummary{Epoch: epoch, Phase: cluster.PhasePromoting, Planned: planned}}
 	}
 	async := cluster.ReadinessReason{Reason: cluster.Asynchronous, Detail: "commits do not wait"}
 	switchover := Switch{Kind: KindSwitchover, Ended: true, From: "db1", To: "db2", Changes: []Change{promotion(7, true)}}
@@ -80,6 +80,8 @@ func TestDescribeDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
 			edit(checkedCrash(t, async, cluster.ReadinessReason{Reason: cluster.FailoverRequested, Detail: "forced"}),
 				func(s *Switch) { s.BackFill = &BackFill{From: "db1", Known: true} }),
 			"possible: failover-requested: forced; "},
+		"old primary reports lost writes": {
+			edit(checkedCrash(t), func(s *Switch) { s.LostWrites = map[cluster.NodeName]string{"db1": "0-1-7"} }), "possible: clients of db1"},
 		"switchover": {switchover, "none: db2 applied all transactions of db1"},
 		"switchover without a recorded promotion": {edit(switchover, func(s *Switch) { s.Changes = nil }), "unknown: "},
 		"rolled-back switchover":                  {edit(switchover, func(s *Switch) { s.Kind = KindRolledBack }), "none: db1 remained"},

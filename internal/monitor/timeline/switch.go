@@ -43,6 +43,10 @@ type Switch struct {
 	Detail string           `json:"detail,omitempty"`
 	At     string           `json:"at,omitempty"` // wall-clock time of the first cluster record change, in RFC 3339
 
+	// LostWrites holds, for each former primary, the GTIDs that the new primary lacks although clients
+	// may have seen them commit.
+	LostWrites map[cluster.NodeName]string `json:"lost_writes,omitempty"`
+
 	// Began is the time of the first sign of a problem, relative to the first cluster record
 	// change. It is zero or negative.
 	Began Millis `json:"began_ms"`

@@ -85,6 +85,8 @@ type NodeTimeline struct {
 	Beacons      []ClockSyncPoint           `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision
 	Events       []StepEvent                `json:"events,omitempty"`  // this node's steps, in the order in which they started
 	Choice       *Choice                    `json:"choice,omitempty"`  // the candidate choice; set only on the node that decided the election
+	// LostWrites is the GTID set that Recorder.RecordLostWrites added.
+	LostWrites string `json:"lost_writes,omitempty"`
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.
 	EarlierBoots []NodeTimeline `json:"before,omitempty"`
 

@@ -69,7 +69,7 @@ func extractFilters(connection string, values map[string]string) (filters []stri
 		}
 		known := slices.Contains([]string{"binlog_do_db", "binlog_ignore_db", "replicate_do_db", "replicate_ignore_db",
 			"replicate_do_table", "replicate_ignore_table",
-			"replicate_do_domain_ids", "replicate_ignore_domain_ids", "replicate_rewrite_db",
+			"replicate_do_domain_ids", "replicate_ignore_domain_ids", "replicate_ignore_server_ids", "replicate_rewrite_db",
 			"replicate_wild_do_table", "replicate_wild_ignore_table"}, name)
 		if !known || value == "" {
 			continue
