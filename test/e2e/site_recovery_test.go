@@ -238,10 +238,9 @@ func TestRecover_OldPrimaryFencesItselfAfterSeeingRecoveryInSharedEndpoint(t *te
 }
 
 // TestRecover_ReportsAndRewindsUnappliedTransactions loses the majority site while its replica has an
-// acknowledged write only in its relay log.
+// acknowledged write only in its relay log. Neither node may lose that write unless the operator asks.
 func TestRecover_ReportsAndRewindsUnappliedTransactions(t *testing.T) {
 	t.Parallel()
-	skipUnlessExtendedRun(t)
 	l, ctx := startRecoveryLab(t, lab.TwoSites()), testContext(t)
 	execOn(t, l, "db1", "CREATE DATABASE extra", "CREATE TABLE extra.orders (id INT PRIMARY KEY)")
 	waitSteady(t, l)
@@ -258,8 +257,24 @@ func TestRecover_ReportsAndRewindsUnappliedTransactions(t *testing.T) {
 	healSiteFault(t, l, "site-link", "a")
 	waitUntilSuperseded(t, l, "db1", "db2")
 	waitForBatonOutput(t, l, "db2", []string{"lost", "-o", "json"}, "extra.orders")
+	t.Run("the old primary keeps its acknowledged write", func(t *testing.T) {
+		waitForBatonOutput(t, l, "db1", []string{"lost", "-o", "json"}, "extra.orders")
+		var reports []api.LostReport
+		noError(t, json.Unmarshal([]byte(mustRunBaton(t, l, "db1", "lost", "-o", "json")), &reports))
+		if lost := reports[0]; lost.Acknowledged != "possibly" {
+			t.Errorf("got acknowledged=%s (%s), want possibly", lost.Acknowledged, lost.AckWhy)
+		}
+		requireBatonFails(t, l, "db3", 1, "db1 is a member again, but does not replicate", "node", "readmit", "db1")
+		waitForBatonOutput(t, l, "db3", []string{"status"}, "db1: held")
+		waitForQueryResult(t, l, "db1", "SELECT COUNT(*) FROM extra.orders", "1")
+	})
+	mustRunBaton(t, l, "db3", "node", "readmit", "db1", "--rewind")
+	mustRunBaton(t, l, "db3", "status", "--wait")
+	waitForConditionDetail(t, l, "db3", cluster.NodesLost, "db2 has returned and is fenced")
+	requireBatonFails(t, l, "db3", 3, "first run `baton node readmit db2`", "switchover", "--to", "db1")
 	mustRunBaton(t, l, "db3", "node", "readmit", "db2", "--rewind")
 	waitForQueryResult(t, l, "db2", "SELECT COUNT(*) FROM extra.orders", "0")
+	returnHome(t, l, "db1")
 }
 
 // TestRecover_OnlyOneSideStaysWritableIfBothSidesAreRecovered recovers both halves of a cluster,
@@ -316,17 +331,8 @@ func TestRecover_CanBeCancelledWhileUnfinished(t *testing.T) {
 	waitForAgentCrash(t, l, "db3")
 	healSiteFault(t, l, "site", "a")
 
-	c, found := config.Load(l.ConfigFile("db3"))
-	noError(t, found.Err())
-	for _, path := range []string{c.StoreDir(), c.StoreDir() + ".member", c.StoredSettingsFile()} {
-		copies, _ := filepath.Glob(path + ".before-recovery-*")
-		if len(copies) != 1 {
-			t.Fatalf("the copies of %s are %v", path, copies)
-		}
-		noError(t, os.Rename(copies[0], path))
-	}
-	noError(t, os.Remove(filepath.Join(c.StateDir(), "recovery.json")))
-	noError(t, l.Agents.Start(ctx, "db3"))
+	requireRecoverySuspends(t, l, "db3")
+	mustRunBaton(t, l, "db3", "recover", "--cancel")
 	noError(t, l.WaitSteady(ctx))
 	if st, err := l.Agents.Status(ctx, "db3"); err != nil || st.Epoch.Generation() != 0 {
 		t.Errorf("the epoch is %d: %v", st.Epoch, err)
