@@ -186,6 +186,8 @@ func All() []Mutant {
 		{"fencing leaves the gate open", "../agent/executor/fence.go",
 			"closeErr := h.withTimelineEvent(timeline.StepCloseFirewallGate, func() error { return h.Gate.Close(ctx) })", "var closeErr error", 0,
 			nil},
+		{"released commits are not noticed", "node/commit_watch.go",
+			"case semi.Released == w.Released:", "case true:", 0, nil},
 		{"fencing is reported before the gate is closed", "../agent/executor/fence.go",
 			"	h.Lease.RevokeLease(epoch)", "	h.OnFenced(epoch)\n	h.Lease.RevokeLease(epoch)", 0, nil},
 		{"pending commits are released before the gate is closed", "../agent/executor/fence.go",
