@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -64,7 +65,7 @@ func TestRecover_FilteredAndOutdatedSurvivorReplacesNoData(t *testing.T) {
 		t.Errorf("db3 lacks an acknowledged row because of its filter, but the plan says %+v", data)
 	}
 
-	interruptRecovery(t, l, "db3", "after promote")
+	interruptRecovery(t, l, "db3", "before "+string(reconcile.StepGateLease))
 	healSiteFault(t, l, "site", "a")
 	waitForNoFailoverReason(t, l, []string{"db1", "db2"}, cluster.AwaitingOtherSite)
 	for _, n := range []string{"db1", "db2"} {
