@@ -58,7 +58,8 @@ func TestQuickVerify_CatchesLossWhenOtherChecksAreDisabled(t *testing.T) {
 	skipUnlessLabAvailable(t, flavor.MySQL)
 	agent := buildWithoutDataLossChecks(t) // build before the parallel tests start
 	t.Parallel()
-	l := startLab(t, lab.Options{Flavor: flavor.MySQL, Defaults: true, Observe: true, AgentBinary: agent, Settings: []string{"replicate_same_server_id=OFF"}})
+	l := startLab(t, lab.Options{Flavor: flavor.MySQL, Defaults: true, Observe: true, AgentBinary: agent,
+		Settings: []string{"replicate_same_server_id=OFF", "replica_parallel_workers=1"}}) // a clone would wait for blocked parallel workers
 	const primary, donor, node = "db1", "db2", "db3"
 	written := 0
 	write := func(rows int) {
