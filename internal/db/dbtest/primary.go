@@ -170,6 +170,15 @@ func testAckWaiters(t *testing.T, db1, db2 *testNode) {
 		}
 	}
 	db1.waitForRow(200)
+	if db1.options.Flavor == flavor.MariaDB { // one session waits for a whole commit group
+		db1.Exec(t, "SET GLOBAL binlog_commit_wait_count = 2, GLOBAL binlog_commit_wait_usec = 60000000")
+		group := []func() error{db1.execInBackground("INSERT INTO app.t VALUES (202)"), db1.execInBackground("INSERT INTO app.t VALUES (203)")}
+		db1.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
+		db1.Exec(t, "SET GLOBAL binlog_commit_wait_count = DEFAULT, GLOBAL binlog_commit_wait_usec = DEFAULT")
+		if _, err := s.KillAckWaiters(testContext(t)); err != nil || group[0]() == nil || group[1]() == nil {
+			t.Errorf("a client of the commit group received OK, or KillAckWaiters failed: %v", err)
+		}
+	}
 	remote := db1.Client(t, "app", "app")
 	if err := remote.PingContext(testContext(t)); err != nil {
 		t.Fatal(err)
