@@ -168,7 +168,9 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 		}
 		next := w.Record
 		next.Rejoin = &cluster.Rejoin{ID: q.ID, Node: n, Method: p.Method, Donor: p.Donor}
-		next.Rejoined = nil
+		if done := next.Rejoined; done != nil && done.Node == n { // a command may still wait for another node's result
+			next.Rejoined = nil
+		}
 		return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.RejoinBegan,
 			next.Rejoin.String()+", "+why)
 	}
