@@ -90,6 +90,8 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 			t.Fatal(err)
 		}
 		steady()
+		startVerify(t, l, primary, a, "--quick").require(t, 8, "MEMORY")
+		waitForQueryResult(t, l, a, "SELECT @@gtid_binlog_pos LIKE CONCAT('%-', @@server_id, '-%')", "0") // the comparison has logged nothing
 		if _, err := l.Servers.QueryValue(testContext(t), a, "SELECT COUNT(*) FROM app.sessions"); err != nil {
 			t.Fatal(err)
 		}

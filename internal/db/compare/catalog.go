@@ -14,6 +14,10 @@ import (
 const (
 	tablesPerPage = 1000
 
+	// The comparison must not open a table of memoryEngine. The first access after a restart logs that
+	// the table is empty, which is an errant transaction on a replica.
+	memoryEngine = "MEMORY"
+
 	// The system schemas and Baton's own schema contain data that is local to each server.
 	selectUserTablesSQL = `SELECT table_schema AS s, table_name AS n FROM information_schema.tables
 		WHERE CAST(table_schema AS BINARY) NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', '` + db.Schema + `') `
@@ -29,7 +33,11 @@ func (s *session) listTables(ctx context.Context, after TableName) ([]TableName,
 // listPriorityTables returns the tables that a faulty copy or skipped transactions most likely
 // affect: those of other engines than InnoDB, and those that changed last.
 func (s *session) listPriorityTables(ctx context.Context) (tables []TableName, err error) {
-	for _, clause := range []string{"AND engine <> 'InnoDB'", "AND update_time IS NOT NULL ORDER BY update_time DESC"} {
+	clauses := []string{"AND engine <> 'InnoDB'"}
+	if inMemory, err := s.queryTableNames(ctx, "AND engine = '"+memoryEngine+"'"); err == nil && len(inMemory) == 0 {
+		clauses = append(clauses, "AND update_time IS NOT NULL ORDER BY update_time DESC") // this opens every table
+	}
+	for _, clause := range clauses {
 		found, err := s.queryTableNames(ctx, clause)
 		if sqlbase.IsConnectionBroken(err) {
 			return nil, err
@@ -58,8 +66,15 @@ func isNoSuchTable(err error) bool {
 // describe returns the zero definition if the table does not exist. It uses SHOW statements, which
 // fail for a locked or damaged table, whereas information_schema would omit the table.
 func (s *session) describe(ctx context.Context, t TableName) (definition, error) {
-	status, err := s.Query(ctx, `SELECT table_type AS kind, engine AS engine, table_rows AS estimate, create_time AS created
-		FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`, t.Schema, t.Name)
+	const fromTable = " FROM information_schema.tables WHERE table_schema = ? AND table_name = ?"
+	status, err := s.Query(ctx, "SELECT engine AS engine"+fromTable, t.Schema, t.Name)
+	if err != nil {
+		return definition{}, err
+	}
+	if len(status) == 1 && status[0]["engine"] == memoryEngine {
+		return definition{Kind: kindTable, Engine: memoryEngine}, nil
+	}
+	status, err = s.Query(ctx, "SELECT table_type AS kind, engine AS engine, table_rows AS estimate, create_time AS created"+fromTable, t.Schema, t.Name)
 	if err != nil {
 		return definition{}, err
 	}

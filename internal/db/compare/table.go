@@ -119,6 +119,9 @@ func (t *tableComparison) start(ctx context.Context) error {
 	switch p, r := both[primary], both[replica]; {
 	case p.Kind == "" && r.Kind == "":
 		return notCompared(SchemaChanged, "the table was dropped or renamed during the comparison")
+	case p.Kind == r.Kind && (p.Engine == memoryEngine || r.Engine == memoryEngine):
+		t.result.Differences = nil // the definition was not read
+		return notCompared(UnsupportedEngine, "the engine %s stores no durable rows of its own", memoryEngine)
 	case p.Kind != kindTable || t.result.HasDataDifference():
 		t.finished, t.complete = true, p.Kind != kindTable || r.Kind != kindTable
 		return nil

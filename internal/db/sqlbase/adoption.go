@@ -22,7 +22,7 @@ func (s *Server) HasUserRows(ctx context.Context) (bool, error) {
 	}
 	defer l.Close()
 	tables, err := l.Query(ctx, "SELECT table_schema AS db, table_name AS name FROM information_schema.tables "+
-		"WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema NOT IN ("+QuoteList(append([]string{db.Schema}, systemSchemas...))+")")
+		"WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND engine <> 'MEMORY' AND table_schema NOT IN ("+QuoteList(append([]string{db.Schema}, systemSchemas...))+")")
 	if err != nil {
 		return false, fmt.Errorf("list the user tables: %w", err)
 	}
