@@ -414,7 +414,7 @@ bench-verify:
 	scripts/setup.sh bench $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	$(WITH_BINARY) BATON_E2E_VERIFY_MB='$(or $(MB),200 2000)' BATON_E2E_VERIFY_FLAVOR=$(FLAVOR) BATON_E2E_RUNS=$(or $(call user_value,RUNS),3) \
-		$(GO) test -v -count 1 -timeout 2h -run TestVerifyBenchmark ./test/e2e
+		$(GO) test -v -count 1 -timeout 2h -run TestVerifyBenchmark_BesidePtTableChecksum ./test/e2e
 
 bench-systemd:
 	scripts/setup.sh test-system

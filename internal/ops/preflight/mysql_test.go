@@ -54,7 +54,7 @@ func TestCheckAgentStartup_ReportsMisconfiguredMySQL(t *testing.T) {
 			want: []string{
 				"server of db1: it would be writable after a restart (…); set super_read_only = ON in its option file; no restart is needed",
 				"server of db1: after a restart, it would automatically replicate from its previous source (…); set skip_replica_start = ON in its option file; no restart is needed",
-				"server of db1: GTIDs are disabled, but Baton needs them to compare servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); " + cluster.EnableGTIDsRemedy + option,
+				"server of db1: GTIDs are disabled, but Baton needs them to compare servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); " + cluster.EnableGTIDsRemedy,
 				"server of db1: it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one (SELECT @@global.performance_schema); set performance_schema = ON " + option,
 				skipsOwnTransactions + option,
 			}},
