@@ -140,7 +140,7 @@ func testHugeRows(t *testing.T, p testPair) {
 }
 
 func testSchemas(t *testing.T, p testPair) {
-	for name := range strings.FieldsSeq("dropped typed indexed discarding volatile") {
+	for name := range strings.FieldsSeq("dropped typed indexed discarding cached") {
 		p.create(t, name, "PRIMARY KEY", "InnoDB", 2)
 	}
 	p.write(t, "CREATE VIEW seen AS SELECT 1", "CREATE TABLE volatile (v INT) ENGINE = MEMORY",
@@ -153,8 +153,8 @@ func testSchemas(t *testing.T, p testPair) {
 	p.expect(t, Options{}, "volatile unsupported_engine")
 	p.corrupt(t, "DROP TABLE dropped", "CREATE TABLE added (v INT)", "ALTER TABLE typed MODIFY v BIGINT", "ALTER TABLE indexed ADD KEY (v)", "DELETE FROM indexed WHERE id = 1",
 		"DROP VIEW seen", "ALTER TABLE child DROP FOREIGN KEY fk", "ALTER TABLE discarding ENGINE = MyISAM", "TRUNCATE discarding",
-		"ALTER TABLE volatile ENGINE = MEMORY")
+		"ALTER TABLE cached ENGINE = MEMORY")
 	p.expect(t, Options{Exclude: []string{"d.vol*"}}, "dropped missing_table", "added extra_table", "typed columns", "indexed definition", "indexed missing_rows 1",
-		"seen missing_table", "child definition", "discarding definition", "discarding missing_rows 1..2", "volatile unsupported_engine")
+		"seen missing_table", "child definition", "discarding definition", "discarding missing_rows 1..2", "cached unsupported_engine")
 	_ = p.expectRefusal(t, Options{Tables: []string{"d.typed", "d.typo"}}, NoSuchTable)
 }
