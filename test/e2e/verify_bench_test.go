@@ -29,6 +29,7 @@ func TestVerifyBenchmark_BesidePtTableChecksum(t *testing.T) {
 	b := verifyBench{t: t, lab: l, primary: currentPrimary(t, l)}
 	b.replica = replicaNames(l, b.primary)[0]
 	execOn(t, l, b.primary, "CREATE TABLE app.sbtest1 (id INT PRIMARY KEY, k INT NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL)")
+	execOn(t, l, b.primary, "CREATE TABLE app.promised (id BIGINT PRIMARY KEY)") // createFilledTable writes to it
 	createFilledTable(t, l, "app.seed", "text CHAR(128)", "SHA2(id, 512)", sysbenchRowsPerMB)
 	for i, size := range sizes {
 		mb, err := strconv.Atoi(size)
