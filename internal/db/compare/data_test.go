@@ -68,7 +68,29 @@ func testValues(t *testing.T, p testPair) {
 		"CREATE TABLE moved (id INT PRIMARY KEY, a CHAR(9), b CHAR(9))", "INSERT INTO moved VALUES (1, 'a,0,b', 'c'), (2, NULL, 'x')",
 		"CREATE TABLE swapped (id INT PRIMARY KEY, v INT)", "INSERT INTO swapped VALUES (1, 1), (2, 2)")
 	p.expect(t, Options{})
-	p.corrupt(t, append(updates, "REPLACE INTO moved VALUES (1, 'a', 'b,0,c'), (2, 'x', NULL)", "UPDATE swapped SET v = 3 - v")...)
+
+	// Each change alone must alter the checksum of its range, or the rows would not be compared.
+	var checksum Request
+	_, err := Run(t.Context(), func(ctx context.Context, q Request) (Response, error) {
+		if q.Op == opChecksum {
+			checksum = q
+		}
+		return p.primary.read(ctx, q)
+	}, p.replica.read, Options{Tables: []string{"d.t"}})
+	must(t, err)
+	checksum.Range = keyRange{}
+	readChecksum := func(s *testServer) string {
+		a, err := s.read(t.Context(), checksum)
+		must(t, err)
+		return a.Items[0].Digest
+	}
+	for _, update := range updates {
+		before := readChecksum(p.replica)
+		if p.corrupt(t, update); readChecksum(p.replica) == before {
+			t.Errorf("%s did not change the checksum", update)
+		}
+	}
+	p.corrupt(t, "REPLACE INTO moved VALUES (1, 'a', 'b,0,c'), (2, 'x', NULL)", "UPDATE swapped SET v = 3 - v")
 	p.expect(t, Options{}, append(want, "moved changed_rows 1..2", "swapped changed_rows 1..2")...)
 }
 
@@ -127,6 +149,12 @@ func testWithoutKey(t *testing.T, p testPair) {
 }
 
 func testHugeRows(t *testing.T, p testPair) {
+	// The difference lies beyond the bytes that fit into one checksum.
+	p.write(t, "CREATE TABLE wide (id INT PRIMARY KEY, v VARBINARY(60000))", "INSERT INTO wide SELECT n, REPEAT('a', 60000) FROM helper.n WHERE n <= 290")
+	p.corrupt(t, "UPDATE wide SET v = REPEAT('b', 60000) WHERE id = 290")
+	p.expect(t, Options{}, "wide changed_rows 290")
+	p.write(t, "DROP TABLE wide")
+
 	p.write(t, "CREATE TABLE t (id INT PRIMARY KEY, a LONGBLOB, b LONGTEXT)", "INSERT INTO t SELECT n, REPEAT('a', 200000), REPEAT('b', 200000) FROM helper.n WHERE n <= 3",
 		"CREATE TABLE inline (id INT PRIMARY KEY, v VARBINARY(60000))", "INSERT INTO inline VALUES (1, REPEAT('a', 60000))")
 	p.corrupt(t, "UPDATE t SET b = CONCAT(REPEAT('b', 199999), 'c') WHERE id = 2", "UPDATE inline SET v = REPEAT('b', 60000)")

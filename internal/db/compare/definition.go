@@ -2,6 +2,7 @@ package compare
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -156,7 +157,8 @@ type readPlan struct {
 	Index            string      `json:"index,omitempty"`
 	Key              []keyColumn `json:"key,omitempty"`
 	NonTransactional bool        `json:"non_transactional,omitempty"`
-	UseSHA2          bool        `json:"use_sha2,omitempty"`
+	// Separator stands between the values that are hashed. It is random, so that no value contains it.
+	Separator [6]byte `json:"separator"`
 	// LooseJSON adds a digest that ignores ".0" in JSON, which early MySQL 5.7 omits from doubles.
 	LooseJSON bool `json:"loose_json,omitempty"`
 }
@@ -169,7 +171,8 @@ type keyColumn struct {
 // planRead needs two definitions with equal storageProperties.
 func planRead(both [2]definition, servers [2]serverInfo) readPlan {
 	p, r := both[primary], both[replica]
-	plan := readPlan{NonTransactional: p.Engine != "InnoDB" || r.Engine != "InnoDB", UseSHA2: !servers[primary].HasMD5 || !servers[replica].HasMD5}
+	plan := readPlan{NonTransactional: p.Engine != "InnoDB" || r.Engine != "InnoDB"}
+	_, _ = rand.Read(plan.Separator[:]) // it never fails
 	for i, c := range p.Columns {
 		if !c.Virtual {
 			plan.Columns = append(plan.Columns, column{Name: c.Name, Type: c.baseType(), Nullable: c.Nullable || r.Columns[i].Nullable})

@@ -8,8 +8,9 @@ import (
 
 const (
 	// listedRows is the chunk size up to which the servers return a digest for each row.
-	listedRows   = 1000
-	maxChunkRows = 500_000
+	listedRows      = 1000
+	maxChunkRows    = 500_000
+	minChecksumRows = 200 // so many rows of the maximum size fit into group_concat_max_len
 	// chunkTime is the target duration of a read. It is below watchInterval, so that most reads need
 	// no second connection. A read of a non-transactional table blocks writers, so it is shorter.
 	chunkTime        = 70 * time.Millisecond
@@ -22,6 +23,8 @@ type keyScan struct {
 	after     key
 	atEnd     bool
 	chunkRows int64
+	// maxRows limits chunkRows. It is reduced when a chunk has too many bytes for one checksum.
+	maxRows int64
 	// listRows means that the next chunk is expected to mismatch.
 	listRows bool
 	rowsSeen [2]int64
@@ -32,7 +35,7 @@ type keyScan struct {
 }
 
 func newKeyScan(plan readPlan) keyScan {
-	scan := keyScan{chunkRows: listedRows, lastSettled: time.Now()}
+	scan := keyScan{chunkRows: listedRows, maxRows: maxChunkRows, lastSettled: time.Now()}
 	if slices.ContainsFunc(plan.Columns, func(c column) bool { return c.class() == classLarge }) {
 		scan.chunkRows = 64
 	}
@@ -100,6 +103,9 @@ func (t *tableComparison) compareChunk(ctx context.Context, rows int64) error {
 		return err
 	}
 	if both[primary].Truncated || both[replica].Truncated {
+		if op == opChecksum && both[primary].Truncated {
+			s.maxRows = max(rows/2, minChecksumRows)
+		}
 		s.shrink()
 		return nil
 	}
@@ -127,7 +133,7 @@ func (t *tableComparison) resizeChunks(elapsed time.Duration) {
 		target = lockingChunkTime
 	}
 	factor := min(max(float64(target)/float64(max(elapsed, 1)), 0.5), 2)
-	if s.chunkRows = min(int64(float64(s.chunkRows)*factor)+1, maxChunkRows); s.listRows {
+	if s.chunkRows = min(int64(float64(s.chunkRows)*factor)+1, s.maxRows); s.listRows {
 		s.chunkRows = min(s.chunkRows, listedRows)
 	}
 }

@@ -83,7 +83,7 @@ func testLocks(t *testing.T, p testPair) {
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			a, err := p.primary.read(ctx, Request{Version: protocolVersion, Op: opChecksum, Table: TableName{"d", "endless"}, TimeLimit: time.Minute,
-				Plan: readPlan{UseSHA2: true, Columns: []column{{Name: "v", Type: "int"}}}})
+				Plan: readPlan{Columns: []column{{Name: "v", Type: "int"}}}})
 			if statement == "" && !errors.Is(err, context.Canceled) || statement != "" && (a.Failure == nil || a.Failure.Reason != Locked) {
 				t.Errorf("after %q: %v, %v", statement, a.Failure, err)
 			}

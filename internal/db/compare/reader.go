@@ -139,7 +139,8 @@ func openSession(ctx context.Context, d dialer) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = conn.Exec(ctx, "SET time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', lock_wait_timeout = 1, sql_quote_show_create = 1, max_error_count = 64")
+	err = conn.Exec(ctx, "SET time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', lock_wait_timeout = 1, sql_quote_show_create = 1, "+
+		"max_error_count = 65535, group_concat_max_len = 16777216")
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("prepare a connection for the data comparison: %w", err)

@@ -27,34 +27,29 @@ func buildSelect(q Request) (statement string, keyColumns int, err error) {
 	}
 	keySQL, sorted := strings.Join(values, ", "), from+" ORDER BY "+strings.Join(order, ", ")
 
-	// Rows with a key are unique, so they cannot cancel each other in an XOR. Other rows are added.
-	const number = "CAST(CONV(%s, 16, 10) AS UNSIGNED)"
 	switch q.Op {
 	case opBoundary:
 		return fmt.Sprintf("SELECT %s, 1, '', '' %s LIMIT %d, 1", keySQL, sorted, q.Limit-1), len(p.Key), nil
 	case opChecksum:
-		return fmt.Sprintf("SELECT COUNT(*), %s %s", p.digestsSQL("BIT_XOR("+number+")"), from), 0, nil
+		// One hash for all rows costs half as much as one per row. If the servers read the rows in
+		// different orders, the mismatch only leads to a comparison row by row.
+		rows := fmt.Sprintf("GROUP_CONCAT(%s SEPARATOR X'%x')", p.rowSQL(false), p.Separator)
+		return fmt.Sprintf("SELECT COUNT(*), %s, '' %s", hashSQL(rows), from), 0, nil
 	case opRows: // the limit is so high that scanItems reports a truncation before it is reached
 		return fmt.Sprintf("SELECT %s, 1, %s %s LIMIT %d", keySQL, p.digestsSQL("%s"), sorted, maxMessageBytes/key(nil).messageBytes()+1), len(p.Key), nil
 	case opCount:
 		return fmt.Sprintf("SELECT COUNT(*), '', '' FROM (SELECT 1 %s LIMIT %d) AS limited", from, q.Limit), 0, nil
 	case opBuckets:
-		return fmt.Sprintf("SELECT CRC32(%s) %% %d, COUNT(*), %s %s GROUP BY 1", p.rowSQL(p.LooseJSON), bucketCount, p.digestsSQL("SUM("+number+")"), from), 1, nil
+		return fmt.Sprintf("SELECT CRC32(%s) %% %d, COUNT(*), %s %s GROUP BY 1", p.rowSQL(p.LooseJSON), bucketCount, p.digestsSQL("SUM(CAST(CONV(%s, 16, 10) AS UNSIGNED))"), from), 1, nil
 	}
 	return "", 0, fmt.Errorf("unknown operation %q", q.Op)
 }
 
-// hashSQL avoids CRC32, which is linear: values that two rows exchange would cancel each other.
-func (p readPlan) hashSQL(value string) string {
-	if p.UseSHA2 {
-		return "SHA2(" + value + ", 256)"
-	}
-	return "MD5(" + value + ")"
-}
+func hashSQL(value string) string { return "SHA2(" + value + ", 256)" }
 
 // digestsSQL returns the two digest columns. format receives 64 bits of a row's hash in hex.
 func (p readPlan) digestsSQL(format string) string {
-	digest := func(loose bool) string { return fmt.Sprintf(format, "LEFT("+p.hashSQL(p.rowSQL(loose))+", 16)") }
+	digest := func(loose bool) string { return fmt.Sprintf(format, "LEFT("+hashSQL(p.rowSQL(loose))+", 16)") }
 	if p.LooseJSON {
 		return digest(false) + ", " + digest(true)
 	}
@@ -72,16 +67,16 @@ func (p readPlan) rowSQL(loose bool) string {
 		}
 		switch {
 		case loose && c.Type == "json":
-			parts = append(parts, p.hashSQL("REPLACE("+name+", '.0', '')"))
+			parts = append(parts, hashSQL("REPLACE("+name+", '.0', '')"))
 		case c.class() == classLarge:
-			parts = append(parts, p.hashSQL(name))
+			parts = append(parts, hashSQL(name))
 		case c.class() == classString:
-			parts = append(parts, "LENGTH("+name+")", c.valueSQL()) // a string can contain the separator
+			parts = append(parts, name) // the separator's collation prevents any conversion
 		default:
 			parts = append(parts, c.valueSQL())
 		}
 	}
-	return "CONCAT_WS(_binary ',', " + strings.Join(parts, ", ") + ")"
+	return fmt.Sprintf("CONCAT_WS(_binary X'%x' COLLATE `binary`, %s)", p.Separator, strings.Join(parts, ", "))
 }
 
 func (p readPlan) conditionSQL(q Request) string {

@@ -14,7 +14,6 @@ import (
 // serverInfo contains the settings that decide what can be compared.
 type serverInfo struct {
 	Version        string  `json:"version"`
-	HasMD5         bool    `json:"has_md5"`
 	LowerCaseNames bool    `json:"lower_case_names"`
 	HasSource      bool    `json:"has_source"`
 	Replicating    bool    `json:"replicating"`
@@ -46,9 +45,6 @@ func (s *session) inspect(ctx context.Context) (serverInfo, error) {
 	if err := s.checkSelectPrivilege(ctx); err != nil {
 		return info, err
 	}
-	// MD5 is missing in new MySQL versions, and returns zeros in FIPS mode.
-	digest, _ := s.QueryValue(ctx, "SELECT MD5('')")
-	info.HasMD5 = digest == "d41d8cd98f00b204e9800998ecf8427e"
 	err := s.Conn.QueryRowContext(ctx, "SELECT @@lower_case_table_names > 0").Scan(&info.LowerCaseNames)
 	if err != nil {
 		return info, err

@@ -61,12 +61,16 @@ func (s *session) readItems(ctx context.Context, q Request) (a Response, err err
 	// The digest then does not cover the value. The warning's text can contain row values.
 	warnings, err := s.Query(ctx, "SHOW WARNINGS")
 	for _, w := range warnings {
-		if w["Level"] != "Note" && !slices.Contains(harmlessWarnings, w["Code"]) {
+		if w["Code"] == warnGroupConcatCut {
+			a.Items, a.Truncated = nil, true
+		} else if w["Level"] != "Note" && !slices.Contains(harmlessWarnings, w["Code"]) {
 			return a, notCompared(ReadFailed, "the server calculated a checksum with the warning %[1]s: `perror %[1]s` explains it", w["Code"])
 		}
 	}
 	return a, err
 }
+
+const warnGroupConcatCut = "1260"
 
 // harmlessWarnings are about deprecated syntax and the memory of the range optimizer.
 var harmlessWarnings = []string{"1287", "1681", "3170", "3719", "3778", "4079"}
