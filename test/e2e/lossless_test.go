@@ -46,6 +46,10 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// The agent logs a condition only when it begins, so it must end before the next change.
+		if _, err := waitCondition(ctx, l, primary, cluster.SemiSyncOff, false); err != nil {
+			t.Fatal(err)
+		}
 		after, err := os.ReadFile(log)
 		if err != nil {
 			t.Fatal(err)
