@@ -200,7 +200,8 @@ type PrimaryOps interface {
 	ListAckWaiters(ctx context.Context) ([]AckWaiter, error)
 	// KillAckWaiters kills the sessions whose commit is waiting for a semi-sync acknowledgement, so
 	// that their clients get no commit confirmation. The changes of these commits stay in this
-	// server's data. The caller must first ensure that no response can reach those clients.
+	// server's data. If a commit is waiting, it also kills all other client sessions and makes the
+	// server read-only, or returns ErrLockWait.
 	KillAckWaiters(ctx context.Context) (killed int, err error)
 
 	// KillRemoteSessions kills the sessions of clients on other hosts. Use it on a former primary,

@@ -151,9 +151,8 @@ var errNoResponse = errors.New("the server did not respond in time")
 // setReadOnlyInNewSession makes one attempt to enable read_only in a new session. Opening the new
 // session ends the previous session, whose last statement might otherwise make the server writable.
 //
-// setReadOnlyInNewSession also kills the commits that wait for a semi-sync acknowledgement. It must
-// run after the firewall is closed and the client sockets are destroyed, so that no client receives
-// an OK for those commits.
+// setReadOnlyInNewSession also kills the commits that wait for a semi-sync acknowledgement. No client
+// receives an OK for those commits.
 func (h *Host) setReadOnlyInNewSession(ctx context.Context, killClientSessions bool) (err error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()

@@ -3,8 +3,10 @@ package dbtest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -129,6 +131,39 @@ func testReadOnlyBehindTableLock(t *testing.T, db1 *testNode) {
 	}
 }
 
+// killAckWaitersWhileClientsConnect uses clients that no firewall gate blocks. No replica acknowledges,
+// so none of them may receive OK.
+func killAckWaitersWhileClientsConnect(t *testing.T, n *testNode, s db.Session, firstID int) {
+	if err := s.SetReadOnly(testContext(t), false, 0); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(testContext(t))
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	const workers = 16
+	pool := n.Client(t, "app", "app")
+	defer pool.Close()
+	for worker := range workers {
+		clients.Go(func() {
+			for id := firstID + worker; ctx.Err() == nil; id += workers {
+				if _, err := pool.ExecContext(ctx, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", id)); err == nil {
+					t.Errorf("a client received OK for row %d although no replica acknowledged it", id)
+					return
+				}
+			}
+		})
+	}
+	n.WaitForValue(t, "1", fmt.Sprintf(`SELECT COUNT(*) >= %d AND SUM(state LIKE 'Waiting for semi-sync ACK%%') > 0
+		FROM information_schema.processlist WHERE info LIKE 'INSERT INTO app.t %%'`, workers))
+	if _, err := s.KillAckWaiters(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	if !n.observe().Server.ReadOnly {
+		t.Error("the server is writable after KillAckWaiters")
+	}
+}
+
 func testAckWaiters(t *testing.T, db1, db2 *testNode) {
 	s := db1.openSession()
 	if err := s.SetSourceSemiSync(testContext(t), true, 1); err != nil {
@@ -171,6 +206,7 @@ func testAckWaiters(t *testing.T, db1, db2 *testNode) {
 	}
 	db1.waitForRow(200)
 	if db1.options.Flavor == flavor.MariaDB { // one session waits for a whole commit group
+		db1.Exec(t, "SET GLOBAL read_only = OFF")
 		db1.Exec(t, "SET GLOBAL binlog_commit_wait_count = 2, GLOBAL binlog_commit_wait_usec = 60000000")
 		group := []func() error{db1.execInBackground("INSERT INTO app.t VALUES (202)"), db1.execInBackground("INSERT INTO app.t VALUES (203)")}
 		db1.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
@@ -178,6 +214,9 @@ func testAckWaiters(t *testing.T, db1, db2 *testNode) {
 		if _, err := s.KillAckWaiters(testContext(t)); err != nil || group[0]() == nil || group[1]() == nil {
 			t.Errorf("a client of the commit group received OK, or KillAckWaiters failed: %v", err)
 		}
+	}
+	for round := range 5 {
+		killAckWaitersWhileClientsConnect(t, db1, s, 100_000*(round+1))
 	}
 	remote := db1.Client(t, "app", "app")
 	if err := remote.PingContext(testContext(t)); err != nil {

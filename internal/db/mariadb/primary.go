@@ -104,24 +104,13 @@ func (s *session) waitForFirstReplica(ctx context.Context) error {
 // KillAckWaiters implements db.PrimaryOps. It uses KILL CONNECTION: the client loses its
 // connection, and the change stays in this server's data (tested on 10.11). KILL QUERY would return
 // OK for an unacknowledged commit.
-//
-// One session waits for a whole commit group, and killing it completes the other commits of the group.
-// Their thread states do not identify them, so every client that runs a statement is killed first.
 func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
 	err = s.RunStep(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
 		waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
 		if err != nil || len(waiters) == 0 {
 			return err
 		}
-		rows, err := s.Conn.Query(ctx, `SELECT id AS id FROM information_schema.processlist
-			WHERE user <> 'system user' AND (state LIKE ? OR user <> ? AND (info IS NOT NULL OR command IN ('Query', 'Execute', 'Bulk_execute')))
-			ORDER BY state LIKE ?`, sqlbase.AckWaitState, s.server.Agent.User, sqlbase.AckWaitState)
-		for _, row := range rows {
-			if err := sqlbase.KillConnection(ctx, s.Conn, sqlbase.ParseNumber(row["id"])); err != nil {
-				return err
-			}
-			released++
-		}
+		released, err = s.KillAckWaitersAndSetReadOnly(ctx, "SET GLOBAL read_only = ON", func() error { return nil })
 		return err
 	})
 	return released, err

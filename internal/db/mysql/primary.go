@@ -209,32 +209,40 @@ func (s *session) listCommittingSessions(ctx context.Context) (committing []db.A
 // KillAckWaiters implements db.PrimaryOps. KILL CONNECTION disconnects the client, but the session
 // keeps waiting for its acknowledgement. Only turning semi-sync off releases the session. The
 // commit then returns OK, which the disconnected client never receives (both tested on 9.7). So the
-// method disconnects every committing client, turns semi-sync off, and turns it on again when all
+// method disconnects every client, turns semi-sync off, and turns it on again when all
 // killed sessions have ended.
 func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
-	killed := map[uint64]bool{}
 	err = s.RunStep(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
-		for {
-			waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
-			if err != nil || len(waiters) == 0 {
-				return err
-			}
-			if waiters, err = s.listCommittingSessions(ctx); err != nil {
-				return err
-			}
-			for _, w := range waiters {
-				if err := sqlbase.KillConnection(ctx, s.Conn, w.Thread); err != nil {
-					return err
-				}
-				killed[w.Thread] = true
-			}
-			if haveEnded, err := s.releaseKilledSessions(ctx, waiters); err != nil || haveEnded {
-				return err
-			}
+		waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
+		if err != nil || len(waiters) == 0 {
+			return err
 		}
+		s.server.distrustSuperReadOnlyFor(time.Hour) // see setReadOnly
+		released, err = s.KillAckWaitersAndSetReadOnly(ctx, "SET GLOBAL super_read_only = ON", func() error { return s.releaseAckWaiters(ctx) })
+		if err != nil {
+			s.server.trustSuperReadOnlyAgainWithin(7 * time.Second) // longer than the connection's lock_wait_timeout
+			return err
+		}
+		s.server.trustSuperReadOnlyAgainWithin(0)
+		return nil
 	})
+	return released, err
+}
 
-	return len(killed), err
+// releaseAckWaiters releases the commits of killed sessions until none is waiting.
+func (s *session) releaseAckWaiters(ctx context.Context) error {
+	for {
+		waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
+		if err != nil || len(waiters) == 0 {
+			return err
+		}
+		if waiters, err = s.listCommittingSessions(ctx); err != nil {
+			return err
+		}
+		if haveEnded, err := s.releaseKilledSessions(ctx, waiters); err != nil || haveEnded {
+			return err
+		}
+	}
 }
 
 // maxSemiSyncOffDuration returns how long semi-sync may stay off while killed sessions end. The
