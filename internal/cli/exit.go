@@ -42,8 +42,8 @@ var exitCodes = [...]struct {
 	{exitUnreachable, "the agent on this host does not respond"},
 	{exitTimeout, "not finished within --timeout; the operation may continue, see `baton status`"},
 	{exitRemoved, "`baton run` under systemd: the agent has stopped because its node was removed"},
-	{exitDataDiffers, "`baton verify`: the data differs"},
-	{exitNotCompared, "`baton verify`: no difference was found, but a replica or a table was not compared"},
+	{exitDataDiffers, "`baton verify`, `baton adopt`: the data differs"},
+	{exitNotCompared, "`baton verify`, `baton adopt`: no difference was found, but a replica or a table was not compared"},
 	{exitInterrupted, "interrupted; the operation may continue, see `baton status`"},
 }
 

@@ -93,7 +93,7 @@ docs/migration.md describes the next steps.`,
 	cmd.Flags().StringVar(&from, "from", "", "the `tool` that the files belong to (default: detected from their contents): "+
 		strings.Join(importer.ToolNames(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
-	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: fast, balanced or wan")
+	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: short, fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "operating mode: active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringSliceVar(&instances, "vrrp-instance", nil,

@@ -74,7 +74,7 @@ the certificates. Keep it in a safe place, not on the nodes.`,
 		RunE: func(*cobra.Command, []string) error { return e.initCluster(n) },
 	}
 
-	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: fast, balanced (also for sites up to 50 ms apart) or wan")
+	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: short, fast, balanced (also for sites up to 50 ms apart) or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "operating mode: active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", flavor.MariaDB, "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")

@@ -30,9 +30,8 @@ agent keeps running. A restart is refused during a failover or switchover. It is
 refused on a primary whose agent announces addresses by BGP itself, because the sessions
 end with the process: switch over first.
 
-(Stopping or restarting the service on a primary causes a switchover, which takes about
-0.1 s.)`,
-		Example: "  apt-get install baton && baton restart     # on one node after the other",
+(Stopping or restarting the service on a primary causes a switchover.)`,
+		Example: "  baton config check && baton restart     # on one node after the other",
 		Args:    NoArgs,
 		RunE: e.withAgentClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
