@@ -48,7 +48,7 @@ func (r serverStatus) isFreshAndAccurate(now cluster.Instant, maxAge time.Durati
 }
 
 // measureLags records the primary's position and updates the lag of every replica for which it is
-// known. It is the only source of lag figures (docs/load.md, "How lag is measured").
+// known. It is the only source of lag figures (docs/dev/design.md#how-lag-is-measured).
 func (n *Node) measureLags(now cluster.Instant) {
 	n.lags, n.sharedLags = map[cluster.NodeName]cluster.Lag{}, map[cluster.NodeName]time.Duration{}
 	if n.Settings.Service {
