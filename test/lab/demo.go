@@ -8,6 +8,7 @@ import (
 	"io"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab/load"
@@ -108,7 +109,7 @@ func (l *Lab) lastSwitch(ctx context.Context, socket string) (s timeline.Switch,
 	return s, nil
 }
 
-// printDemoResult prints Baton's report of a switch, followed by what the clients observed.
+// printDemoResult prints Baton's report of a switch. Its first line below the title is what the clients observed.
 func printDemoResult(out io.Writer, s timeline.Switch, v Verdict, verbose bool) error {
 	text := timeline.TextRenderer{Width: demoWidth}
 	report := text.WriteShortReport
@@ -117,19 +118,21 @@ func printDemoResult(out io.Writer, s timeline.Switch, v Verdict, verbose bool) 
 	} else { // the clients' own count of failed writes replaces the line about the drain
 		s.Spans = slices.DeleteFunc(slices.Clone(s.Spans), func(sp timeline.Span) bool { return sp.Step == timeline.StepDrainClients })
 	}
-	if err := report(out, s); err != nil {
+	var rendered strings.Builder
+	if err := report(&rendered, s); err != nil {
 		return err
 	}
 	if verbose {
-		fmt.Fprintf(out, "\nclient results\n  connects   %d new connections: %d failed, %d closed during login, %d took 1 s or more\n",
+		fmt.Fprintf(&rendered, "\nclient results\n  connects   %d new connections: %d failed, %d closed during login, %d took 1 s or more\n",
 			v.Connects.Total, sumCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow)
 	}
 	splitBrain := "no split-brain"
 	if v.DoubleWriters > 0 {
 		splitBrain = fmt.Sprintf("%d in split-brain", v.DoubleWriters)
 	}
-	_, err := fmt.Fprintf(out, "  clients    failed writes: %d, outage %.0f ms; %d writes acknowledged, %d lost, %s\n",
-		sumCounts(v.Failures), v.OutageMS, v.Acknowledged, v.Lost, splitBrain)
+	title, details, _ := strings.Cut(rendered.String(), "\n")
+	_, err := fmt.Fprintf(out, "%s\n  clients    failed writes: %d, outage %.0f ms; %d writes acknowledged, %d lost, %s\n%s",
+		title, sumCounts(v.Failures), v.OutageMS, v.Acknowledged, v.Lost, splitBrain, details)
 	return err
 }
 

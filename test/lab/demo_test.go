@@ -19,8 +19,8 @@ func TestDemoResult_ReportsWhatTheClientsObserved(t *testing.T) {
 			if err := printDemoResult(&out, s, v, verbose); err != nil {
 				t.Fatal(err)
 			}
-			if text := out.String(); !strings.HasSuffix(text, want) || strings.Contains(text, "steps by node") != verbose {
-				t.Errorf("with verbose = %t, want the ending %q:\n%s", verbose, want, text)
+			if text := out.String(); !strings.HasSuffix(strings.SplitAfter(text, "\n")[1], want) || strings.Contains(text, "steps by node") != verbose {
+				t.Errorf("with verbose = %t, want the second line to end with %q:\n%s", verbose, want, text)
 			}
 		}
 	}
