@@ -42,6 +42,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 			h.writeTimedOut.Store(false)
 			h.lastWriteDuration.Store(0)
 			h.opts.Loop.OnWriteProbeResult(WriteProbeResult{})
+			next.Reset(clock.TimeUntilNextTick(now.Config.Detection.Normal))
 			continue
 		}
 

@@ -180,6 +180,9 @@ func (k *Renewer) Run(ctx context.Context) {
 func (k *Renewer) timeUntilRenewal() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if !k.holder.WantsLease() { // nothing is due, and SetDesiredEpoch wakes Run when that changes
+		return clock.TimeUntilNextTick(k.holder.Settings.RenewInterval)
+	}
 	return k.holder.TimeToNextLeaseWrite(clock.Now())
 }
 
@@ -273,7 +276,7 @@ func (k *Renewer) RunRenewalsByVoters(ctx context.Context) {
 		q, voters := k.holder.NextVoteRequest(now, k.opts.StoreDowntime(now))
 		wait := k.holder.VoteRequestInterval(now)
 		if len(voters) == 0 {
-			wait = k.holder.Settings.HeartbeatInterval // requestVotesNow wakes this loop earlier if needed
+			wait = clock.TimeUntilNextTick(k.holder.Settings.HeartbeatInterval) // requestVotesNow wakes this loop earlier if needed
 		}
 		k.mu.Unlock()
 		next.Reset(max(wait, time.Millisecond))

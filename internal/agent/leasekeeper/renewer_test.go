@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -25,6 +26,28 @@ func TestPrepareVoterChange_DoesNotRepeatVoteRequestAtOnce(t *testing.T) {
 	if n := len(k.requestVotesNow); n != 1 {
 		t.Errorf("%d vote requests were triggered, want 1", n)
 	}
+}
+
+// Without a desired lease, Run waits for the agent's common tick. A promotion must not wait for that tick.
+func TestRenewer_AcquiresLeaseWithoutWaitingForTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var writes atomic.Int64
+		s := cluster.Settings{Lease: 4 * time.Hour, RenewInterval: time.Hour, StoreTimeout: time.Hour}
+		k := NewRenewer(node.LeaseHolder{Settings: s, Self: "db1"}, RenewerOptions{OnRenewed: func(cluster.Instant) {},
+			Renew: func(context.Context, node.LeaseRenewal) (cluster.Revision, error) {
+				return cluster.Revision(writes.Add(1)), nil
+			}})
+		go k.Run(t.Context())
+		synctest.Wait()
+		if n := writes.Load(); n != 0 {
+			t.Fatalf("%d lease writes without a desired lease", n)
+		}
+		k.SetDesiredEpoch(1, &node.ClusterCache{RecordRev: 1})
+		synctest.Wait()
+		if !k.HeldLease().IsValid(1, clock.Now()) {
+			t.Errorf("the lease is not held after %d writes", writes.Load())
+		}
+	})
 }
 
 // The next agent may take longer to start than a short lease lasts.

@@ -65,6 +65,9 @@ func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, recordRev cluster.Rev
 	return changed
 }
 
+// WantsLease reports whether this node should hold the lease of some epoch.
+func (k *LeaseHolder) WantsLease() bool { return k.epoch != 0 }
+
 // IsRenewing reports whether a lease is wanted and has been neither revoked nor lost.
 func (k *LeaseHolder) IsRenewing(now cluster.Instant) bool {
 	return k.epoch > k.Current.RevokedEpoch && !k.Current.IsExpiredOrRevoked(k.epoch, now)
