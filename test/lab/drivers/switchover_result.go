@@ -83,7 +83,8 @@ func (c *RequestCounts) add(attempts []attempt, switchovers []faultSpan) {
 
 // PrintTable prints one line for each client.
 func (r SwitchoverResult) PrintTable(out io.Writer) error {
-	fmt.Fprintf(out, "%d switchovers, %s, %+v\n%v\n\n", r.Switchovers, r.Server, r.Options, r.Machine)
+	fmt.Fprintf(out, "%d switchovers, %s, %+v\n%d cores, load average %s before and %s after\n\n", r.Switchovers, r.Server, r.Options,
+		r.Machine.Cores, r.Machine.LoadBefore, r.Machine.LoadAfter)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "DRIVER\tSETTINGS\tFAILED\tPER SWITCHOVER\tFAILED BUT COMMITTED\tLOST\tDUPLICATED\tREQUESTS\tLONGEST WAIT: MEDIAN (WORST)\tERRORS")
 	for _, c := range r.Clients {

@@ -56,7 +56,7 @@ func RunSwitchovers(ctx context.Context, o Options, progress io.Writer) (r Switc
 	}
 	err = lab.WithLab(ctx, options, progress, func(l *lab.Lab) error {
 		b.lab, r.Machine, r.Options = l, lab.LocalMachine(), b.Switchovers
-		err := lab.RunSteps(func() error { return b.createTable(ctx) }, func() error { return b.startGroup(ctx, g) })
+		err := lab.RunSteps(func() error { return b.createTable(ctx) }, func() error { return b.startGroup(ctx, g) }, g.requireRunningClient)
 		for err == nil && len(g.spans) < b.Switchovers.Count {
 			err = b.runSwitchover(ctx, g)
 		}
@@ -125,6 +125,16 @@ func (b *Bench) switchoverClients() (*clientGroup, error) {
 		err = fmt.Errorf("no driver is selected; use Java drivers or some of %v", switchoverDrivers)
 	}
 	return g, err
+}
+
+// requireRunningClient returns an error if all clients were skipped, because no request could then fail.
+func (g *clientGroup) requireRunningClient() error {
+	for _, c := range g.cases {
+		if c.skipReason == "" {
+			return nil
+		}
+	}
+	return errors.New("all selected clients were skipped; run make client-drivers to install them")
 }
 
 // configureClient adapts a client to the switchover benchmark.
