@@ -195,7 +195,7 @@ func primaryHealthEvidence(s Snapshot, st Status) []string {
 	if len(row.Unreachable) > 0 {
 		add("%s cannot reach its server; a majority is %d of %d nodes", JoinNames(row.Unreachable),
 			s.Settings.Majority(), len(s.Settings.Nodes))
-	} else if isNode {
+	} else if isNode && !st.Store.Unreachable { // without the store, the reports are outdated
 		add("no node reports its server as unreachable")
 	}
 

@@ -111,6 +111,11 @@ func AssessHealth(st Status) Health {
 	if !isDown && !st.Store.Unreachable { // otherwise the readiness reasons only repeat the problems above
 		h.addReadinessReasons(st)
 	}
+	if st.Reason == cluster.Superseded { // the survivors ignore this node, so they only seem to be down
+		h.Problems = slices.DeleteFunc(h.Problems, func(p Problem) bool {
+			return p.Reason != cluster.Superseded && !(slices.Contains(p.Nodes, st.Node) && slices.Contains(nodeFailures, p.Reason))
+		})
+	}
 
 	h.linkCauses(st)
 	h.addNextSteps(st)
@@ -144,6 +149,8 @@ func (h *Health) summarize(st Status) string {
 		return st.Terminology().Sprintf("unknown whether clients can %s: Baton manages no primary yet", verb)
 	case h.State == Down:
 		return "clients cannot " + verb
+	case st.Reason == cluster.Superseded:
+		return fmt.Sprintf("unknown whether clients can %s: the cluster was recovered without %s", verb, st.Node)
 	case primary == "" && st.Store.Unreachable:
 		return fmt.Sprintf("unknown whether clients can %s: %s has no quorum", verb, st.Node)
 	case primary == "":
@@ -312,7 +319,8 @@ func (st Status) clusterProblems(isDown bool) (all []Problem) {
 func (st Status) lostQuorumProblem() Problem {
 	p, missing := Problem{Reason: cluster.StoreUnavailable, Severity: reasons.Critical}, st.nodesOutOfContact()
 	for _, n := range st.Nodes {
-		if n.RuntimeRole == RoleUnreachable {
+		// The failure of a minority does not end the quorum, and may be much older than its loss.
+		if n.RuntimeRole == RoleUnreachable && 2*st.Online <= len(st.Nodes) {
 			p.Since = max(p.Since, n.LastContact)
 		}
 	}

@@ -45,7 +45,8 @@ func (st Status) nodeProblems(n NodeStatus) (all []Problem) {
 	for _, missing := range n.MissingPrerequisites {
 		all = with(reasons.Warning, cluster.MisconfiguredNode, cluster.NewMessage("prevents-active-mode", "prevents active mode: %s", missing), "")
 	}
-	if n.PendingChecks != "" {
+	// The notice says that no action is needed, which contradicts a report of blocked clients.
+	if _, isBlocked := n.findCondition(clientBlocks...); n.PendingChecks != "" && !isBlocked {
 		all = with(reasons.Notice, cluster.ThresholdPending, cluster.NewMessage("checks-pending", "beyond the limit, but not yet for the configured time: %s", n.PendingChecks), "")
 	}
 	return all
@@ -57,7 +58,11 @@ func (st Status) shouldReplicate(n NodeStatus) bool {
 
 // IsMisleading reports whether a condition is only the connection error of an intact replica. Its
 // receiver cannot connect to a failed primary, and the primary blocks a replica whose applier is stopped.
+// A new primary serves before it and the replicas have left the failed one.
 func (st Status) IsMisleading(n NodeStatus, c cluster.Condition) bool {
+	if st.Phase == cluster.PhasePromoting && (!n.ApplierStopped || st.IsServing(n)) {
+		return c.Reason == cluster.ReplicaBroken
+	}
 	if n.ApplierStopped {
 		return c.Reason == cluster.ReplicaBroken && n.Replication == ReplicationStopped && n.ReplError == c.Detail && st.shouldReplicate(n)
 	}

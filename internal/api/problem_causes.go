@@ -21,6 +21,12 @@ var (
 		cluster.ReaderAddressUnbound, cluster.AwaitingPromises, cluster.NoEligibleCandidate, cluster.TooFewAckReplicas, cluster.AwaitingFence}
 )
 
+// clientBlocks are the conditions of a primary whose clients wait or are refused.
+var clientBlocks = []cluster.Reason{cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked, cluster.ConnectionsExhausted}
+
+// checksOfBlockedClients are the resource checks that waiting clients drive beyond their limits.
+var checksOfBlockedClients = []string{"latency", "connections", "locks", "errors"}
+
 // RootCauses returns the problems that no other problem explains, worst first.
 func (h Health) RootCauses() []Problem { return h.ConsequencesOf(Problem{}) }
 
@@ -56,6 +62,8 @@ func (h *Health) findDirectCause(st Status, p Problem) *Problem {
 	switch {
 	case st.Store.Unreachable && (needsAgent || p.Reason == cluster.NodeUnreachable):
 		return h.findProblem("", cluster.StoreUnavailable)
+	case st.isEffectOfLostNodes(p.Reason):
+		return h.findProblem("", cluster.NodesLost)
 	case needsAgent:
 		return h.findNodeFailure(st, func(n NodeStatus) bool { return n.RuntimeRole == RoleUnreachable })
 	case slices.Contains(effectsOfMissingReplica, p.Reason):
@@ -65,6 +73,8 @@ func (h *Health) findDirectCause(st Status, p Problem) *Problem {
 		return h.findProblem("", cluster.NoRemoteAck, cluster.AckSetEmpty)
 	case p.Reason == cluster.ConnectionsExhausted:
 		return h.findProblem("", cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked)
+	case p.Reason == cluster.Degraded && st.exceedsOnlyChecksOfBlockedClients(p.Nodes):
+		return h.findProblem(p.Nodes[0], clientBlocks...)
 	case len(p.Nodes) == 1 && (p.IsForecast || slices.Contains(nodeFailures, p.Reason)):
 		n, _ := st.findNode(p.Nodes[0])
 		if host, _ := st.findNode(n.Host); host.RuntimeRole == RoleUnreachable {
@@ -73,6 +83,35 @@ func (h *Health) findDirectCause(st Status, p Problem) *Problem {
 		return h.findProblem(n.Name, nodeFailures...)
 	}
 	return nil
+}
+
+// isEffectOfLostNodes reports whether a problem remains until the nodes that a recovery has left
+// out return, because the survivors are too few to end it.
+func (st Status) isEffectOfLostNodes(reason cluster.Reason) bool {
+	if len(st.LostNodes) == 0 {
+		return false
+	}
+	primary, _ := st.findNode(st.Primary)
+	isReplica := func(n NodeStatus) bool { return n.Role == cluster.DataRole && n.Name != primary.Name }
+	switch reason {
+	case cluster.NoStoreQuorum, cluster.NoLeaseQuorum:
+		return len(st.Nodes) < 3
+	case cluster.AckSetEmpty:
+		return !slices.ContainsFunc(st.Nodes, isReplica)
+	case cluster.NoRemoteAck, cluster.AcksFromOneSite:
+		return !slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool { return isReplica(n) && n.Site != primary.Site })
+	}
+	return false
+}
+
+// exceedsOnlyChecksOfBlockedClients reports whether nodes is one node, and blocked clients would
+// explain all of its failing resource checks. A full disk stays a problem of its own.
+func (st Status) exceedsOnlyChecksOfBlockedClients(nodes []cluster.NodeName) bool {
+	if len(nodes) != 1 {
+		return false
+	}
+	n, _ := st.findNode(nodes[0])
+	return len(n.BreachedChecks) > 0 && !slices.ContainsFunc(n.BreachedChecks, func(check string) bool { return !slices.Contains(checksOfBlockedClients, check) })
 }
 
 // findNodeFailure returns the failure of the first matching node that has one, or nil.

@@ -96,7 +96,7 @@ func (st Status) clusterSteps(p Problem) (steps []NextStep) {
 		return []NextStep{newStep(StepCheck, "baton store member list")}
 	case cluster.NodesLost:
 		for _, n := range st.LostNodes {
-			steps = append(steps, st.readmissionSteps(n)...)
+			steps = append(steps, st.readmissionSteps(n, "when its agent runs again")...)
 		}
 	case cluster.VotesShareHost, cluster.PrimaryIsNeverPromote:
 		if st.Preview != nil && st.Preview.Switchover.Candidate != "" {
@@ -124,8 +124,7 @@ func (st Status) lastResortSteps(p Problem) []NextStep {
 	return nil
 }
 
-func (st Status) readmissionSteps(n cluster.NodeName) []NextStep {
-	const when = "when its agent runs again"
+func (st Status) readmissionSteps(n cluster.NodeName, when string) []NextStep {
 	if st.Service {
 		return []NextStep{newStep(StepRepair, "baton node readmit %s", n).withNote(when)}
 	}
@@ -157,6 +156,11 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 			return []NextStep{readLog, newStep(StepRepair, "%s", start).onHost(n.Name)}
 		}
 		return []NextStep{readLog}
+	case cluster.Superseded:
+		steps := st.readmissionSteps(n.Name, "review the transactions first")
+		repair := &steps[len(steps)-1]
+		repair.Note = "on a node of the recovered cluster" + st.Terminology().SelectMessage(": "+repair.Note, "")
+		return steps
 	case cluster.RepairFailing, cluster.HookFailed:
 		return []NextStep{readLog}
 	case cluster.DiskUnfit:

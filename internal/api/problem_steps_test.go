@@ -31,6 +31,23 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 			r.Error, r.Started, r.Receiving, r.Applier = "refused", true, false, isApplying
 		})
 	}
+	longLock := func(check string) api.Snapshot {
+		return withCondition("db1", cluster.Condition{Reason: cluster.WritesLocked, Command: "KILL 7;"}, func(f *cluster.Fact) {
+			f.PendingChecks, f.CheckBreaches = "connections", []cluster.CheckBreach{{Check: "locks"}, {Check: check}}
+			f.Conditions = append(f.Conditions, cluster.Condition{Reason: cluster.Degraded})
+		})
+	}
+	promoting := withCondition("db1", cluster.Condition{Reason: cluster.ReplicaBroken}, func(f *cluster.Fact) { f.Server.Replica.Source = "db2" })
+	promoting.Record.Phase, promoting.World = cluster.PhasePromoting, nil
+	recovered := withCondition("db1", cluster.Condition{Reason: cluster.NodesLost}, func(f *cluster.Fact) {
+		f.Conditions = append(f.Conditions, cluster.Condition{Reason: cluster.AckSetEmpty})
+	})
+	recovered.Settings.Nodes, recovered.Addresses.LostNodes, recovered.World = recovered.Settings.Nodes[:1], []cluster.NodeName{"db2"}, nil
+	superseded := apitest.QuorumLost()
+	superseded.Record = cluster.Record{Epoch: 1_000_000, Phase: cluster.PhaseFencing, Reason: cluster.Superseded}
+	own := superseded.Facts[superseded.Node]
+	own.Value.Conditions = []cluster.Condition{{Reason: cluster.Superseded}}
+	superseded.Facts[superseded.Node], superseded.World = own, nil
 	for name, c := range map[string]struct {
 		snapshot api.Snapshot
 		want     string
@@ -39,10 +56,15 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 		"dead primary":  {apitest.PausedWithPrimaryDown(), "down | primary-down, systemctl start baton | paused, baton resume"},
 		"lock": {withCondition("db1", cluster.Condition{Reason: cluster.WritesLocked, Command: "KILL 7;"}, func(*cluster.Fact) {}),
 			"down | writes-locked, KILL 7;"},
-		"no report yet":    {errant(cluster.ErrantSummary{}), "degraded | errant-transactions, baton status --wait"},
-		"no rewind":        {errant(cluster.ErrantSummary{ReportPath: "r"}), "degraded | errant-transactions, baton lost, baton rejoin db3 --reclone"},
-		"connection error": {refused(true), "degraded | replication-broken, SHOW REPLICA STATUS;"},
-		"stopped applier":  {refused(false), "degraded | replication-stopped, START REPLICA;"},
+		"long lock":          {longLock("latency"), "down | writes-locked, KILL 7;"},
+		"lock and full disk": {longLock("disk"), "down | writes-locked, KILL 7; | degraded, baton explain degraded"},
+		"promotion":          {promoting, "degraded | switch-in-progress, baton status --wait"},
+		"after a recovery":   {recovered, "degraded | nodes-lost, baton lost, baton node readmit db2 --rewind"},
+		"on a lost node":     {superseded, "unknown | superseded, baton lost, baton node readmit db2 --rewind"},
+		"no report yet":      {errant(cluster.ErrantSummary{}), "degraded | errant-transactions, baton status --wait"},
+		"no rewind":          {errant(cluster.ErrantSummary{ReportPath: "r"}), "degraded | errant-transactions, baton lost, baton rejoin db3 --reclone"},
+		"connection error":   {refused(true), "degraded | replication-broken, SHOW REPLICA STATUS;"},
+		"stopped applier":    {refused(false), "degraded | replication-stopped, START REPLICA;"},
 		"pending check": {withCondition("db1", cluster.Condition{}, func(f *cluster.Fact) { f.Conditions, f.PendingChecks = nil, "cpu" }),
 			"healthy | check-pending, baton explain check-pending"},
 	} {
@@ -68,6 +90,24 @@ func TestRecoveryCommand_NeedsMajorityOutOfContact(t *testing.T) {
 		s.Facts[s.Node] = own
 		if got := api.NewStatus(s).RecoveryCommand; strings.HasPrefix(string(got), "baton recover --lost") != want {
 			t.Errorf("with links to %v: got %q", links, got)
+		}
+	}
+}
+
+func TestLostQuorum_IsNotDatedByFailureOfMinority(t *testing.T) {
+	minority := apitest.OneHostDown()
+	minority.Store.Unreachable = true
+	for want, s := range map[bool]api.Snapshot{true: apitest.QuorumLost(), false: minority} {
+		if p := api.NewStatus(s).Health.Problems[0]; p.Reason != cluster.StoreUnavailable || (p.Since != "") != want {
+			t.Errorf("got %s since %q, want a lost quorum with a start time: %v", p.Reason, p.Since, want)
+		}
+	}
+}
+
+func TestIsSettled_NotWhileAllWritesAreBlocked(t *testing.T) {
+	for reason, want := range map[cluster.Reason]bool{cluster.WritesLocked: false, cluster.CommitsBlocked: false, cluster.RowsLocked: true} {
+		if st := api.NewStatus(withCondition("db1", cluster.Condition{Reason: reason}, func(*cluster.Fact) {})); st.IsSettled() != want {
+			t.Errorf("%s: want settled %v, got the reasons %q", reason, want, st.WhyUnsettled(api.DefaultMaxLag))
 		}
 	}
 }

@@ -46,6 +46,7 @@ func (st Status) WhyUnsettled(maxLag time.Duration) (all []string) {
 	}
 	for _, n := range st.Nodes {
 		why := ""
+		block, isBlocked := n.findCondition(cluster.WritesLocked, cluster.CommitsBlocked)
 		switch {
 		case n.RuntimeRole == RoleUnreachable:
 			why = "its agent does not respond"
@@ -54,6 +55,8 @@ func (st Status) WhyUnsettled(maxLag time.Duration) (all []string) {
 			why = "the service does not listen on all its ports or does not pass its checks"
 		case n.Name == st.Primary && (!st.IsServing(n) || n.WriteError != ""):
 			why = cmp.Or(n.WriteError, "it does not serve clients")
+		case n.Name == st.Primary && isBlocked:
+			why = fmt.Sprintf("all writes are blocked (%s)", block.Reason)
 		case n.Name != st.Primary && !st.Service:
 			_, why = st.ObserveReplica(n).Assess(maxLag)
 		}

@@ -215,6 +215,8 @@ type NodeStatus struct {
 	Conditions    []cluster.Condition `json:"conditions,omitempty"`
 	// PendingChecks names the resource checks that exceed their limit, but not yet for the configured time.
 	PendingChecks string `json:"pending_checks,omitempty"`
+	// BreachedChecks names the resource checks that have exceeded their limit for the configured time.
+	BreachedChecks []string `json:"breached_checks,omitempty"`
 	// RejoinStep is the rejoin that would repair the node. It is absent if the node needs none.
 	RejoinStep *NextStep `json:"rejoin_step,omitempty"`
 	// PlannedSteps and MissingPrerequisites are set for a node in observe mode. They list what its
@@ -337,6 +339,9 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
 	row.PlannedSteps, row.MissingPrerequisites, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.Rewindable, row.PendingChecks = f.ErrantReport.Undoable, f.PendingChecks
+	for _, breach := range f.CheckBreaches {
+		row.BreachedChecks = append(row.BreachedChecks, breach.Check)
+	}
 	row.setLag(s.lagOf(n.Name))
 	row.setServiceStatus(f.Service)
 	row.RuntimeRole = runtimeRoleOf(s, n, seen)

@@ -187,10 +187,10 @@ func (o Observation) problems() (all []Problem) {
 	case st.Store.Unreachable && st.RecoveryCommand != "":
 		return []Problem{{Health: HealthCritical, Node: st.Node, Reason: cluster.StoreUnavailable,
 			Detail: fmt.Sprintf("a majority of the nodes does not respond; the last known state is %s, epoch %d; if those nodes are lost, run `%s` on %s",
-				st.Headline(), st.Epoch, st.RecoveryCommand, st.Node)}}
+				st.RecordHeadline(), st.Epoch, st.RecoveryCommand, st.Node)}}
 	case st.Store.Unreachable:
 		return []Problem{{Health: HealthUnknown, Node: st.Node, Reason: cluster.StoreUnavailable,
-			Detail: fmt.Sprintf("no agent that responds can reach the store; the last known state is %s, epoch %d", st.Headline(), st.Epoch)}}
+			Detail: fmt.Sprintf("no agent that responds can reach the store; the last known state is %s, epoch %d", st.RecordHeadline(), st.Epoch)}}
 	}
 	for _, conflict := range o.Conflicts {
 		all = append(all, Problem{Health: HealthCritical, Detail: conflict})
