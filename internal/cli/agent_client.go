@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -64,11 +65,19 @@ func (e *Env) withAgentClient(f func(ctx context.Context, c *api.Client, args []
 		}
 		defer c.Close()
 		if err := e.checkAgentBelongsToCluster(cmd.Context(), c); err != nil {
-			return err
+			return e.addRemedyIfAgentIsDown(err)
 		}
 		defer e.trackProgressFromStatus(cmd, c)()
-		return f(cmd.Context(), c, args)
+		return e.addRemedyIfAgentIsDown(f(cmd.Context(), c, args))
 	}
+}
+
+// addRemedyIfAgentIsDown names the next command if no process listens on the local agent's socket.
+func (e *Env) addRemedyIfAgentIsDown(err error) error {
+	if e.remote.server == "" && errors.Is(err, api.ErrUnreachable) && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)) {
+		return fmt.Errorf("%w; see `systemctl status baton`, or run `baton status` on another node", err)
+	}
+	return err
 }
 
 // newFetchAndPrintRunFunc returns a RunE function that fetches a document from the agent and prints

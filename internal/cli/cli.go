@@ -98,7 +98,10 @@ func isUTF8Locale(getenv func(string) string) bool {
 
 func executeCommand(ctx context.Context, root *cobra.Command, args []string, e *Env) int {
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil && isNagiosCheck(cmd, args) {
+		err = e.reportNagiosFailure(err)
+	}
 	return e.reportErrorAndGetExitCode(err)
 }
 

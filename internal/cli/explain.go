@@ -47,6 +47,12 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	printLabeledItem(b, "record", fmt.Sprintf("%s, epoch %d (seen from %s)", x.Headline, x.Epoch, x.Node))
 	e.printProblems(b, x.Health, x.At)
 	e.printWhyNoFailover(b, x)
+	if x.Health.State == api.HealthUnknown { // a forecast would start from an outdated state
+		if lines := readinessLines(x.Readiness, x.Service); len(lines) > 0 { // the reasons are in the list of problems
+			printLabeledItem(b, "failover", lines[0])
+		}
+		return
+	}
 	if x.Forecast != nil {
 		e.printFailoverForecast(b, x)
 	} else if x.Readiness != nil {

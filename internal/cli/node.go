@@ -26,7 +26,7 @@ func newNodeCommand(e *Env) *cobra.Command {
 	cmd.Annotations = Properties{ReadOnly: true}.Annotations()
 	cmd.Long = `Lists the cluster's nodes, the lost nodes, and the invited nodes that have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
-	cmd.RunE = newFetchAndPrintRunFunc(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
+	cmd.RunE = newFetchAndPrintRunFunc(e, e.fetchNodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NODE\tROLE\tADDRESS\tSITE\tSTATE")
 		for _, n := range all {
@@ -39,6 +39,21 @@ func newNodeCommand(e *Env) *cobra.Command {
 		w.Flush() // writing to a strings.Builder cannot fail
 	})
 	return cmd
+}
+
+// fetchNodes returns the list of nodes. Without a quorum, it returns the members from the status,
+// because an operator needs their addresses most when they are down.
+func (e *Env) fetchNodes(c *api.Client, ctx context.Context) ([]api.NodeInfo, error) {
+	st, err := c.Status(ctx)
+	if err != nil || !st.Store.Unreachable {
+		return c.Nodes(ctx)
+	}
+	fmt.Fprintf(e.Err, "baton: warning: %s has no quorum, so invited and lost nodes are not listed\n", st.Node)
+	var all []api.NodeInfo
+	for _, n := range st.Nodes {
+		all = append(all, api.NodeInfo{Name: n.Name, Role: n.Role, Address: n.Address, Site: n.Site, State: api.NodeMember})
+	}
+	return all, nil
 }
 
 // nodeAddFlags are the flags of `baton node add`.

@@ -124,6 +124,8 @@ func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 					c.SetSnapshot(apitest.ObserveModeHealthy())
 				case "store-unreachable":
 					c.SetSnapshot(apitest.StoreUnreachable())
+				case "quorum-lost":
+					c.SetSnapshot(apitest.QuorumLost())
 				case "one-host-down":
 					c.SetSnapshot(apitest.OneHostDown())
 				case "primary":

@@ -28,11 +28,12 @@ nothing, "repair" ends the problem, and "last-resort" can lose data.
 With --watch, a terminal is redrawn on every change; other outputs get one line per change.
 
 With --nagios, the exit code is 0 if the cluster is healthy, 1 for a warning, 2 for a
-critical problem, an outage or a lost quorum, and 3 if the agent does not respond.
+critical problem, an outage or a lost quorum, and 3 if the agent does not respond or the
+command line is invalid.
 
-With --wait, the status is shown once the cluster is stable: a primary serves, and every
-other server, even one in maintenance, receives and applies its transactions and is known
-to lag by at most --max-lag plus its configured delay. After two minutes (or, with
+With --wait, the status is shown once the cluster is stable: a primary accepts writes, and
+every other server, even one in maintenance, receives and applies its transactions and is
+known to lag by at most --max-lag plus its configured delay. After two minutes (or, with
 --wait=10m, ten), the current status and the reasons are shown, and the exit code is 5.
 
 In the table of nodes, SOURCE is the node that a server replicates from, and TX BEHIND is
@@ -155,7 +156,8 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		fmt.Fprintln(b, e.colorize(yellow, "  the store is unreachable from this node; this is the last known state"))
 	}
 	isListed := func(reason cluster.Reason, detail string) bool {
-		return slices.ContainsFunc(st.Health.Problems, func(p api.Problem) bool { return p.Reason == reason && p.Detail == detail })
+		isClusterWide := reason == cluster.ClusterPaused || reason == cluster.StoreUnavailable // only the wording of the details differs
+		return slices.ContainsFunc(st.Health.Problems, func(p api.Problem) bool { return p.Reason == reason && (p.Detail == detail || isClusterWide) })
 	}
 	line := func(name, text string) {
 		if text != "" {
@@ -248,7 +250,11 @@ func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology
 		text += " to " + string(l.To)
 	}
 	text += " at " + timeline.FormatTimestamp(l.At)
-	if l.Kind != timeline.KindBootstrap {
+	switch l.Kind {
+	case timeline.KindBootstrap:
+	case timeline.KindRecovery: // its reason is that of a bootstrap
+		text += ", " + outage
+	default:
 		text += fmt.Sprintf(", %s (%s)", outage, l.Reason)
 	}
 	return text + fmt.Sprintf("; baton history %d", l.Epoch)
@@ -267,7 +273,7 @@ func leaseText(st api.Status) string {
 
 func durabilityText(st api.Status) string {
 	switch a := st.Acks; {
-	case !st.HasRecord, st.Service:
+	case !st.HasRecord, st.Service, st.Reason == cluster.Superseded:
 		return ""
 	case a.K == 0:
 		return "asynchronous: a failover may lose the newest transactions"
@@ -412,7 +418,7 @@ func replicationSourceText(r api.NodeStatus) string {
 	switch {
 	case r.Source == "":
 		return "-"
-	case r.ReplError != "" && r.Replication != api.ReplicationConnecting && r.Replication != api.ReplicationStopped:
+	case r.ReplError != "" && r.RuntimeRole != api.RolePrimary && r.Replication != api.ReplicationConnecting && r.Replication != api.ReplicationStopped:
 		return DashIfEmpty(r.Source) + ", broken"
 	case r.ApplierStopped:
 		return DashIfEmpty(r.Source) + ", not applying"

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,24 +34,41 @@ func (e *Env) runNagiosCheck(cmd *cobra.Command, args []string) error {
 		st, err = c.Status(ctx)
 		return err
 	})(cmd, args)
-	if err != nil && e.IsJSONOutput() {
-		return &exitError{nagiosUnknown, err}
+	if err != nil {
+		return err
 	}
-	code, text := nagiosUnknown, StripControlChars(fmt.Sprint(err))
-	if err == nil {
-		h := api.AssessHealth(st)
-		code, text = nagiosCodeOf(h), healthHeadline(st.Cluster, h)
-		for _, p := range h.RootCauses() {
-			text += "\n" + problemText(p, st.At)
-		}
+	h := api.AssessHealth(st)
+	code, text := nagiosCodeOf(h), healthHeadline(st.Cluster, h)
+	for _, p := range h.RootCauses() {
+		text += "\n" + problemText(p, st.At)
 	}
-	if err := e.printResult(st, func(b *strings.Builder) {
-		// Nagios reads the text after a | as performance data.
-		fmt.Fprintf(b, "BATON %s - %s\n", [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[code], strings.ReplaceAll(text, "|", "/"))
-	}); err != nil {
-		return &exitError{nagiosUnknown, err}
+	if err := e.printResult(st, func(b *strings.Builder) { b.WriteString(formatNagiosOutput(code, text)) }); err != nil {
+		return err
 	}
 	return &exitError{code, errAlreadyReported}
+}
+
+// isNagiosCheck looks at the arguments too, because the parser stops at the first invalid flag.
+func isNagiosCheck(cmd *cobra.Command, args []string) bool {
+	flag := cmd.Flags().Lookup("nagios")
+	return flag != nil && (flag.Value.String() == "true" || slices.Contains(args, "--nagios"))
+}
+
+// reportNagiosFailure turns every failure of the check itself into UNKNOWN. Nagios would read the
+// exit code of a usage error as a critical state of the cluster.
+func (e *Env) reportNagiosFailure(err error) error {
+	switch {
+	case errors.Is(err, errAlreadyReported):
+		return err
+	case e.IsJSONOutput() || e.printText(formatNagiosOutput(nagiosUnknown, StripControlChars(err.Error()))) != nil:
+		return &exitError{nagiosUnknown, err}
+	}
+	return &exitError{nagiosUnknown, errAlreadyReported}
+}
+
+func formatNagiosOutput(code exitCode, text string) string {
+	// Nagios reads the text after a | as performance data.
+	return fmt.Sprintf("BATON %s - %s\n", [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[code], strings.ReplaceAll(text, "|", "/"))
 }
 
 func nagiosCodeOf(h api.Health) exitCode {

@@ -324,11 +324,11 @@ func printPrimaryChangePlan(b *strings.Builder, p dryRunResult) {
 		w.Flush()
 	}
 
-	for i, wait := range p.Plan.Waits {
-		if i == 0 {
-			fmt.Fprintln(b, "\nIt would wait for")
+	if len(p.Plan.Waits) > 0 && p.Refused == "" {
+		fmt.Fprintln(b, "\nIt would wait for")
+		for _, wait := range p.Plan.Waits {
+			fmt.Fprintf(b, "  %s\n", waitConditionText(wait))
 		}
-		fmt.Fprintf(b, "  %s\n", waitConditionText(wait))
 	}
 	printLongSessions(b, p.Interrupted)
 	if lines := readinessLines(p.Readiness, p.Service); lines != nil {
