@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -105,7 +106,7 @@ func (c *clients) write(ctx context.Context, db *sql.DB, w check.Write) (err err
 	previous := c.latest().ID
 	w.Start = time.Now()
 	body, commit := c.installation.statementsFor(w)
-	if _, err := conn.ExecContext(ctx, body); err != nil {
+	if err := changeRows(ctx, conn, body); err != nil {
 		return err
 	}
 	var socket string
@@ -129,6 +130,18 @@ func (c *clients) write(ctx context.Context, db *sql.DB, w check.Write) (err err
 	}
 	c.writes = append(c.writes, w)
 	return err
+}
+
+// changeRows runs the statements, and fails unless each one after the first has changed a row. On
+// MariaDB 11.8, an UPDATE that KILL QUERY interrupts can return OK without a change.
+func changeRows(ctx context.Context, conn *sql.Conn, statements string) error {
+	return conn.Raw(func(c any) error {
+		result, err := c.(driver.ExecerContext).ExecContext(ctx, statements, nil)
+		if err == nil && slices.Contains(result.(mysql.Result).AllRowsAffected()[1:], 0) {
+			return errors.New("a statement has changed no row")
+		}
+		return err
+	})
 }
 
 // releaseConnection returns a connection to its pool only if it has no open transaction, which the
