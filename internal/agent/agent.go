@@ -158,7 +158,8 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.certificates = &certificates.Manager{ActiveConfig: a.activeConfigWithoutPasswords, Wall: a.Wall, OnInstalled: func() { reportCertificateExpiry(env) }, Log: a.Log}
 	a.apiServer = a.newAPIServer()
 	a.diagnostics.viewer = a.apiServer.InProcessClientFor(auth.Principal{Name: "support-bundle", Role: auth.Viewer})
-	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, Service: c.IsService(), Recovery: a.recovery.History()})
+	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, WallNow: time.Now,
+		Service: c.IsService(), Recovery: a.recovery.History()})
 	a.dnsZone = endpointmgr.OpenDNSZone(c, a.Log)
 	a.voter = &leasekeeper.Voter{Settings: a.settings, StartedAt: clock.Now(), IsStoreReachable: func(now cluster.Instant) bool {
 		unreachable, _ := a.storeLiveness.state(now)

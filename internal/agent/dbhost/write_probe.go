@@ -67,7 +67,7 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 		commits.observe(attempt, h.observer.isServerHung())
 		own = own.Observe(attempt).WithServerProgress(h.progress.lastProgress().ProgressExplainingSlowCommit().At)
 		h.blocks.observeProbe(attempt)
-		stalls.observe(attempt, hang/2)
+		stalls.observe(attempt, hang/2, now.Config.Detection.Normal)
 		if attempt.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}

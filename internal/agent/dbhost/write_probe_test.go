@@ -100,7 +100,7 @@ func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
 			recorder.ObserveClusterRecord(cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting}, 1)
 			s := writeStallTracker{timeline: recorder}
 			for _, w := range tt.writes {
-				s.observe(w, 250*time.Millisecond)
+				s.observe(w, 250*time.Millisecond, time.Second)
 			}
 			p, _ := s.timeline.EpochTimeline(5)
 			var since []cluster.Instant
@@ -111,5 +111,20 @@ func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
 				t.Errorf("stalled: %t; (-want +got):\n%s", s.isStalled(), diff)
 			}
 		})
+	}
+}
+
+func TestWriteStallTracker_ExpectsNextWriteOnlyWhileProbesShowWrites(t *testing.T) {
+	for outcome, want := range map[detect.WriteOutcome]time.Duration{detect.WriteAwaitsAck: 3 * time.Second, detect.WriteNoConnection: 0} {
+		recorder := timeline.NewRecorder(timeline.Options{Node: "db2", Now: clock.Now})
+		recorder.ObserveClusterRecord(cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting}, 1)
+		s, written := writeStallTracker{timeline: recorder}, cluster.Instant(time.Second)
+		s.observe(detect.WriteAttempt{StartedAt: written, EndedAt: written, Outcome: detect.WriteDone}, time.Second, time.Second)
+		s.observe(detect.WriteAttempt{Outcome: outcome}, time.Second, time.Second)
+		recorder.BeginStepAt(timeline.StepFence, written.Add(3*time.Second), "")
+		p, _ := recorder.EpochTimeline(5)
+		if got := p.Events[len(p.Events)-1].SinceWrite; got != want {
+			t.Errorf("after the probe result %v, writes may have stopped %s before the fencing, want %s", outcome, got, want)
+		}
 	}
 }

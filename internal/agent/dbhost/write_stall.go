@@ -17,9 +17,12 @@ type writeStallTracker struct {
 	stallEvent  *timeline.RunningStep
 }
 
+// writeProbeSlack is how long after its regular start a write probe counts as overdue.
+const writeProbeSlack = 250 * time.Millisecond
+
 // observe records the result of a write probe. A write that took longer than threshold counts as a
-// stall even if it succeeded.
-func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Duration) {
+// stall even if it succeeded. The next probe starts after interval.
+func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold, interval time.Duration) {
 	switch w.Outcome {
 	case detect.WriteDone:
 		switch slow := w.EndedAt.Sub(w.StartedAt); {
@@ -31,11 +34,13 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 				"a write took "+slow.Round(time.Millisecond).String())
 		}
 		s.lastSuccess = w.EndedAt
+		s.timeline.ExpectWrite(w.EndedAt, w.EndedAt.Add(interval+writeProbeSlack))
 
 	case detect.WriteExpectedError, detect.WriteLocked, detect.WriteNoConnection:
 
 		// These probe results are not a write stall: an operator or a client caused them, or they
 		// do not show whether the server can write.
+		s.timeline.ExpectWrite(0, 0)
 	default:
 		if s.stallEvent == nil && s.lastSuccess != 0 {
 			why := w.Message
@@ -56,4 +61,5 @@ func (s *writeStallTracker) reset() {
 		s.stallEvent.End(timeline.OutcomeFailed, "no write has completed since")
 	}
 	s.stallEvent, s.lastSuccess = nil, 0
+	s.timeline.ExpectWrite(0, 0)
 }

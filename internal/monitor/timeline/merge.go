@@ -62,6 +62,7 @@ func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Late, b.Late))
 	})
 	s.summarizeChanges()
+	s.correctStartTime(sources)
 	s.summarizeRecovery(timelines)
 	s.LastServed = lastServingTime(timelines, s.First-1)
 	s.measureOutage()
@@ -161,6 +162,22 @@ func assignRecordChangeTimes(sources []*singleBootTimeline, changes []Change) {
 	}
 }
 
+// correctStartTime moves At to the time at which the store accepted the first change. The record has
+// the time of the decision, which is seconds earlier if the store had no quorum.
+func (s *Switch) correctStartTime(sources []*singleBootTimeline) {
+	first := s.Changes[0]
+	for _, src := range sources {
+		seen := src.recordObservations[first.Rev]
+		if src.node != first.By || src.alignment.Unaligned || seen.WallTime.IsZero() { // only the writer's wall clock is comparable
+			continue
+		}
+		zero := seen.WallTime.Add(src.timeZero.Sub(seen.At))
+		if delay, known := s.fromWallTime(zero); known && delay > outagePrecision {
+			s.At = zero.UTC().Format(time.RFC3339Nano)
+		}
+	}
+}
+
 // measureWatchDelay computes how late the cluster record changes reached this node.
 func (s *singleBootTimeline) measureWatchDelay(changes []Change) {
 	var late []Millis
@@ -189,6 +206,7 @@ func (s *singleBootTimeline) stepsOnCommonClock() []Span {
 			Node: s.node, Step: e.Step, Epoch: e.epoch, Phase: e.Phase,
 			Start: toMillis(e.At.Sub(s.timeZero)), Took: max(0, toMillis(e.Took)), Outcome: e.Outcome, Detail: e.Detail, Risk: e.Risk,
 			BackFill: e.BackFill, Clients: e.Clients, AtStartup: e.AtStartup, Within: max(0, toMillis(e.Within)),
+			SinceWrite: max(0, toMillis(e.SinceWrite)),
 		})
 	}
 	return spans

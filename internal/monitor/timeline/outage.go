@@ -21,10 +21,6 @@ type Stall struct {
 // that is less certain is given as a range.
 const outagePrecision = Millis(100 * time.Millisecond)
 
-// slowFirstCommit is the duration above which the agent's first write on a new primary may have ended
-// long after those of the clients.
-const slowFirstCommit = Millis(time.Second)
-
 // minQuorumLoss distinguishes a lost quorum from the election of a store leader.
 const minQuorumLoss = Millis(5 * time.Second)
 
@@ -66,18 +62,19 @@ func (s *Switch) measureOutage() {
 	if s.Writing == nil {
 		return
 	}
+	doubt := max(min(start.latest, s.fencedTime())-stopped, 0) + s.unobservedServingTime(end)
 	for _, sp := range s.Spans {
 		if sp.Step == StepWriteStall && sp.Node == s.To && sp.Start >= *s.Writing {
 			s.Stalls = append(s.Stalls, Stall{At: sp.Start, Took: sp.Took, Detail: sp.Detail})
-			s.Took += sp.Took
+			s.Took, doubt = s.Took+sp.Took, doubt+min(sp.Within, sp.Took)
 		}
 	}
-	doubt := min(start.latest, s.fencedTime()) - stopped
-	if wait := s.firstCommitWait(); wait > slowFirstCommit {
-		doubt += wait
-	}
-	if !s.TookAtLeast && doubt > max(outagePrecision, s.Took/10) {
-		s.TookMin = new(max(s.Took-doubt, 0))
+	switch shortest := max(s.Took-doubt, 0); {
+	case doubt <= max(outagePrecision, s.Took/10):
+	case s.TookAtLeast:
+		s.Took = shortest
+	default:
+		s.TookMin = &shortest
 	}
 }
 

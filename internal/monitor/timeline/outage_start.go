@@ -18,7 +18,16 @@ type outageStart struct {
 }
 
 func startOfStep(sp Span) outageStart {
-	return outageStart{earliest: sp.Start, latest: sp.Start + sp.Within, mayBeEarlier: sp.AtStartup}
+	return outageStart{earliest: sp.Start - sp.SinceWrite, latest: sp.Start + sp.Within, mayBeEarlier: sp.AtStartup}
+}
+
+// ExpectWrite records that a write has completed on this primary, and when the next one is due. If the
+// node is fenced after that time, its writes may have stopped since the last one. A due time of 0 means
+// that no write is expected.
+func (r *Recorder) ExpectWrite(last, due cluster.Instant) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastWrite, r.nextWriteDue = last, due
 }
 
 // ServingReport is the latest report of a primary that it serves clients. It has a wall-clock time,
@@ -111,6 +120,7 @@ func (s Switch) mayHaveStalledBefore(stopped Millis) bool {
 func (s Switch) observedOutageStart() (start outageStart, known bool) {
 	over := s.fencedTime()
 	var own, others, restarted []outageStart
+	lastContacts := map[cluster.NodeName]outageStart{}
 	for _, sp := range s.Spans {
 		switch {
 		case sp.Start > over:
@@ -120,7 +130,7 @@ func (s Switch) observedOutageStart() (start outageStart, known bool) {
 		case sp.AtStartup: // the step begins with the agent's start, and not with a contact
 			restarted = append(restarted, startOfStep(sp))
 		default:
-			others = append(others, startOfStep(sp))
+			others, lastContacts[sp.Node] = append(others, startOfStep(sp)), startOfStep(sp) // the spans are sorted by time
 		}
 	}
 	if len(others) == 0 {
@@ -138,6 +148,13 @@ func (s Switch) observedOutageStart() (start outageStart, known bool) {
 	// that any node had, and only if the primary has not reported since.
 	contact := slices.MaxFunc(others, byTime)
 	reportedAt, hasReport := s.fromWallTime(s.LastServed)
+	// If the nodes disagree, the latest contact may be a message that a frozen node has read late.
+	latestContact := contact.earliest
+	for _, c := range lastContacts {
+		if c.latest < latestContact && hasReport {
+			contact.earliest = min(contact.earliest, max(c.earliest, reportedAt))
+		}
+	}
 	isUnreachable := isPrimaryUnreachableReason(s.Reason)
 	switch {
 	case known && start.earliest <= contact.earliest, !isUnreachable && hasReport && reportedAt > contact.latest:

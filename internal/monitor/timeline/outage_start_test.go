@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,8 +28,10 @@ func TestOutage_IsRangeIfItsStartIsUncertain(t *testing.T) {
 		"partition": {cluster.LeaseExpired, []Span{contact(2 * second), {Node: "db1", Step: StepFence, Start: -second / 10}}, 0, "1.10 s to 3.00 s from", true},
 		"lost quorum": {cluster.PrimaryResigned, []Span{contact(24 * second), rebooted, noQuorum}, 25 * time.Second,
 			"25.00 s from the last write on db1 to the first write on db2, including 23.00 s without a quorum", false},
-		"power loss of all hosts":         {cluster.PrimaryResigned, []Span{rebooted}, 11 * time.Second, "2.00 s to 12.00 s from", false},
-		"no step at all":                  {cluster.PrimaryResigned, nil, 11 * time.Second, "1.00 s to 12.00 s from", false},
+		"power loss of all hosts": {cluster.PrimaryResigned, []Span{rebooted}, 11 * time.Second, "2.00 s to 12.00 s from", false},
+		"no step at all":          {cluster.PrimaryResigned, nil, 11 * time.Second, "1.00 s to 12.00 s from", false},
+		"one observer was frozen": {cluster.LeaseExpired, []Span{{Node: "db2", Step: StepDetectFailure, Start: -4 * second, Took: second}, contact(second)},
+			6 * time.Second, "1.50 s to 5.00 s from", true},
 		"no report":                       {cluster.PrimaryResigned, []Span{rebooted}, 0, "at least 2.00 s", false},
 		"the primary's clock is ahead":    {cluster.PrimaryResigned, []Span{rebooted}, -time.Hour, "at least 2.00 s", false},
 		"the observer was cut off before": {cluster.PrimaryResigned, []Span{contact(50 * second), rebooted}, 4 * time.Second, "2.00 s to 5.00 s from", false},
@@ -77,5 +80,89 @@ func TestOutage_IsRangeIfFirstCommitIsSlow(t *testing.T) {
 		{Node: "db2", Step: StepWriteEpochMarker, Start: second, Took: 5 * second, Outcome: OutcomeOK}}}
 	if s.measureOutage(); s.formatOutageDuration() != "2.00 s to 7.00 s" {
 		t.Errorf("got the outage %q, but clients may have written before the agent did", s.DescribeOutage())
+	}
+}
+
+func TestOutage_IsRangeIfWriteWasOverdueAtFencing(t *testing.T) {
+	for fencedAt, want := range map[float64]string{-1900: "2.00 s", -1000: "1.10 s to 3.10 s"} {
+		w := newSteadyCluster()
+		w.setTime(-3000)
+		written := w.nodes["db1"].Now()
+		w.nodes["db1"].ExpectWrite(written, written.Add(1250*time.Millisecond))
+		w.recordStep("db1", StepFence, fencedAt, fencedAt+10, OutcomeOK, "")
+		if got := w.resignAndServeAgain(t).formatOutageDuration(); got != want {
+			t.Errorf("fenced at %v ms: got the outage %q, want %q", fencedAt, got, want)
+		}
+	}
+}
+
+func TestOutage_IgnoresFencingAfterWhichPrimaryServedAgain(t *testing.T) {
+	w := newSteadyCluster()
+	w.setTime(-50_000)
+	w.nodes["db1"].findOrCreateTimeline(7) // steps soon after a failover belong to its timeline
+	w.recordStep("db1", StepFence, -30_000, -29_990, OutcomeOK, "")
+	w.recordStep("db1", StepOpenFirewallGate, -29_000, -28_990, OutcomeOK, "")
+	w.recordStep("db1", StepFence, -1000, -990, OutcomeOK, "")
+	if got := w.resignAndServeAgain(t).formatOutageDuration(); got != "1.10 s" {
+		t.Errorf("got the outage %q, want it to begin with the second fencing", got)
+	}
+}
+
+// resignAndServeAgain lets db1 begin an election at time 0, and serve 100 ms later.
+func (w *fakeCluster) resignAndServeAgain(t *testing.T) Switch {
+	w.swapRecord(0, "db1", newRecord(8, cluster.PhaseElecting, func(r *cluster.Record) { r.Previous = "db1" }), cluster.PrimaryResigned, "", nil)
+	w.swapRecord(50, "db1", newRecord(8, cluster.PhasePromoting, func(r *cluster.Record) { r.Primary = "db1" }), cluster.ElectionDecided, "", nil)
+	w.recordStep("db1", StepOpenFirewallGate, 90, 100, OutcomeOK, "")
+	p, _ := w.nodes["db1"].EpochTimeline(8)
+	return mustMerge(t, []NodeTimeline{p})
+}
+
+func TestOutage_LowerBoundExcludesTimeInWhichClientsMayHaveWritten(t *testing.T) {
+	const second = Millis(time.Second)
+	zero := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	s := Switch{Kind: KindFailover, From: "db1", To: "db2", At: zero.Format(time.RFC3339), LastServed: zero.Add(-3 * time.Second),
+		Changes: []Change{{ClusterRecordSummary: ClusterRecordSummary{Phase: cluster.PhaseHandoff}}}, Spans: []Span{
+			{Node: "db1", Step: StepFence, Start: 7 * second, AtStartup: true},
+			{Node: "db2", Step: StepOpenFirewallGate, Start: 13 * second, Outcome: OutcomeOK}}}
+	if s.measureOutage(); s.formatOutageDuration() != ">=6.00 s" {
+		t.Errorf("got the outage %q, but db1 may have served until its agent restarted", s.DescribeOutage())
+	}
+}
+
+func TestOutage_IsRangeIfNewPrimaryMayHaveServedUnobserved(t *testing.T) {
+	const second = Millis(time.Second)
+	change := func(epoch cluster.Epoch, phase cluster.Phase, primary cluster.NodeName, at Millis) Change {
+		return Change{ClusterRecordSummary: ClusterRecordSummary{Epoch: epoch, Phase: phase, Primary: primary}, At: at}
+	}
+	step := func(name Step, start, took Millis) Span {
+		return Span{Node: "db2", Epoch: 3, Step: name, Start: start, Took: took, Outcome: OutcomeOK}
+	}
+	promoting := change(3, cluster.PhasePromoting, "db2", 0)
+	for name, tt := range map[string]struct {
+		changes []Change
+		spans   []Span
+		want    string
+	}{
+		"a long relay log":              {[]Change{promoting}, []Span{step(StepApplyRelayLog, 0, 8*second)}, "9.00 s"},
+		"its agent repeats the steps":   {[]Change{promoting}, []Span{step(StepPromote, 0, second), step(StepOpenFirewallGate, second, 0)}, "2.00 s to 9.00 s"},
+		"its agent has lost its steps":  {[]Change{promoting}, nil, "1.00 s to 9.00 s"},
+		"an interim primary is unsaved": {[]Change{change(2, cluster.PhasePromoting, "db3", 0), change(3, cluster.PhaseElecting, "", 6*second), change(3, cluster.PhasePromoting, "db2", 8*second)}, nil, "3.00 s to 9.00 s"},
+	} {
+		s := Switch{Kind: KindFailover, From: "db1", To: "db2", Epoch: 3, Changes: tt.changes,
+			Spans: slices.Concat([]Span{{Node: "db1", Step: StepFence, Start: -second}}, tt.spans, []Span{step(StepOpenFirewallGate, 8*second, 0)})}
+		if s.measureOutage(); s.formatOutageDuration() != tt.want {
+			t.Errorf("%s: got the outage %q, want %q", name, s.formatOutageDuration(), tt.want)
+		}
+	}
+}
+
+func TestMerge_StartsWhenStoreAcceptedFirstChange(t *testing.T) {
+	decided := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	for delay, want := range map[time.Duration]string{20 * time.Millisecond: "2026-03-01T12:00:00Z", 4 * time.Second: "2026-03-01T12:00:04Z"} {
+		r := NewRecorder(Options{Node: "db2", Now: func() cluster.Instant { return 77 }, WallNow: func() time.Time { return decided.Add(delay) }})
+		r.RecordClusterRecordWrite(cluster.Record{Epoch: 8, Phase: cluster.PhaseElecting, By: "db2", Since: decided.Format(time.RFC3339)}, 1, "", "")
+		if s := mustMerge(t, r.UnsavedTimelines()); s.At != want {
+			t.Errorf("the store needed %s: the failover began at %s, want %s", delay, s.At, want)
+		}
 	}
 }

@@ -30,6 +30,8 @@ type Options struct {
 	Node  cluster.NodeName
 	Clock string                 // the host's boot ID, which identifies the monotonic clock
 	Now   func() cluster.Instant // returns the current time on the monotonic clock
+	// WallNow returns the current time on the wall clock. It may be nil.
+	WallNow func() time.Time
 	// Service is true if the cluster protects a service, such as a proxy, instead of a database.
 	Service bool
 	// Recovery describes the recovery that the agent completes when it starts, if there is one.
@@ -41,19 +43,20 @@ type Options struct {
 type Recorder struct {
 	Options
 
-	mu                   sync.Mutex
-	epochTimelines       []*epochTimeline // this node's timelines, sorted by epoch
-	hasSeenClusterRecord bool             // true after the first cluster record was observed
-	firstRecordAt        cluster.Instant
-	epoch                cluster.Epoch
-	phase                cluster.Phase
-	rev                  cluster.Revision
-	steadyAt             cluster.Instant
-	steadyAtStartup      bool             // the cluster was already in the steady phase when this agent started
-	unassignedEvents     []*recordedEvent // recent events that may belong to the next failover or switchover
-	clockSyncPoints      []ClockSyncPoint
-	lastServed           ServingReport
-	earlierBoots         map[cluster.Epoch][]NodeTimeline // timelines stored before the last reboot
+	mu                      sync.Mutex
+	epochTimelines          []*epochTimeline // this node's timelines, sorted by epoch
+	hasSeenClusterRecord    bool             // true after the first cluster record was observed
+	firstRecordAt           cluster.Instant
+	epoch                   cluster.Epoch
+	phase                   cluster.Phase
+	rev                     cluster.Revision
+	steadyAt                cluster.Instant
+	steadyAtStartup         bool             // the cluster was already in the steady phase when this agent started
+	unassignedEvents        []*recordedEvent // recent events that may belong to the next failover or switchover
+	clockSyncPoints         []ClockSyncPoint
+	lastServed              ServingReport
+	lastWrite, nextWriteDue cluster.Instant                  // of the primary's write probes; 0 if no write is expected
+	earlierBoots            map[cluster.Epoch][]NodeTimeline // timelines stored before the last reboot
 }
 
 type epochTimeline struct {
@@ -87,6 +90,9 @@ func (r *Recorder) RecordClusterRecordWrite(rec cluster.Record, rev cluster.Revi
 
 func (r *Recorder) addObservation(s ClusterRecordObservation) {
 	s.At = r.Now()
+	if r.WallNow != nil {
+		s.WallTime = r.WallNow().UTC()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.Rev <= r.rev {
@@ -243,6 +249,12 @@ func (r *Recorder) BeginFailureAfter(step Step, at cluster.Instant, interval tim
 	defer r.mu.Unlock()
 	e := &recordedEvent{StepEvent: StepEvent{Step: step, Rev: r.rev, Phase: r.phase, At: at, Within: interval, Detail: detail}}
 	e.AtStartup = belongsToNextFailover(step) && at.Sub(r.firstRecordAt) < startupPeriod
+	if (isFenceStep(step) || step == StepDetectFailure) && r.nextWriteDue != 0 && at > r.nextWriteDue {
+		e.SinceWrite = at.Sub(r.lastWrite)
+	}
+	if step == StepOpenFirewallGate {
+		r.forgetFencing()
+	}
 	r.assignEventToTimeline(e)
 	return &RunningStep{recorder: r, event: e}
 }
@@ -302,11 +314,8 @@ func (r *Recorder) assignEventToTimeline(e *recordedEvent) {
 // event is kept while it could still turn out to be the cause of the next failover or switchover.
 func (r *Recorder) addUnassignedEvent(e *recordedEvent) {
 	r.unassignedEvents = slices.DeleteFunc(r.unassignedEvents, func(o *recordedEvent) bool {
-		switch {
-		case !o.ended:
+		if !o.ended || isFenceStep(o.Step) {
 			return false
-		case isFenceStep(o.Step):
-			return e.Step == StepOpenFirewallGate // forget the fencing steps once the node serves clients again
 		}
 		return o.Outcome == OutcomeFalseAlarm || e.At.Sub(o.At)-o.Took > maxEventAgeBeforeFailover
 	})
@@ -314,6 +323,13 @@ func (r *Recorder) addUnassignedEvent(e *recordedEvent) {
 		r.unassignedEvents = slices.Delete(r.unassignedEvents, 0, 1)
 	}
 	r.unassignedEvents = append(r.unassignedEvents, e)
+}
+
+// forgetFencing drops the steps that ended this node's service, because it serves clients again.
+func (r *Recorder) forgetFencing() {
+	r.unassignedEvents = slices.DeleteFunc(r.unassignedEvents, func(e *recordedEvent) bool {
+		return e.ended && (isFenceStep(e.Step) || e.Step == StepWriteStall)
+	})
 }
 
 // belongsToNextFailover reports whether a step that occurs in the steady phase belongs to the next

@@ -70,7 +70,7 @@ type Switch struct {
 	// TookMin is set if the start or the end of the outage is uncertain. It then lasted from TookMin to Took.
 	TookMin *Millis `json:"took_min_ms,omitempty"`
 	// TookAtLeast is true if nothing shows when the old primary last accepted writes. They may then
-	// have ended before Stopped.
+	// have ended before Stopped, and Took counts only the time in which no write was possible.
 	TookAtLeast bool `json:"took_at_least,omitempty"`
 	// LastServed is when the old primary last reported that it served, on its wall clock.
 	LastServed time.Time `json:"last_served,omitzero"`
@@ -123,6 +123,8 @@ type Span struct {
 	AtStartup bool `json:"at_startup,omitempty"`
 	// Within is how much later than Start the failure may have begun.
 	Within Millis `json:"within_ms,omitempty"`
+	// SinceWrite is the time since the node's last completed write, if the next one was overdue.
+	SinceWrite Millis `json:"since_write_ms,omitempty"`
 }
 
 // End returns the time at which the step ended.

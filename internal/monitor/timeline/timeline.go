@@ -105,6 +105,8 @@ type NodeTimeline struct {
 type ClusterRecordObservation struct {
 	Rev cluster.Revision `json:"rev"`
 	At  cluster.Instant  `json:"at"`
+	// WallTime is At on the node's wall clock. It is zero in the timelines of earlier versions.
+	WallTime time.Time `json:"wall_time,omitzero"`
 	// InitialRead is true if the node read this cluster record at startup. The field At is then the
 	// time of that read, not of the change.
 	InitialRead bool `json:"read,omitempty"`
@@ -172,6 +174,8 @@ type StepEvent struct {
 	AtStartup bool `json:"at_startup,omitempty"`
 	// Within is how much later than At the failure may have begun.
 	Within time.Duration `json:"within_ns,omitempty"`
+	// SinceWrite is the time since the node's last completed write, if the next one was overdue.
+	SinceWrite time.Duration `json:"since_write_ns,omitempty"`
 }
 
 // Choice describes how the candidate of an election was chosen.

@@ -92,10 +92,13 @@ func Outages(changes []Change, writes []Write, faults []Fault) (found []Violatio
 			found = append(found, Violationf(TrueOutage, "epoch %d reports an outage of %.0f ms from %s to %s, but %s",
 				c.Epoch, c.TookMS, formatTime(start), formatTime(end), contradiction)...)
 		}
-		if c.TookMS+c.ResumedMS+1 < *c.WritingMS-*c.StoppedMS {
+		periodMS, admittedMS := *c.WritingMS-*c.StoppedMS, c.ResumedMS
+		switch {
+		case c.TookAtLeast: // a lower bound makes no statement about the rest of the period
+			admittedMS = max(admittedMS, periodMS-c.TookMS)
+		case c.TookMS+c.ResumedMS+1 < periodMS:
 			report("that period is longer")
 		}
-		admittedMS := c.ResumedMS
 		if c.TookMinMS != nil {
 			admittedMS += c.TookMS - *c.TookMinMS
 		}

@@ -1,0 +1,54 @@
+package timeline
+
+// This file determines when a write outage ended. A new primary may serve clients before its agent
+// has recorded a write, and an agent that fails loses the steps that it has not saved.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// slowFirstCommit is the time after which a promoted server may have served clients for a
+// significant part of the outage, although its agent has recorded no write.
+const slowFirstCommit = Millis(time.Second)
+
+// unobservedServingTime returns for how long before end the new primaries may have accepted writes
+// that no step shows.
+func (s Switch) unobservedServingTime(end Millis) (total Millis) {
+	for i, c := range s.Changes {
+		if c.Phase != cluster.PhasePromoting || i > 0 && s.Changes[i-1].Phase == c.Phase && s.Changes[i-1].Epoch == c.Epoch {
+			continue
+		}
+		until := end
+		if next := slices.IndexFunc(s.Changes, func(o Change) bool { return o.Epoch > c.Epoch && o.Phase != cluster.PhaseFencing }); next >= 0 {
+			until = min(end, s.Changes[next].At)
+		}
+		if period := until - s.earliestServingTime(c); period > slowFirstCommit {
+			total += period
+		}
+	}
+	total = max(total-s.Resumed, 0)
+	if wait := s.firstCommitWait(); wait > slowFirstCommit { // the change to the promoting phase may be missing
+		total = max(total, wait)
+	}
+	return total
+}
+
+// earliestServingTime returns until when the primary of a promoting phase certainly served no client.
+func (s Switch) earliestServingTime(promoting Change) Millis {
+	at := promoting.At
+	for _, sp := range s.Spans {
+		if sp.Node != promoting.Primary || sp.Epoch != promoting.Epoch || sp.Start < promoting.At {
+			continue
+		}
+		switch sp.Step {
+		case StepOpenFirewallGate:
+			return at
+		case StepFetchTransactions, StepApplyRelayLog, StepBackFill, StepPromote:
+			at = max(at, sp.End())
+		}
+	}
+	return at
+}
