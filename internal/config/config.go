@@ -259,11 +259,16 @@ type Automation struct {
 	ManualSites []string      `key:"manual_sites"`
 }
 
+// RecloneLimitOfNewClusters is the rejoin.reclone_limit in the files of a new cluster. The key's default
+// is 0, so that an upgrade changes nothing.
+const RecloneLimitOfNewClusters = "10GiB"
+
 // Rejoin configures how a node rejoins the cluster if its server has transactions that the primary
 // does not have.
 type Rejoin struct {
 	Acknowledged   cluster.RejoinMethod `key:"acknowledged"`
 	Unacknowledged cluster.RejoinMethod `key:"unacknowledged"`
+	RecloneLimit   Bytes                `key:"reclone_limit"`
 	Rate           BytesPerSecond       `key:"rate"`
 	KeepLog        Bytes                `key:"keep_log"`
 }
@@ -378,7 +383,7 @@ func (c *Config) ProtocolSettings() cluster.Settings {
 		StrictAcrossSites: c.Durability.AcrossSites == AcrossSitesStrict, BackFill: c.Durability.BackFill,
 		FailOverOn: c.Health.failoverCheckNames(),
 		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour, ManualSites: c.Automation.ManualSites,
-		Rejoin: cluster.RejoinPolicy{Acknowledged: c.Rejoin.Acknowledged, Unacknowledged: c.Rejoin.Unacknowledged},
+		Rejoin: cluster.RejoinPolicy{Acknowledged: c.Rejoin.Acknowledged, Unacknowledged: c.Rejoin.Unacknowledged, RecloneLimit: int64(c.Rejoin.RecloneLimit)},
 	}
 
 	for _, n := range c.Nodes {

@@ -19,7 +19,8 @@ func TestErrantTransactions_CostNoReplicaOnMySQL(t *testing.T) {
 		labSubtest{"crash with an unacknowledged commit", testCrashedPrimaryIsRewound},
 		labSubtest{"FLUSH just before a failover", testFlushBlocksNoElection},
 		labSubtest{"write that stops the applier", testConflictingWriteIsRewound},
-		labSubtest{"cascading deletes after a restart", testDeletesCascadeAfterRestart})
+		labSubtest{"cascading deletes after a restart", testDeletesCascadeAfterRestart},
+		labSubtest{"crash with a commit that cannot be undone", testCrashedPrimaryIsRecloned})
 }
 
 // flushPrivileges makes a server log a transaction, and returns a query that is true on the servers
@@ -93,4 +94,19 @@ func testConflictingWriteIsRewound(t *testing.T, l *lab.Lab) {
 	mustRunBaton(t, l, primary, "rejoin", node, "--rewind", "--yes")
 	waitSteady(t, l)
 	assertRowsOnAllServers(t, l, "app.orders", "1 kept,2 acknowledged,3 right")
+}
+
+// testCrashedPrimaryIsRecloned leaves an unacknowledged row in a table without a primary key.
+func testCrashedPrimaryIsRecloned(t *testing.T, l *lab.Lab) {
+	old := currentPrimary(t, l)
+	execOn(t, l, old, "DROP TABLE app.orders", "CREATE TABLE app.orders (id INT, v TEXT)", "INSERT INTO app.orders VALUES (4, 'kept')")
+	mustRunBaton(t, l, old, "config", "set", "durability.alone=wait")
+	c := startWaitingCommit(t, l, 5)
+	c.failOver("power")
+	waitForQueryResult(t, l, old, c.countSQL(), "0")
+	waitSteady(t, l)
+	assertRowsOnAllServers(t, l, "app.orders", "4 kept")
+	if kept, err := l.DataDirs.LeftoverDirs(old); err != nil || len(kept) != 1 {
+		t.Errorf("the old data of %s is in %v (%v), want one directory", old, kept, err)
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	batonconfig "github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
@@ -65,8 +66,12 @@ func (d databaseProgram) configureAgent(node string, config configSection) error
 	if !d.Defaults && !flavor.IsMySQL57(d.Version) { // MySQL 5.7 has no administrative port
 		server["extra_port"] = d.serverPort() + 1
 	}
-	if d.Flavor == flavor.MySQL && d.AgentBinary == "" { // as in the files of `baton init`; older agents refuse it
-		config["rejoin"] = configSection{"unacknowledged": string(cluster.RejoinRewind)}
+	if d.AgentBinary == "" { // as in the files of `baton init`; older agents refuse these settings
+		rejoin := configSection{"reclone_limit": batonconfig.RecloneLimitOfNewClusters}
+		if d.Flavor == flavor.MySQL {
+			rejoin["unacknowledged"] = string(cluster.RejoinRewind)
+		}
+		config["rejoin"] = rejoin
 	}
 	config["server"], config["durability"] = server, durability
 	return nil

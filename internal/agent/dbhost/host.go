@@ -174,6 +174,12 @@ func (h *Host) initDatabaseServer() error {
 				}
 			})
 		},
+		MeasureReclone: func(ctx context.Context) (int64, error) {
+			if h.opts.ActiveConfig().Config.Rejoin.RecloneLimit == 0 {
+				return 0, nil
+			}
+			return h.Cloner.MeasureAutomaticReclone(ctx)
+		},
 		OnLostWrites: h.opts.Timeline.RecordLostWrites,
 		LostNodes: func() (names []cluster.NodeName) {
 			for _, n := range h.opts.ActiveConfig().Config.LostNodes {

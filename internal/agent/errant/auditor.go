@@ -39,7 +39,8 @@ type auditor struct {
 	mu              sync.Mutex
 	latestNodeState nodeState
 
-	hasReportFailed bool // the last attempt to write a report has failed; only run uses it
+	hasReportFailed bool   // the last attempt to write a report has failed; only run uses it
+	recloneObstacle string // the last logged error of MeasureReclone; only run uses it
 }
 
 // TransactionReport is the report on one set of errant transactions.
@@ -51,6 +52,7 @@ type TransactionReport struct {
 	err                error
 	hasUnmanagedAcks   bool // a replica outside the cluster may have acknowledged commits
 	isWrittenAsReplica bool
+	recloneBytes       int64          // see cluster.ErrantSummary.RecloneBytes
 	comparison         *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
@@ -69,6 +71,7 @@ func (a TransactionReport) toErrantSummary() cluster.ErrantSummary {
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
 		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangesNoData(),
 		ForeignAcks: a.hasUnmanagedAcks, WrittenAsReplica: a.isWrittenAsReplica, BatonOnly: a.Summary.ChangesOnlyBatonSchema(),
+		RecloneBytes: a.recloneBytes,
 	}
 }
 
@@ -101,16 +104,22 @@ func (a *auditor) run(ctx context.Context) {
 		found := a.findOrCreateReport(ctx, now)
 		found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
 		found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
+		if s := found.toErrantSummary(); s.Unacknowledged && !s.Undoable {
+			found.recloneBytes = a.measureReclone(ctx)
+			retry.Reset(auditRetryInterval) // the operator may free disk space or change the limit
+		}
+		if found.err == nil {
+			if s, err := found.LastComparison(); err == nil {
+				found.comparison = &s
+			}
+		}
 		if ctx.Err() != nil {
 			return
 		}
 		a.OnAudit(found.errant, found.toErrantSummary())
 		a.reportLostWrites(now, now.primaryEpoch.Commits, found)
-		if found.err == nil {
-			s, err := found.LastComparison()
-			if errors.Is(err, fs.ErrNotExist) {
-				s, err = a.CompareRowsWithPrimary(ctx, now.record.Primary, found)
-			}
+		if found.err == nil && found.comparison == nil {
+			s, err := a.CompareRowsWithPrimary(ctx, now.record.Primary, found)
 			if found.err = err; err == nil {
 				found.comparison = &s
 				a.OnAudit(found.errant, found.toErrantSummary())
@@ -121,6 +130,19 @@ func (a *auditor) run(ctx context.Context) {
 			retry.Reset(auditRetryInterval)
 		}
 	}
+}
+
+// measureReclone returns cluster.ErrantSummary.RecloneBytes, and logs once why it is 0.
+func (a *auditor) measureReclone(ctx context.Context) int64 {
+	if a.MeasureReclone == nil {
+		return 0
+	}
+	size, err := a.MeasureReclone(ctx)
+	if err != nil && err.Error() != a.recloneObstacle && ctx.Err() == nil {
+		a.recloneObstacle = err.Error()
+		a.Log.Warn("this server cannot be recloned automatically", "err", err)
+	}
+	return size
 }
 
 // findOrCreateReport returns the report on the node's current errant transactions. It writes the

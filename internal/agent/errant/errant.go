@@ -36,6 +36,8 @@ type Options struct {
 
 	OnAudit   func(errant gtid.Set, lost cluster.ErrantSummary)     // called with the summary of a report
 	OnDropped func(reason cluster.Reason, detail, reportDir string) // sets a condition about dropped transactions; "" clears it
+	// MeasureReclone returns cluster.ErrantSummary.RecloneBytes, or why it is 0. It may be nil.
+	MeasureReclone func(context.Context) (int64, error)
 	// OnLostWrites is called if clients may have seen transactions commit that were lost in the change
 	// of the primary that began with the given epoch. It may be nil.
 	OnLostWrites func(cluster.Epoch, gtid.Set)

@@ -91,6 +91,9 @@ func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	if opts.Flavor == flavor.MySQL && !opts.isService() { // the key's default stays hold for existing clusters
 		keys["rejoin.unacknowledged"] = string(cluster.RejoinRewind)
 	}
+	if !opts.isService() {
+		keys["rejoin.reclone_limit"] = config.RecloneLimitOfNewClusters
+	}
 	if opts.Socket != "" {
 		keys["server.socket"] = QuoteYAML(opts.Socket)
 	}

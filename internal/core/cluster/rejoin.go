@@ -20,6 +20,9 @@ const (
 type RejoinPolicy struct {
 	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // the method if a client may have seen one of the errant transactions commit
 	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // the method if no client saw any of the errant transactions commit
+	// RecloneLimit is the largest ErrantSummary.RecloneBytes for which a reclone replaces an impossible
+	// rewind of unacknowledged transactions. 0 means never.
+	RecloneLimit int64 `json:"reclone_limit,omitempty"`
 }
 
 // Rejoin describes a rejoin in progress, which makes a server a replica again. Only one rejoin runs

@@ -136,6 +136,9 @@ func (w World) configuredRejoinMethod(f cluster.Fact) cluster.RejoinMethod {
 	if w.Settings.Rejoin.Unacknowledged == cluster.RejoinRewind && f.ErrantReport.Undoable && (w.hasOnlyOwnProbeWrites(f) || w.isUnacknowledgedAtOrigin(f.Errant)) {
 		return cluster.RejoinRewind
 	}
+	if w.shouldRecloneInsteadOfRewind(f) {
+		return cluster.RejoinReclone
+	}
 	if f.ErrantReport.Unacknowledged {
 		return cmp.Or(w.Settings.Rejoin.Unacknowledged, cluster.RejoinHold)
 	}

@@ -396,3 +396,31 @@ func TestRejoin_RewindsOnRequestOrByPolicy(t *testing.T) {
 		}
 	})
 }
+
+func TestRejoin_ReclonesInsteadOfImpossibleRewindWithinLimit(t *testing.T) {
+	for name, tt := range map[string]struct {
+		edit func(*cluster.ErrantSummary, *cluster.RejoinPolicy)
+		want cluster.RejoinMethod
+	}{
+		"at the limit":          {func(*cluster.ErrantSummary, *cluster.RejoinPolicy) {}, cluster.RejoinReclone},
+		"a rewind is possible":  {func(s *cluster.ErrantSummary, _ *cluster.RejoinPolicy) { s.Undoable = true }, cluster.RejoinRewind},
+		"above the limit":       {func(s *cluster.ErrantSummary, _ *cluster.RejoinPolicy) { s.RecloneBytes++ }, ""},
+		"the size is unknown":   {func(s *cluster.ErrantSummary, _ *cluster.RejoinPolicy) { s.RecloneBytes = 0 }, ""},
+		"possibly acknowledged": {func(s *cluster.ErrantSummary, _ *cluster.RejoinPolicy) { s.Unacknowledged = false }, ""},
+		"the limit is not set":  {func(_ *cluster.ErrantSummary, p *cluster.RejoinPolicy) { p.RecloneLimit = 0 }, ""},
+		"the policy is hold":    {func(_ *cluster.ErrantSummary, p *cluster.RejoinPolicy) { p.Unacknowledged = cluster.RejoinHold }, ""},
+	} {
+		report := cluster.ErrantSummary{ReportPath: "there", Unacknowledged: true, RecloneBytes: 1000}
+		policy := cluster.RejoinPolicy{Unacknowledged: cluster.RejoinRewind, RecloneLimit: 1000}
+		tt.edit(&report, &policy)
+		w := newWorld(withDivergence("db3"), withErrantReport("db3", report))
+		w.Settings.Rejoin = policy
+		var got cluster.RejoinMethod
+		if next := Next(w, testNow).Next; next != nil && next.Rejoin != nil {
+			got = next.Rejoin.Method
+		}
+		if got != tt.want {
+			t.Errorf("%s: the automatic rejoin has the method %q, want %q", name, got, tt.want)
+		}
+	}
+}

@@ -9,6 +9,14 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
+// shouldRecloneInsteadOfRewind reports whether a reclone replaces the configured rewind. That requires
+// unacknowledged transactions that cannot be undone, and data within rejoin.reclone_limit.
+func (w World) shouldRecloneInsteadOfRewind(f cluster.Fact) bool {
+	policy, report := w.Settings.Rejoin, f.ErrantReport
+	return policy.Unacknowledged == cluster.RejoinRewind && report.Unacknowledged && !report.Undoable &&
+		report.RecloneBytes > 0 && report.RecloneBytes <= policy.RecloneLimit
+}
+
 // rewindForForcedElection starts the rewind of a server with errant transactions during a forced
 // election that no other node can win. With those transactions, the server could neither apply its
 // relay log nor be a source. The election first waits for nodes without errant transactions. The

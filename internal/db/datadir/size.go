@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -38,6 +39,25 @@ func BytesToCopy(dir string) (int64, error) {
 // RedoLogBytes returns the size of the redo log. A reclone does not copy the redo log, but the server
 // creates a new one when it starts from the copied data.
 func RedoLogBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
+
+// OldDataBytes returns the size of the old data that earlier reclones have kept.
+func (p Dir) OldDataBytes() (total int64, err error) {
+	parent, prefix := filepath.Split(p.OldDataPrefix())
+	entries, err := os.ReadDir(parent)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("list the old data of %s: %w", p, err)
+	}
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			n, err := TotalBytes(filepath.Join(parent, e.Name()))
+			if err != nil {
+				return 0, err
+			}
+			total += n
+		}
+	}
+	return total, nil
+}
 
 // sumFileSizes returns the total size of the files for which include returns true. It passes paths
 // relative to dir.

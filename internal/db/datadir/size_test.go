@@ -38,3 +38,13 @@ func TestBytesToCopy_OmitsBinaryAndRelayLogs(t *testing.T) {
 		t.Errorf("TotalBytes is %d, %v; want 1111", got, err)
 	}
 }
+
+func TestOldDataBytes_CountsOnlyDataOfEarlierReclones(t *testing.T) {
+	parent := t.TempDir()
+	for _, name := range []string{"data/ibdata1", "data.before-reclone-1/ibdata1", "data.before-reclone-2/app/t.ibd", "data.reclone/ibdata1", "data2.before-reclone-1/ibdata1"} {
+		writeTestFile(t, filepath.Join(parent, name), "x")
+	}
+	if got, err := Dir(filepath.Join(parent, "data")).OldDataBytes(); err != nil || got != 2 {
+		t.Errorf("OldDataBytes is %d, %v; want 2", got, err)
+	}
+}

@@ -135,6 +135,7 @@ func (d *configDraft) setServerKeys(set func(key, value string)) {
 	if d.serverFlavor() == flavor.MySQL { // as in the files of `baton init`
 		set("rejoin.unacknowledged", "rewind")
 	}
+	set("rejoin.reclone_limit", config.RecloneLimitOfNewClusters)
 	if d.flagValues.Socket != "" {
 		set("server.socket", generate.QuoteYAML(d.flagValues.Socket))
 	}
