@@ -21,6 +21,7 @@ type poolTest struct {
 	name      string // empty for a part of a package
 	run, skip []string
 	version   version
+	share     int // the rotation number on which a rotating test runs
 }
 
 // id returns the name by which tiers.go, the recorded times and the user refer to the test.
@@ -36,10 +37,47 @@ func (t poolTest) isIn(patterns []string) bool {
 
 // runsInRotation reports whether a commit with this rotation number runs the test.
 func (t poolTest) runsInRotation(rotation int) bool {
-	if i := slices.Index(rotatingTests, t.id()); i >= 0 {
-		return i%testsuite.Shares == rotation%testsuite.Shares
+	return !slices.Contains(rotatingTests, t.id()) || t.share == rotation%testsuite.Shares
+}
+
+// cost returns for how long the test occupies how many of three slots.
+func (t poolTest) cost(times map[string]usage) time.Duration {
+	return time.Duration(t.neededSlots(3)) * t.expectedTime(times)
+}
+
+func (t poolTest) expectedTime(times map[string]usage) time.Duration {
+	if recorded, ok := times[t.id()]; ok {
+		return recorded.wall
 	}
-	return true
+	return unknownWallTime
+}
+
+func (t poolTest) neededSlots(slots int) int {
+	switch {
+	case t.isIn(exclusiveTests):
+		return slots
+	case t.isIn(heavyTests):
+		return min(2, slots)
+	}
+	return 1
+}
+
+// assignShares divides the rotating tests into shares of about equal cost, so that no commit takes
+// much longer than another.
+func assignShares(all []poolTest, times map[string]usage) {
+	var rotating []*poolTest
+	costs := map[*poolTest]time.Duration{}
+	for i := range all {
+		if t := &all[i]; slices.Contains(rotatingTests, t.id()) {
+			rotating, costs[t] = append(rotating, t), t.cost(times)
+		}
+	}
+	slices.SortFunc(rotating, func(a, b *poolTest) int { return cmp.Or(cmp.Compare(costs[b], costs[a]), cmp.Compare(a.id(), b.id())) })
+	totals := make([]time.Duration, testsuite.Shares)
+	for _, t := range rotating {
+		t.share = slices.Index(totals, slices.Min(totals))
+		totals[t.share] += costs[t]
+	}
 }
 
 var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
@@ -65,7 +103,10 @@ func listPoolTests() ([]poolTest, error) {
 	for pkg, name := range pooledPackageTests {
 		all = append(all, poolTest{pkg: pkg, name: name, run: []string{name}})
 	}
-	return append(all, versionTests()...), nil
+	all = append(all, versionTests()...)
+	times, err := readTimes(recordedTimesFile)
+	assignShares(all, times)
+	return all, err
 }
 
 // splitLabTest returns a lab test, and those of its subtests that have a tier of their own. It omits
@@ -146,17 +187,7 @@ func planPool(tests []poolTest, times map[string]usage, slots int) []poolJob {
 			jobOfGroup[group], jobs = len(jobs), append(jobs, poolJob{slots: 1})
 		}
 		j := &jobs[jobOfGroup[group]]
-		recorded, ok := times[t.id()]
-		if !ok {
-			recorded.wall = unknownWallTime
-		}
-		j.tests, j.expected = append(j.tests, t), j.expected+recorded.wall
-		switch {
-		case t.isIn(exclusiveTests):
-			j.slots = slots
-		case t.isIn(heavyTests):
-			j.slots = max(j.slots, min(2, slots))
-		}
+		j.tests, j.expected, j.slots = append(j.tests, t), j.expected+t.expectedTime(times), max(j.slots, t.neededSlots(slots))
 	}
 	slices.SortFunc(jobs, func(a, b poolJob) int {
 		return cmp.Or(cmp.Compare(b.slots, a.slots), cmp.Compare(b.expected, a.expected), cmp.Compare(a.String(), b.String()))

@@ -11,7 +11,7 @@ package main
 //
 // The two lists contain exact names. A listed subtest runs separately from the rest of its test.
 
-// rotatingTests are assigned to the shares in turn. A test must have passed before it is added.
+// rotatingTests are divided into shares by their recorded times. A test must have passed before it is added.
 var rotatingTests = []string{
 	"TestAdoptExistingCluster_RestartsNoServer",
 	"TestAnsibleExample_InstallsClusterIdempotently",

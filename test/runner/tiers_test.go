@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/baton-db/baton/internal/platform/testsuite"
 )
@@ -94,5 +95,22 @@ func TestTiers_GroupsHaveOnePackageAndVersion(t *testing.T) {
 				t.Errorf("%s cannot run in one process with %s", test.id(), j.tests[0].id())
 			}
 		}
+	}
+}
+
+func TestTiers_SharesTakeAboutEqualTime(t *testing.T) {
+	all := repositoryPool(t)
+	times, err := readTimes(recordedTimesFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	totals := make([]time.Duration, testsuite.Shares)
+	for _, test := range all {
+		if slices.Contains(rotatingTests, test.id()) {
+			totals[test.share] += test.cost(times)
+		}
+	}
+	if slices.Max(totals) > 2*slices.Min(totals) {
+		t.Errorf("the shares take %v: split the longest rotating test", totals)
 	}
 }
