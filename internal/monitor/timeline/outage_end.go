@@ -23,7 +23,7 @@ func (s Switch) unobservedServingTime(end Millis) (total Millis) {
 		}
 		until := end
 		if next := slices.IndexFunc(s.Changes, func(o Change) bool { return o.Epoch > c.Epoch && o.Phase != cluster.PhaseFencing }); next >= 0 {
-			until = min(end, s.Changes[next].At)
+			until = min(end, s.Changes[next].At, s.latestServingTime(c))
 		}
 		if period := until - s.earliestServingTime(c); period > slowFirstCommit {
 			total += period
@@ -48,6 +48,22 @@ func (s Switch) earliestServingTime(promoting Change) Millis {
 			return at
 		case StepFetchTransactions, StepApplyRelayLog, StepBackFill, StepPromote:
 			at = max(at, sp.End())
+		}
+	}
+	return at
+}
+
+// latestServingTime returns when the primary of a promoting phase fenced itself and did not serve again.
+// If no step shows that, it returns the end of the timeline.
+func (s Switch) latestServingTime(promoting Change) Millis {
+	at := Millis(maxDuration)
+	for _, sp := range s.Spans {
+		switch {
+		case sp.Node != promoting.Primary || sp.Epoch != promoting.Epoch:
+		case sp.Step == StepOpenFirewallGate:
+			at = Millis(maxDuration)
+		case isFenceStep(sp.Step):
+			at = min(at, sp.Start)
 		}
 	}
 	return at

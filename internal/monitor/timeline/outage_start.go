@@ -125,7 +125,7 @@ func (s Switch) observedOutageStart() (start outageStart, known bool) {
 		switch {
 		case sp.Start > over:
 		case s.isStepStoppingWrites(sp):
-			own = append(own, startOfStep(sp))
+			own = append(own, s.startOfOwnStep(sp))
 		case !s.stepShowsPrimaryUnreachable(sp):
 		case sp.AtStartup: // the step begins with the agent's start, and not with a contact
 			restarted = append(restarted, startOfStep(sp))
@@ -140,6 +140,9 @@ func (s Switch) observedOutageStart() (start outageStart, known bool) {
 	byTime := func(a, b outageStart) int { return cmp.Compare(a.earliest, b.earliest) }
 	if known = len(own) > 0; known {
 		start = slices.MinFunc(own, byTime)
+		for _, o := range own {
+			start.latest = min(start.latest, o.latest)
+		}
 	}
 	if len(others) == 0 {
 		return start, known
@@ -164,6 +167,18 @@ func (s Switch) observedOutageStart() (start outageStart, known bool) {
 		start.earliest, start.mayBeEarlier = contact.earliest, contact.mayBeEarlier
 	}
 	return start, known
+}
+
+// startOfOwnStep is like startOfStep for a step of the old primary. If that node had lost contact with
+// the store when it fenced itself, its clients may have lost contact at the same time.
+func (s Switch) startOfOwnStep(step Span) outageStart {
+	start := startOfStep(step)
+	for _, sp := range s.Spans {
+		if isFenceStep(step.Step) && sp.Step == StepAwaitQuorum && sp.Node == step.Node && step.Start < sp.End() {
+			start.earliest = min(start.earliest, sp.Start)
+		}
+	}
+	return start
 }
 
 // fencedTime returns the time from which the old primary certainly accepted no more writes.

@@ -32,6 +32,8 @@ func TestOutage_IsRangeIfItsStartIsUncertain(t *testing.T) {
 		"no step at all":          {cluster.PrimaryResigned, nil, 11 * time.Second, "1.00 s to 12.00 s from", false},
 		"one observer was frozen": {cluster.LeaseExpired, []Span{{Node: "db2", Step: StepDetectFailure, Start: -4 * second, Took: second}, contact(second)},
 			6 * time.Second, "1.50 s to 5.00 s from", true},
+		"the primary lost its network": {cluster.PrimaryResigned, []Span{{Node: "db1", Step: StepAwaitQuorum, Start: -4 * second, Took: 4 * second},
+			{Node: "db1", Step: StepFence, Start: -2 * second}}, 0, "3.00 s to 5.00 s from", true},
 		"no report":                       {cluster.PrimaryResigned, []Span{rebooted}, 0, "at least 2.00 s", false},
 		"the primary's clock is ahead":    {cluster.PrimaryResigned, []Span{rebooted}, -time.Hour, "at least 2.00 s", false},
 		"the observer was cut off before": {cluster.PrimaryResigned, []Span{contact(50 * second), rebooted}, 4 * time.Second, "2.00 s to 5.00 s from", false},
@@ -143,9 +145,11 @@ func TestOutage_IsRangeIfNewPrimaryMayHaveServedUnobserved(t *testing.T) {
 		spans   []Span
 		want    string
 	}{
-		"a long relay log":              {[]Change{promoting}, []Span{step(StepApplyRelayLog, 0, 8*second)}, "9.00 s"},
-		"its agent repeats the steps":   {[]Change{promoting}, []Span{step(StepPromote, 0, second), step(StepOpenFirewallGate, second, 0)}, "2.00 s to 9.00 s"},
-		"its agent has lost its steps":  {[]Change{promoting}, nil, "1.00 s to 9.00 s"},
+		"a long relay log":             {[]Change{promoting}, []Span{step(StepApplyRelayLog, 0, 8*second)}, "9.00 s"},
+		"its agent repeats the steps":  {[]Change{promoting}, []Span{step(StepPromote, 0, second), step(StepOpenFirewallGate, second, 0)}, "2.00 s to 9.00 s"},
+		"its agent has lost its steps": {[]Change{promoting}, nil, "1.00 s to 9.00 s"},
+		"an interim primary is fenced": {[]Change{change(2, cluster.PhasePromoting, "db3", 0), change(3, cluster.PhaseElecting, "", 6*second)},
+			[]Span{{Node: "db3", Epoch: 2, Step: StepFence, Start: second / 2}}, "9.00 s"},
 		"an interim primary is unsaved": {[]Change{change(2, cluster.PhasePromoting, "db3", 0), change(3, cluster.PhaseElecting, "", 6*second), change(3, cluster.PhasePromoting, "db2", 8*second)}, nil, "3.00 s to 9.00 s"},
 	} {
 		s := Switch{Kind: KindFailover, From: "db1", To: "db2", Epoch: 3, Changes: tt.changes,
