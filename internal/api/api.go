@@ -182,7 +182,7 @@ type SwitchSummary struct {
 	Took   timeline.Millis            `json:"took_ms"`
 	// TookMin is set if the start or the end of the outage is uncertain. It then lasted from TookMin to Took.
 	TookMin *timeline.Millis `json:"took_min_ms,omitempty"`
-	// TookAtLeast is true if the outage may have been longer, because no agent has recorded its start.
+	// TookAtLeast is true if the outage may have been longer, because no agent has recorded its start or its end.
 	TookAtLeast bool `json:"took_at_least,omitempty"`
 	// Ongoing is true until a new primary accepts writes. While Ongoing is true, WritesStoppedAt is
 	// set (RFC 3339), and the status reports the duration of the outage so far in Took.

@@ -84,7 +84,7 @@ func lastPrimaryChangeSummary(s Snapshot) *SwitchSummary {
 	}
 	last := *s.LastSwitch
 	if r := s.Record; r.Phase == cluster.PhaseSteady || r.Primary != "" && s.Facts[r.Primary].Value.ServingEpoch == r.Epoch {
-		last.Ongoing = false // The history may be stale, because it is read less often than the cluster record.
+		last.Ongoing, last.TookAtLeast = false, true // The history may be stale, because it is read less often than the cluster record.
 	} else if stopped, err := time.Parse(time.RFC3339, last.WritesStoppedAt); err == nil {
 		last.Took = max(last.Took, timeline.Millis(s.Wall.Sub(stopped)))
 	}
