@@ -53,7 +53,7 @@ func TestStatus_OutageTimeGrowsWhileElectionIsBlocked(t *testing.T) {
 	}
 
 	s.Record = apitest.HealthyCluster().Record
-	if got := api.NewStatus(s).LastSwitch; got.Ongoing || got.Took != s.LastSwitch.Took {
+	if got := api.NewStatus(s).LastSwitch; got.Ongoing || !got.TookAtLeast || got.Took != s.LastSwitch.Took {
 		t.Errorf("with a primary that serves: %+v", got)
 	}
 }

@@ -252,7 +252,7 @@ func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.MessageTerminology
 	text += " at " + timeline.FormatTimestamp(l.At)
 	switch l.Kind {
 	case timeline.KindBootstrap:
-	case timeline.KindRecovery: // its reason is that of a bootstrap
+	case timeline.KindRecovery: // an older agent gives it the reason of a bootstrap
 		text += ", " + outage
 	default:
 		text += fmt.Sprintf(", %s (%s)", outage, l.Reason)

@@ -68,7 +68,7 @@ func TestRecovery_HasOutageAndLossVerdict(t *testing.T) {
 	}{{known, "50.00 s", "possible: finding"}, {Recovery{}, "at least", "unknown"}} {
 		r := NewRecorder(Options{Node: "db3", Now: func() cluster.Instant { return 0 }, Recovery: tt.recovery})
 		r.RecordClusterRecordWrite(cluster.Record{Epoch: 1_000_001, Phase: cluster.PhaseElecting, Reason: cluster.Bootstrapped, Since: zero.Format(time.RFC3339)}, 1, "", "")
-		if s := mustMerge(t, r.UnsavedTimelines()); s.Kind != KindRecovery || !strings.HasPrefix(s.DescribeOutage(), tt.outage) || !strings.HasPrefix(s.DescribeDataLoss(), tt.loss) {
+		if s := mustMerge(t, r.UnsavedTimelines()); s.Kind != KindRecovery || s.Reason != cluster.NodesLost || !strings.HasPrefix(s.DescribeOutage(), tt.outage) || !strings.HasPrefix(s.DescribeDataLoss(), tt.loss) {
 			t.Errorf("got a %s with the outage %q and the loss %q, want %q and %q", s.Kind, s.DescribeOutage(), s.DescribeDataLoss(), tt.outage, tt.loss)
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Switch) summarizeRecovery(timelines []NodeTimeline) {
 			s.Recovery, s.From, s.Detail, s.Message = p.Recovery, p.Recovery.Primary, p.Recovery.Action, nil
 		}
 	}
-	s.Kind = KindRecovery
+	s.Kind, s.Reason = KindRecovery, cluster.NodesLost
 }
 
 // describeDataLoss returns the verdict of the recovery. reported lists the losses that became known later.
