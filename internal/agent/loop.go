@@ -121,7 +121,7 @@ func (l *mainLoop) drainEvents(events <-chan loopEvent) {
 func (l *mainLoop) onStepResult(result stepResult) {
 	l.stepQueues.finishStep(result, clock.Now())
 	if result.err != nil {
-		l.node.RecordStepFailure(result.step)
+		l.node.RecordStepFailure(result.step, clock.Now())
 	}
 	l.node.ApplyStepResult(result.step, result.result)
 	if result.step.StepKind == reconcile.StepFence && result.result.FencedEpoch != 0 {

@@ -97,7 +97,7 @@ func (a *agent) finishStep(s reconcile.Step, seen node.StepResult, err error) {
 	delete(a.runningSteps, s.Lane)
 	a.lanes.MarkFinished(s, err != nil, a.h.clock())
 	if err != nil {
-		a.n.RecordStepFailure(s)
+		a.n.RecordStepFailure(s, a.h.clock())
 	}
 	w.checkStepResult(a.h, seen)
 	a.n.ApplyStepResult(s, seen)

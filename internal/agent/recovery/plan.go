@@ -139,7 +139,7 @@ func (s planInput) refusalReasons() (all []string) {
 		case f.ServingEpoch != 0:
 			refuse("%s is the primary and serves clients, so the cluster needs no recovery", n)
 		case s.settings.Service:
-		case f.Server.State != cluster.ServerUp:
+		case !f.Server.IsReadable():
 			refuse("the server of %s does not respond, and the election must compare its data: start it", n)
 		case !f.Server.ReadOnly: // the new cluster would make it the primary without an election or stopping its replication
 			refuse("the server of %s is writable although it is not the primary: run SET GLOBAL read_only = ON there", n)

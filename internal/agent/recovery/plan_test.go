@@ -65,6 +65,7 @@ func TestPlan_RefusesUnsafeRecovery(t *testing.T) {
 		"long lease":                      {func(s *planInput) { s.settings.Lease = 30 * time.Second }, []string{"a recovery needs 1m30s"}},
 		"survivor serves as primary":      {editInspection("b2", func(i *survivorReport) { i.Fact.ServingEpoch = 3 }), []string{"b2 is the primary"}},
 		"survivor was made writable":      {editInspection("b2", func(i *survivorReport) { i.Fact.Server.ReadOnly = false }), []string{"the server of b2 is writable"}},
+		"survivor's status is old":        {editInspection("b2", func(i *survivorReport) { i.Fact.Server.LoginError = "denied" }), []string{"the server of b2 does not respond"}},
 		"survivor is on hold":             {editInspection("b2", func(i *survivorReport) { i.Fact.HoldReason = "it diverged" }), []string{"b2 is on hold"}},
 		"survivor has newer settings":     {editInspection("b2", func(i *survivorReport) { i.Fact.SettingsVersion = 2 }), []string{"run the command on b2"}},
 		"no survivor may become primary":  {func(s *planInput) { s.settings.Nodes[2].NeverPromote, s.settings.Nodes[3].NeverPromote = true, true }, []string{"no surviving node can"}},

@@ -188,6 +188,24 @@ type SemiSyncFact struct {
 // to asynchronous replication.
 func (s SemiSyncFact) IsEnforced() bool { return s.Enabled && s.WeakSetting == "" }
 
+// IsReadable reports whether the server is up and its agent can query it. Otherwise the other fields
+// are old or were never read, and prove nothing.
+func (s ServerFact) IsReadable() bool {
+	return s.State == ServerUp && s.LoginError == "" && s.BusyReason == ""
+}
+
+// MayRunUnobserved reports whether the server may accept writes or replicate although its agent cannot
+// query it. A server that the agent has seen restart does neither.
+func (s ServerFact) MayRunUnobserved() bool {
+	switch s.State {
+	case ServerStopped, ServerExiting:
+		return false
+	case ServerStarting:
+		return s.Incarnation == "" // a new agent has this state for any server that it cannot query
+	}
+	return !s.IsReadable()
+}
+
 // Transactions returns all transactions that the server has applied or received. For a delayed
 // replica, it returns only the applied ones.
 func (s ServerFact) Transactions() gtid.Set {

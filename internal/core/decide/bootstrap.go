@@ -24,7 +24,7 @@ func bootstrapClusterRecord(w World, now cluster.Instant) Outcome {
 		case !w.isFactFresh(n.Name, now, w.maxFactAge()):
 			missing = append(missing, n.Name)
 		case n.Role == cluster.WitnessRole:
-		case f.Server.State != cluster.ServerUp:
+		case !f.Server.IsReadable():
 			missing = append(missing, n.Name)
 		case f.Mode == cluster.ModeObserve:
 			observing = append(observing, n.Name)

@@ -121,8 +121,9 @@ func (w World) isWritableWithoutLease() bool {
 	if w.hasVIPWithoutFirewallGate(w.Record.Previous) {
 		return true
 	}
-	s := w.fact(w.Record.Previous).Server
-	return w.Lease.Rev == 0 && (s.State == cluster.ServerUp || s.State == cluster.ServerHung) && !s.ReadOnly
+	f := w.fact(w.Record.Previous)
+	mayRun := f.Server.State == cluster.ServerUp || f.Node != "" && f.Server.MayRunUnobserved()
+	return w.Lease.Rev == 0 && mayRun && !f.Server.ReadOnly
 }
 
 // withReason sets the reason of the outcome without changing the reason stored in the cluster

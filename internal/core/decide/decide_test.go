@@ -185,6 +185,10 @@ func TestNext_MovesClusterThroughFailoverPhases(t *testing.T) {
 			want{cluster.PhaseElecting, 6, "", cluster.PrimaryFenced}},
 		"no fence report and the lease may be valid": {
 			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0)), want{why: cluster.AwaitingFence}},
+		"an adopted primary has had no lease, and its new agent cannot query it": {
+			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0), withLeaseAge(2*time.Second), func(w *World) { w.Lease.Rev = 0 },
+				editFact("db1", func(f *cluster.Fact) { f.Server = cluster.ServerFact{State: cluster.ServerStarting} })),
+			want{why: cluster.AwaitingFence}},
 		"no fence report and the lease has expired": {
 			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0), withLeaseAge(2*time.Second)),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
@@ -415,6 +419,8 @@ func TestBootstrapClusterRecord_ChoosesFirstPrimary(t *testing.T) {
 		"a source with a node's server_id but other data is not identified": {newWorld(fresh, ids, byName("db2", 1, "0-1-101")),
 			"", "", cluster.NoCompleteReplica},
 		"a node has not reported": {newWorld(fresh, withStaleFact("db3")),
+			"", "", cluster.AwaitingNodes},
+		"a server's read_only is known only from an old status": {newWorld(fresh, editFact("db3", func(f *cluster.Fact) { f.Server.LoginError = "denied" })),
 			"", "", cluster.AwaitingNodes},
 		"one writable server with replicas is adopted": {newWorld(fresh),
 			cluster.PhasePromoting, "db1", cluster.Bootstrapped},

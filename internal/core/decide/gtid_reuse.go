@@ -20,7 +20,7 @@ func (w World) whyGTIDsCannotBeReused(n cluster.NodeName, remedy *cluster.Messag
 		switch {
 		case !own.Intersect(f.Server.Transactions().Union(f.Errant)).IsZero():
 			return cluster.NewMessage("rewind-others-first", "%s also has some of %s, and MySQL would use these GTIDs again: first rejoin that node, or %s", other, own, remedy)
-		case !w.isAlive(other, now) || f.Epoch != w.Record.Epoch || f.Server.Replica.Source == n && f.Server.Replica.Started:
+		case !w.isAlive(other, now) || !f.Server.IsReadable() || f.Epoch != w.Record.Epoch || f.Server.Replica.Source == n && f.Server.Replica.Started:
 			return cluster.NewMessage("rewind-awaits-node", "%s may also have some of %s, and MySQL would use these GTIDs again: wait until that node replicates, remove it, or %s", other, own, remedy)
 		}
 	}

@@ -31,6 +31,7 @@ func TestRewind_WaitsUntilNoOtherServerHasTheGTIDs(t *testing.T) {
 		"no other server has them": {func(*World) {}, "", "db3"},
 		"a replica applied them":   {diverged("db2", false), "db2 also has", "db2"},
 		"a replica received them":  {editFact("db2", func(f *cluster.Fact) { f.Server.Replica.Received = errant }), "db2 also has", ""},
+		"a replica is busy":        {editFact("db2", func(f *cluster.Fact) { f.Server.BusyReason = "applying" }), "db2 may also have", ""},
 		"a replica is unreachable": {withStaleFact("db2"), "db2 may also have", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

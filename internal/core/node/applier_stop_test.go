@@ -18,7 +18,7 @@ func TestApplierStop_IsAttributedToOperatorOnlyWithEvidence(t *testing.T) {
 		"applier error":  {func(n *Node) { n.Server.Replica.Broken = true }, false},
 		"cancelled step, with a stale status": {func(n *Node) {
 			step := reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer}
-			n.RecordStepFailure(step)
+			n.RecordStepFailure(step, atSecond(1))
 			n.ApplyStepResult(step, StepResult{})
 			n.trackApplierStop(TickInput{Now: atSecond(2)})
 		}, false},

@@ -76,10 +76,11 @@ func (n *Node) updateCommitWatch(in reconcile.Input) {
 		return
 	}
 	isObserved, isServing := s.State == cluster.ServerUp && s.LoginError == "", reconcile.ServingEpoch(in) != 0
+	isReadOnly := s.ReadOnly && !n.Host.MayBeWritable
 	switch {
 	case !isObserved:
 	case r.Primary != n.Self:
-		if s.ReadOnly {
+		if isReadOnly {
 			n.CompleteCommitWatch(s)
 		}
 	case w.isOpen():
@@ -87,7 +88,7 @@ func (n *Node) updateCommitWatch(in reconcile.Input) {
 	case w.Epoch != r.Epoch || w.Incarnation == s.Incarnation && in.Lease.IsValid(r.Epoch, in.Now):
 		n.startCommitWatch()
 	}
-	if isObserved && w.End != "" && s.ReadOnly && !w.HasAfter {
+	if isObserved && w.End != "" && isReadOnly && !w.HasAfter {
 		w.After, w.HasAfter = s.OwnTransactions(), true
 	}
 	if r.Primary == n.Self && w.isOpen() {

@@ -139,17 +139,27 @@ func earlierIfSet(a, b cluster.Instant) cluster.Instant {
 // nothing unless allStepsStillWanted is true, which means that every running step is still in the
 // plan. Call it after the steps of a tick were scheduled.
 func (n *Node) MarkClusterRecordApplied(allStepsStillWanted bool) {
-	if allStepsStillWanted && n.Server.ReadCount >= n.SettledReadCount {
+	if allStepsStillWanted && n.isStatusSettled() {
 		n.AppliedRecordRev = n.Cache.RecordRev
 	}
 }
 
 // RecordStepFailure records that a step failed. The step may still have taken effect. Only a
 // status query that starts after the failure is certain to show that effect.
-func (n *Node) RecordStepFailure(s reconcile.Step) {
-	if s.Lane == reconcile.LaneServer {
-		n.SettledReadCount = n.Server.ReadCount + 2
+func (n *Node) RecordStepFailure(s reconcile.Step, now cluster.Instant) {
+	if s.Lane != reconcile.LaneServer || n.Settings.Service { // a service has no status queries
+		return
 	}
+	n.SettledReadCount, n.stepFailedAt = n.Server.ReadCount+2, now
+	if s.StepKind == reconcile.StepSetWritable || s.StepKind == reconcile.StepDrain { // a drain can resume writes
+		n.Host.MayBeWritable = true
+	}
+}
+
+// isStatusSettled reports whether the server's status shows the effect of every failed step. The count
+// alone does not prove that, because the results of earlier queries can arrive after the failure.
+func (n *Node) isStatusSettled() bool {
+	return n.Server.ReadCount >= n.SettledReadCount && n.readAt >= n.stepFailedAt
 }
 
 // ReconcileInput returns the input from which package reconcile plans this host's steps.
@@ -268,7 +278,10 @@ func (n *Node) UpdateServerStatus(s cluster.ServerFact, queryStartedAt cluster.I
 		n.Host.StoppedBy = ""
 	}
 	if s.ReadCount != n.Server.ReadCount {
-		n.readAt = queryStartedAt
+		n.readAt, n.hasExitedSinceRead = queryStartedAt, false
+		n.Host.MayBeWritable = n.Host.MayBeWritable && queryStartedAt < n.stepFailedAt
+	} else if n.hasExitedSinceRead && s.State == cluster.ServerUp {
+		s.State = cluster.ServerStarting // the repeated status describes a process that is gone
 	}
 	n.applyNewerStepEffects(&s, n.readAt) // a failed query repeats the status of the last successful one
 	n.classifyDefaultReplicationChannel(&s)
@@ -286,7 +299,7 @@ func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 	n.Server.ShutDown = n.Server.ShutDown || shutDown
 	n.watchServerStatus(n.Server)
 	n.WriteError, n.WriteErrorReason = "", cluster.NoReason
-	n.stepEffects = nil
+	n.stepEffects, n.hasExitedSinceRead = nil, true
 }
 
 // UpdateFirewallGateState stores the state of the firewall gate as read from the kernel.

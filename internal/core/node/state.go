@@ -70,6 +70,8 @@ type serverObservations struct {
 	stepEffects []stepEffect    // recent changes to the server that a running status query may miss
 	service     cluster.ServiceFact
 	flaps       detect.FlapDetector
+	// hasExitedSinceRead is true from an exit of the server until the next successful status query.
+	hasExitedSinceRead bool
 	// WriteError describes the problem if writes have been failing for at least the hang timeout.
 	// Otherwise it is empty.
 	WriteError       string
@@ -131,6 +133,7 @@ type completedSteps struct {
 	PositionAfterBlock gtid.Set
 	BlockedReplicas    []cluster.NodeName    // replicas whose replication was blocked before PositionAfterBlock was read
 	SettledReadCount   uint64                // the ReadCount from which the server status shows whether a failed step took effect
+	stepFailedAt       cluster.Instant       // when a step on the server last failed
 	AppliedRecordRev   cluster.Revision      // no step planned for a cluster record older than this revision is still running
 	RejoinResult       *cluster.RejoinResult // the result of the latest rejoin on this host
 	Progress           string

@@ -33,3 +33,31 @@ func TestReplicationBlock_IsLiftedForCloneToStoppedServer(t *testing.T) {
 		}
 	}
 }
+
+// An agent that cannot query its server reports an old or empty semi-sync state. The server may still
+// acknowledge commits that no election would look for.
+func TestReplicationBlock_DoesNotTrustUnobservedServer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		server              cluster.ServerFact
+		isBlocked, isLifted bool
+	}{
+		"readable":      {cluster.ServerFact{State: cluster.ServerUp}, false, true},
+		"stopped":       {cluster.ServerFact{State: cluster.ServerStopped}, false, false},
+		"restarting":    {cluster.ServerFact{State: cluster.ServerStarting, Incarnation: "s1"}, false, false},
+		"never queried": {cluster.ServerFact{}, true, false},
+		"never read":    {cluster.ServerFact{State: cluster.ServerStarting}, true, false},
+		"login refused": {cluster.ServerFact{State: cluster.ServerUp, LoginError: "denied"}, true, false},
+		"busy":          {cluster.ServerFact{State: cluster.ServerUp, BusyReason: "applying"}, true, false},
+		"hung":          {cluster.ServerFact{State: cluster.ServerHung}, true, false},
+	} {
+		promoting := func(in *Input) {
+			in.Record.Phase, in.Record.Quorums[0].Members = cluster.PhasePromoting, []cluster.NodeName{"db2"}
+			in.Peers["db3"] = cluster.Fact{Epoch: 5, RecordRev: 50, Server: tt.server}
+		}
+		isBlocked := Next(primaryInput(promoting)).HasStep(StepBlockReplication)
+		isLifted := Next(primaryInput(promoting, withCutReplicas("db3"))).HasStep(StepUnblockReplication)
+		if isBlocked != tt.isBlocked || isLifted != tt.isLifted {
+			t.Errorf("%s: db3 is blocked: %t, and an existing block is lifted: %t", name, isBlocked, isLifted)
+		}
+	}
+}

@@ -308,7 +308,10 @@ func unexpectedAckReplicas(in Input) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range in.Settings.DataNodes() {
 		f := in.Peers[n]
-		reportedNoAcks := f.Epoch == in.Record.Epoch && (!f.Server.Replica.SemiSync || isStoppedForCloneFromSelf(in, n))
+		// A report counts if the node could read its server when this epoch began. Afterwards, a server that
+		// is not blocked starts to acknowledge only as a member of the ack set.
+		isUnobserved := in.Record.Phase == cluster.PhasePromoting && f.Server.MayRunUnobserved()
+		reportedNoAcks := f.Epoch == in.Record.Epoch && (!f.Server.Replica.SemiSync && !isUnobserved || isStoppedForCloneFromSelf(in, n))
 		// A node counts as blocked only if it is also in the published list of blocked replicas. It
 		// is removed from that list just before its block is removed.
 		cut := slices.Contains(in.Host.BlockedReplicas, n) && slices.Contains(in.LocalFact.CutReplicas, n)
@@ -379,7 +382,7 @@ func planReplicationBlockChanges(in Input, plan *Plan) {
 		// acknowledgements. The node can then safely use semi-sync to recover transactions that it
 		// wrote and lost.
 		f := in.Peers[n]
-		notAcking := !f.Server.Replica.SemiSync || !CommitsNeedAck(r, in.Settings)
+		notAcking := !f.Server.Replica.SemiSync && f.Server.IsReadable() || !CommitsNeedAck(r, in.Settings)
 		if f.RecordRev == in.Rev && (notAcking && f.Server.State == cluster.ServerUp || isStoppedForCloneFromSelf(in, n)) {
 			uncut = append(uncut, n)
 		}

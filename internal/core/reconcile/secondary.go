@@ -109,7 +109,7 @@ func mayAcceptWrites(in Input) bool {
 	// server then hangs, treat it as writable, so that fencing continues and the replication blocks
 	// stay in place.
 	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.BlockedReplicas) > 0
-	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
+	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && (!srv.ReadOnly || in.Host.MayBeWritable)
 	leased := in.Lease.IsValid(in.Lease.Epoch, in.Now)
 	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateClientsPaused ||
 		in.Host.BoundCount > 0 && !in.Host.ARPSilenced

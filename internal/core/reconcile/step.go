@@ -190,6 +190,9 @@ type Host struct {
 	ARPSilenced        bool
 	CanStartServer     bool // the configuration has a command to start the server
 	NoFirewall         bool // this host has no firewall, so it cannot block replication to any node
+	// MayBeWritable is true if a step that can make the server writable has failed, and no later status
+	// query has succeeded. The step may have taken effect although the status says read-only.
+	MayBeWritable bool
 	// UnfinishedReclone describes a reclone (a replacement of the server's data) that has started
 	// but not finished. Otherwise it is empty.
 	UnfinishedReclone string

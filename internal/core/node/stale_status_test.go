@@ -1,0 +1,72 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// replacedPrimary is db1 after db2 has replaced it. Its gate is closed, and its last status says read-only.
+type replacedPrimary struct {
+	Node
+	monitor ServerMonitor
+}
+
+func newReplacedPrimary() *replacedPrimary {
+	s := cluster.Settings{Lease: time.Second, Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}
+	p := &replacedPrimary{Node: New(Identity{Self: "db1", Mode: cluster.ModeActive}, Configuration{Settings: s},
+		SavedState{Commits: cluster.CommitWatch{Epoch: 5, Incarnation: "first"}})}
+	p.readStatus(atSecond(1))
+	p.UpdateFirewallGateState(reconcile.GateClosed, nil, nil)
+	p.ReceiveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhaseSteady, Primary: "db2"}, 60, atSecond(1))
+	return p
+}
+
+func (p *replacedPrimary) readStatus(startedAt cluster.Instant) {
+	p.UpdateServerStatus(p.monitor.RecordStatus(cluster.ServerFact{Incarnation: "first", ReadOnly: true}, "", startedAt), startedAt)
+}
+
+func (p *replacedPrimary) failToReadStatus(startedAt cluster.Instant) {
+	p.UpdateServerStatus(p.monitor.RecordNoResponse(true, startedAt, time.Hour), startedAt)
+}
+
+func (p *replacedPrimary) plan() reconcile.Plan {
+	p.MarkClusterRecordApplied(true)
+	return p.Tick(TickInput{Now: atSecond(10)}).Plan
+}
+
+func TestStaleStatus_DoesNotEndFencingAfterFailedStep(t *testing.T) {
+	for _, kind := range []reconcile.StepKind{reconcile.StepSetWritable, reconcile.StepDrain} {
+		p := newReplacedPrimary()
+		p.RecordStepFailure(reconcile.Step{StepKind: kind, Lane: reconcile.LaneServer}, atSecond(4))
+		p.readStatus(atSecond(2)) // two results that were still queued
+		p.readStatus(atSecond(3))
+		p.failToReadStatus(atSecond(5))
+		if plan := p.plan(); !plan.HasStep(reconcile.StepFence) || p.AppliedRecordRev != 0 || p.Commits.End != "" {
+			t.Errorf("%s, old status: the steps are %v, the applied revision is %d, and the commit watch is %q", kind, plan.Steps, p.AppliedRecordRev, p.Commits.End)
+		}
+		p.readStatus(atSecond(6))
+		if plan := p.plan(); !plan.HasStep(reconcile.StepGateReadOnly) || p.Commits.End != cluster.WatchComplete {
+			t.Errorf("%s, new status: the steps are %v, and the commit watch is %q", kind, plan.Steps, p.Commits.End)
+		}
+	}
+}
+
+// A server can restart between two status queries. If the second one fails, it finds a process, and
+// repeats the status of the previous process.
+func TestStaleStatus_DoesNotDescribeRestartedServer(t *testing.T) {
+	p := newReplacedPrimary()
+	p.MarkServerGone(cluster.ServerStopped, false)
+	for _, at := range []float64{2, 3} {
+		p.failToReadStatus(atSecond(at))
+		if plan := p.plan(); p.Server.State != cluster.ServerStarting || plan.HasStep(reconcile.StepGateReadOnly) {
+			t.Errorf("after a failed query, the server is %s, and the steps are %v", p.Server.State, plan.Steps)
+		}
+	}
+	p.readStatus(atSecond(4))
+	if p.failToReadStatus(atSecond(5)); p.Server.State != cluster.ServerUp {
+		t.Errorf("after a successful query, the server is %s", p.Server.State)
+	}
+}
