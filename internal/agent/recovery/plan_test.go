@@ -165,3 +165,13 @@ func TestResolveLostNodes(t *testing.T) {
 		}
 	}
 }
+
+// A survivor's copy of the store may be older than the revocation of a token.
+func TestPlan_ListsKeptTokens(t *testing.T) {
+	s := lostFirstSite()
+	editInspection("b1", func(i *survivorReport) { i.Tokens = []string{"ci"} })(&s)
+	editInspection("b2", func(i *survivorReport) { i.Tokens = []string{"ci", "ann"} })(&s)
+	if got := strings.Join(s.describeConsequences(), "\n"); !strings.Contains(got, "revoked after the last contact: ann, ci") {
+		t.Errorf("the consequences do not name each token once:\n%s", got)
+	}
+}

@@ -65,11 +65,15 @@ func findKeepalived(ctx context.Context) (all []keepalived) {
 // inspectKeepalived returns the cluster's VIPs that keepalived manages on this host, and why Baton
 // must not stop it. A keepalived without such a VIP keeps running.
 func (h Host) inspectKeepalived(ctx context.Context) (managed []netip.Addr, found []topology.Problem) {
+	return h.checkKeepalived(findKeepalived(ctx))
+}
+
+func (h Host) checkKeepalived(all []keepalived) (managed []netip.Addr, found []topology.Problem) {
 	refuse := func(cause, remedy string) {
 		found = append(found, topology.Problem{Subject: "keepalived", Cause: cause, Remedy: remedy})
 	}
 	const manually = "stop it as described in docs/migration.md#keepalived"
-	for _, k := range findKeepalived(ctx) {
+	for _, k := range all {
 		summary, err := importer.ReadKeepalivedSummary(filepath.Join(k.root, k.file))
 		addresses := summary.Addresses
 		others := slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool { return slices.Contains(h.Config.AllVIPs(), a) })
