@@ -202,6 +202,7 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustRunBaton(t, l, left, "rejoin", late, "--yes")
+		retryBatonUntilSuccess(t, l, left, "rejoin", primary, "--reclone", "--dry-run") // its agent may not have reached the store yet
 		mustRunBaton(t, l, left, "rejoin", primary, "--reclone", "--yes")
 		steady()
 		assertRowsOnAllServers(t, l, "app.stray", "1 1")

@@ -78,8 +78,8 @@ func TestThreeSites_SurviveLossOfSitesAndLinks(t *testing.T) {
 			var out strings.Builder
 			noError(t, l.RunSitesDemo(testContext(t), false, &out))
 			t.Log(out.String())
-			assertOneScreen(t, out.String(), `failover: db[12] to db[34]`, `(?s)0 lost, no split-brain\n +DNS .* 10\.77\.12\.50, `+
-				`.*switchover: db[34] to db[12].*0 lost, no split-brain\n +DNS .* 10\.77\.11\.50, `)
+			assertOneScreen(t, out.String(), `failover: db[12] to db[34]\n.* 0 lost, no split-brain\n( .*\n)+ +DNS .* 10\.77\.12\.50, `,
+				`switchover: db[34] to db[12]\n.* 0 lost, no split-brain\n( .*\n)+ +DNS .* 10\.77\.11\.50, `)
 		}}}
 		runSiteSubtests(t, l, append(all, siteFaultSubtests(l, threeSiteFaults())...))
 	})

@@ -93,43 +93,59 @@ func (a *auditor) updateNodeState(s nodeState) {
 const auditRetryInterval = 30 * time.Second
 
 func (a *auditor) run(ctx context.Context) {
+	var last TransactionReport
 	for retry := range clock.Wakeups(ctx, a.wake) {
 		a.mu.Lock()
 		now := a.latestNodeState
 		a.mu.Unlock()
-		if now.errant.IsZero() {
-			continue
+		switch {
+		case now.errant.IsZero():
+			last = TransactionReport{}
+		case last.needsReclone() && last.errant.Equal(now.errant):
+			last.recloneBytes = a.measureReclone(ctx) // the operator may have freed disk space or changed the limit
+			a.OnAudit(last.errant, last.toErrantSummary())
+		default:
+			last = a.audit(ctx, now)
 		}
-
-		found := a.findOrCreateReport(ctx, now)
-		found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
-		found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
-		if s := found.toErrantSummary(); s.Unacknowledged && !s.Undoable {
-			found.recloneBytes = a.measureReclone(ctx)
-			retry.Reset(auditRetryInterval) // the operator may free disk space or change the limit
+		if last.err != nil && ctx.Err() == nil {
+			a.Log.Warn("failed to audit the errant transactions", "err", last.err)
 		}
-		if found.err == nil {
-			if s, err := found.LastComparison(); err == nil {
-				found.comparison = &s
-			}
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		a.OnAudit(found.errant, found.toErrantSummary())
-		a.reportLostWrites(now, now.primaryEpoch.Commits, found)
-		if found.err == nil && found.comparison == nil {
-			s, err := a.CompareRowsWithPrimary(ctx, now.record.Primary, found)
-			if found.err = err; err == nil {
-				found.comparison = &s
-				a.OnAudit(found.errant, found.toErrantSummary())
-			}
-		}
-		if found.err != nil && ctx.Err() == nil {
-			a.Log.Warn("failed to audit the errant transactions", "err", found.err)
+		if last.err != nil || last.needsReclone() {
 			retry.Reset(auditRetryInterval)
 		}
 	}
+}
+
+// audit reports the node's errant transactions, and then compares their rows with the primary's.
+func (a *auditor) audit(ctx context.Context, now nodeState) TransactionReport {
+	found := a.findOrCreateReport(ctx, now)
+	found.hasUnmanagedAcks = now.primaryEpoch.Commits.ForeignAcks
+	found.isWrittenAsReplica = now.primaryEpoch.isBefore(now.errant)
+	if found.needsReclone() {
+		found.recloneBytes = a.measureReclone(ctx)
+	}
+	if ctx.Err() != nil {
+		return found
+	}
+	a.OnAudit(found.errant, found.toErrantSummary())
+	a.reportLostWrites(now, now.primaryEpoch.Commits, found)
+	if found.err == nil {
+		s, err := found.LastComparison()
+		if errors.Is(err, fs.ErrNotExist) {
+			s, err = a.CompareRowsWithPrimary(ctx, now.record.Primary, found)
+		}
+		if found.err = err; err == nil {
+			found.comparison = &s
+			a.OnAudit(found.errant, found.toErrantSummary())
+		}
+	}
+	return found
+}
+
+// needsReclone reports whether the transactions are unacknowledged and cannot be undone.
+func (a TransactionReport) needsReclone() bool {
+	s := a.toErrantSummary()
+	return s.Unacknowledged && !s.Undoable
 }
 
 // measureReclone returns cluster.ErrantSummary.RecloneBytes, and logs once why it is 0.

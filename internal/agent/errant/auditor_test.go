@@ -2,9 +2,14 @@ package errant
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -12,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/core/loss"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 func TestAckClassifier_JudgesEachTransaction(t *testing.T) {
@@ -116,4 +122,30 @@ func TestRowComparison_RequestsRowsInBatches(t *testing.T) {
 	if err == nil {
 		t.Error("a response without row states was accepted")
 	}
+}
+
+// The operator may stop the server of a held node, and a new audit would then fail.
+func TestAuditor_MeasuresRecloneAgainAndKeepsReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, errant := t.TempDir(), gtid.MustParse("0-1-5")
+		report := filepath.Join(dir, "7")
+		summary := txreport.Summary{Errant: errant, Transactions: 1, Unacknowledged: 1, UndoInfo: txreport.UndoInfo{Blocker: "DDL"}}
+		if err := errors.Join(os.Mkdir(report, 0o700), atomicfile.WriteJSON(filepath.Join(report, txreport.SummaryFile), summary),
+			atomicfile.WriteJSON(filepath.Join(report, comparisonFile), RowComparison{})); err != nil {
+			t.Fatal(err)
+		}
+		var got cluster.ErrantSummary
+		var measurements int64
+		a := &auditor{latestNodeState: nodeState{errant: errant}, Options: Options{AuditDir: dir, Flavor: flavor.MariaDB,
+			OnAudit: func(_ gtid.Set, s cluster.ErrantSummary) { got = s },
+			MeasureReclone: func(context.Context) (int64, error) {
+				measurements++
+				return measurements, os.RemoveAll(filepath.Join(report, txreport.SummaryFile))
+			}}}
+		ctx, cancel := context.WithTimeout(t.Context(), auditRetryInterval+time.Second)
+		defer cancel()
+		if a.run(ctx); got.RecloneBytes != 2 || !got.Unacknowledged || got.UndoObstacle != "DDL" {
+			t.Errorf("the summary after the second measurement is %+v", got)
+		}
+	})
 }
