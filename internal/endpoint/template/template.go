@@ -109,6 +109,9 @@ func (e *Endpoint) readState() (n loadedContentState, err error) {
 	return n, nil
 }
 
+// ForgetLoadedContent makes the next Set check and reload the file, even if its content stays the same.
+func (e *Endpoint) ForgetLoadedContent() error { return e.saveState(loadedContentState{}) }
+
 func checksum(content []byte) string {
 	s := sha256.Sum256(content)
 	return hex.EncodeToString(s[:])

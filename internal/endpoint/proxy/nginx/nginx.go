@@ -75,6 +75,11 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if e.o.Port != 0 && target.Node != "" {
 		target.Port = e.o.Port
 	}
+	if e.writeTime.IsDamaged() { // otherwise Observe could never confirm that nginx has loaded the file
+		if err := e.file.ForgetLoadedContent(); err != nil {
+			return err
+		}
+	}
 	return e.file.Set(ctx, target)
 }
 

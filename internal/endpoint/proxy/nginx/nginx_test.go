@@ -364,6 +364,22 @@ func TestObserve_DetectsConfigThatNginxHasNotLoaded(t *testing.T) {
 	}
 }
 
+// A power loss can leave the file with the write time empty, although the state file is complete.
+func TestSet_ReloadsOnceIfWriteTimeIsLost(t *testing.T) {
+	p := newTestNginx(t, streamConf).start()
+	e, want := p.open(), unreachableTarget("db1", 1)
+	if err := errors.Join(e.Set(t.Context(), want), os.Truncate(filepath.Join(p.dir, "note-loaded.json"), 0)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(e.Set(t.Context(), want), endpointtest.Verify(t.Context(), "proxy", e, want)); err != nil {
+		t.Fatal(err)
+	}
+	workers := p.workers()
+	if err := e.Set(t.Context(), want); err != nil || !slices.Equal(p.workers(), workers) {
+		t.Errorf("another Set returned %v, and the workers are %v, before %v", err, p.workers(), workers)
+	}
+}
+
 func TestEndpoint_ReportsThatNginxIsNotRunning(t *testing.T) {
 	at := map[cluster.NodeName]netip.AddrPort{"db1": startNamedServer(t, "db1"), "db2": startNamedServer(t, "db2")}
 	p := newTestNginx(t, streamConf)

@@ -165,6 +165,13 @@ func (p ConfigWriteTimeFile) LoadWriteTime() (uint64, error) {
 	return n.Ticks, nil
 }
 
+// IsDamaged reports whether the file exists but holds no time. LoadWriteTime then returns the current
+// time until SaveWriteTime is called, so every process seems older than the configuration file.
+func (p ConfigWriteTimeFile) IsDamaged() bool {
+	text, err := os.ReadFile(p.File)
+	return err == nil && json.Unmarshal(text, new(writeTimeEntry)) != nil
+}
+
 func bootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
