@@ -22,7 +22,8 @@ func newHistoryCommand(e *Env) *cobra.Command {
 		Use:         "history [EPOCH|last]",
 		Short:       "List past failovers and switchovers, or show the report of one",
 		Annotations: Properties{ReadOnly: true}.Annotations(),
-		Long: `Without an argument, lists all recorded failovers and switchovers, newest first.
+		Long: `Without an argument, lists all recorded failovers and switchovers, newest first, and
+the outages without a change of the primary, such as a global lock.
 With an epoch, shows what happened, why, the outage, and whether data was lost.
 --verbose adds the timeline of all nodes: the duration of each step, why each other
 node was not promoted, and how the cluster record changed.`,

@@ -202,6 +202,15 @@ func (c *clusterView) History() []timeline.Switch {
 	return all
 }
 
+// Interruptions returns the outages without a change of the primary, newest first.
+func (c *clusterView) Interruptions() (all []timeline.Interruption) {
+	for _, s := range c.snapshot.History {
+		all = append(all, s.Interruptions...)
+	}
+	slices.Reverse(all)
+	return all
+}
+
 // IsInProgress reports whether an unfinished entry of the history can still finish.
 func (c *clusterView) IsInProgress(epoch cluster.Epoch) bool {
 	return !slices.ContainsFunc(c.snapshot.History, func(s timeline.Switch) bool { return s.Epoch > epoch })

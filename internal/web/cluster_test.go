@@ -3,6 +3,7 @@ package web
 import (
 	"bufio"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/config/installed"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -93,6 +95,15 @@ func TestHistory_ShowsNoOutageUntilTheFailoverHasEnded(t *testing.T) {
 	s.History = []timeline.Switch{{Epoch: 8, Kind: timeline.KindFailover, From: "db1", To: "db2", Ended: true, Took: timeline.Millis(762 * time.Millisecond)}}
 	c.SetSnapshot(s)
 	wantInOrder(t, mustGet(t, at+"/switches", ""), `data-switch="8"`, "db2", "762 ms")
+
+	s.History = slices.Clone(s.History)
+	s.History[0].Interruptions = []timeline.Interruption{{Node: "db2", At: "2026-03-01T02:58:07Z", Took: timeline.Millis(20 * time.Second),
+		Reason: cluster.WritesLocked, Detail: "held by backup"}}
+	c.SetSnapshot(s)
+	page := mustGet(t, at+"/switches", "")
+	if wantInOrder(t, page, "data-interruption", "db2", "20.00 s", "holds a lock"); strings.Contains(page, "held by") {
+		t.Error("the page shows the holder of a lock without a login")
+	}
 }
 
 func TestCommands_SelectTheClusterOnASharedHost(t *testing.T) {

@@ -1,11 +1,14 @@
 package e2e_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,6 +78,88 @@ func TestRecordedOutage_CoversTimeWithoutQuorum(t *testing.T) {
 			requireRecordedOutage(t, l, currentPrimary(t, l), before+1, time.Millisecond)
 		})
 	}
+}
+
+// TestRecordedOutage_CoversBlockedWrites blocks the writes without causing a failover. Then either the
+// cause ends, or the primary fails too and cannot report what it has seen.
+func TestRecordedOutage_CoversBlockedWrites(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, lab.Options{Flavor: flavor.MySQL, Defaults: true})
+	for _, tt := range []struct{ fault, then, want string }{
+		{"backup-lock", "", `writes-locked: .* held by \w+ from localhost`},
+		{"agents-apart", "", "store-silent|without a quorum"},
+		{"backup-lock", "power", `blocked writes at its start \(writes-locked`},
+		{"backup-lock", "agent-kill", `blocked writes at its start \(writes-locked`},
+	} {
+		t.Run(strings.TrimSpace(tt.fault+" "+tt.then), func(t *testing.T) {
+			ctx, primary := testContext(t), currentPrimary(t, l)
+			asked := replicaNames(l, primary)[0]
+			epoch := waitUntilHistoryIsCached(t, l, asked)
+			clients, err := l.Load.Start(ctx, load.Options{})
+			noError(t, err)
+			defer clients.Stop()
+			requireClientsCanWrite(t, clients)
+			mustInjectFault(t, l, tt.fault, primary)
+			down := waitForBlockedClients(t, clients)
+			if tt.fault == "backup-lock" {
+				requireCondition(t, l, primary, cluster.WritesLocked, "held by")
+			}
+			if tt.then != "" {
+				mustInjectFault(t, l, tt.then, primary)
+				requireClientsCanWrite(t, clients)
+			}
+			_, err = l.Faults.Heal(ctx)
+			noError(t, err)
+			requireClientsCanWrite(t, clients)
+			journal := clients.Stop()
+			noError(t, l.RestoreSteadyState(ctx))
+
+			var recorded string
+			if waitUntilHistoryIsCached(t, l, asked) > epoch {
+				recorded = requireRecordedOutage(t, l, asked, epoch+1, down).DescribeOutage()
+			} else {
+				recorded = requireRecordedInterruption(t, l, asked, down)
+			}
+			if !regexp.MustCompile(tt.want).MatchString(recorded) {
+				t.Errorf("the history does not match %s:\n%s", tt.want, recorded)
+			}
+			t.Logf("the clients measured %s", load.LongestGap(journal, 0, math.MaxInt64).Length())
+		})
+	}
+}
+
+// waitForBlockedClients waits until no client has completed a write for longer than a failover takes. It
+// returns that time minus 10 %, which is the accepted error of a recorded outage.
+func waitForBlockedClients(t *testing.T, clients *load.Client) (down time.Duration) {
+	t.Helper()
+	waitForCondition(t, "the clients are blocked", func(context.Context) error {
+		gap := load.LongestGap(clients.Journal(), clients.Now()-time.Second, math.MaxInt64)
+		if down = gap.Length(); !gap.Ongoing || down < 8*time.Second {
+			return fmt.Errorf("their last write was %s ago", down)
+		}
+		return nil
+	})
+	return down - down/10
+}
+
+// requireRecordedInterruption is like requireRecordedOutage for the latest outage without a change of the
+// primary. It returns the output of baton history.
+func requireRecordedInterruption(t *testing.T, l *lab.Lab, node string, down time.Duration) string {
+	t.Helper()
+	waitForCondition(t, "the history has the outage", func(context.Context) error {
+		var s timeline.Switch
+		out, err := runBaton(t, l, node, "history", "last", "-o", "json")
+		if err = cmp.Or(err, json.Unmarshal([]byte(out), &s)); err != nil {
+			return err
+		}
+		if n := len(s.Interruptions); n == 0 || s.Interruptions[n-1].TookAtLeast || s.Interruptions[n-1].Took.Duration() < down {
+			return fmt.Errorf("the outages are %+v, but no write was possible for %s", s.Interruptions, down)
+		}
+		return nil
+	})
+	out := mustRunBaton(t, l, node, "history")
+	t.Log(out)
+	return out
 }
 
 // waitUntilHistoryIsCached waits until a node has read the history of the current epoch, and returns that epoch.

@@ -94,6 +94,7 @@ var rotatingTests = []string{
 	"TestReclone_KeepsKeyFileOfEncryptedMariaDB",
 	"TestReclone_ProvisionsEmptyMySQLNode",
 	"TestReclone_RecoversDivergedOldPrimary",
+	"TestRecordedOutage_CoversBlockedWrites",
 	"TestRecordedOutage_CoversTimeWithoutQuorum",
 	"TestRecover_ActivatesSurvivingServiceNode",
 	"TestRecover_CanBeCancelledWhileUnfinished",

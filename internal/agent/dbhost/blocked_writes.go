@@ -81,6 +81,7 @@ func (h *Host) reportBlockedWrites(ctx context.Context) {
 				firstSeen[reason] = now
 			case isFound && now.Sub(since) >= minBlockDuration:
 				began := time.Now().Add(-max(block.age, now.Sub(since)))
+				h.opts.Timeline.DescribeInterruption(reason, block.detail)
 				h.opts.Loop.UpdateNode(func(local *node.Node) {
 					local.Conditions.SetSince(reason, block.detail, began)
 					local.SetRepairCommand(reason, block.command)

@@ -36,6 +36,9 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 		if !allowed.WriteProbes || !h.process.Alive() {
 			own, business, commits = detect.WriteProbeTracker{}, detect.WriteProbeTracker{}, blockedCommitDetector{}
 			stalls.reset()
+			if allowed.WriteProbes {
+				h.opts.Timeline.RecordFailedWrite(cluster.PrimaryDown, "the server is not running")
+			}
 			h.blocks.observeProbe(detect.WriteAttempt{})
 			h.progress.write.end()
 			h.progress.awaitsAck.Store(false)
@@ -56,7 +59,9 @@ func (h *Host) runWriteProbes(ctx context.Context) {
 		timeout := min(hang, own.NextProbeTimeout(clock.Now(), h.hangTimeout(now.Settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
 		h.progress.write.begin()
+		h.opts.Timeline.BeginWriteProbe()
 		attempt, response := h.probeWrite(ctx, timeout, h.Database.WriteProbe, classifyBuiltinWriteProbe)
+		recordWriteProbe(h.opts.Timeline, response.Verdict)
 		if starved() {
 			hang = h.hangTimeout(now.Settings)
 		}

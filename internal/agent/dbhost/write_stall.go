@@ -5,6 +5,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
@@ -62,4 +63,27 @@ func (s *writeStallTracker) reset() {
 	}
 	s.stallEvent, s.lastSuccess = nil, 0
 	s.timeline.ExpectWrite(0, 0)
+}
+
+// recordWriteProbe tells the history whether clients can write. Unlike a stall, that includes locks and
+// a server that is read-only.
+func recordWriteProbe(history *timeline.Recorder, v db.ProbeOutcome) {
+	switch v {
+	case db.VerdictOK:
+		history.RecordCompletedWrite()
+	case db.VerdictLockWait:
+		history.RecordFailedWrite(cluster.WritesLocked, "")
+	case db.VerdictAckWait:
+		history.RecordFailedWrite(cluster.CommitsBlocked, "")
+	case db.VerdictDiskFull:
+		history.RecordFailedWrite(cluster.PrimaryDiskFull, "")
+	case db.VerdictDiskReadOnly:
+		history.RecordFailedWrite(cluster.PrimaryDiskReadOnly, "")
+	case db.VerdictReadOnly:
+		history.RecordFailedWrite(cluster.PrimaryCannotWrite, "the server is read-only")
+	case db.VerdictTimeout:
+		history.RecordFailedWrite(cluster.PrimaryCannotWrite, "a write does not complete")
+	default:
+		history.CancelWriteProbe()
+	}
 }

@@ -36,13 +36,25 @@ type eventWithEpoch struct {
 // timeline. The result depends neither on their order nor on the offsets between the nodes' clocks.
 // It returns false if none of them contains a cluster record change.
 func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
+	s, _, ok := mergeTimelinesAfter(nil, timelines)
+	return s, ok
+}
+
+func withEarlierBoots(timelines []NodeTimeline) []NodeTimeline {
 	for _, p := range timelines {
 		timelines = append(timelines[:len(timelines):len(timelines)], p.EarlierBoots...)
 	}
+	return timelines
+}
+
+// mergeTimelinesAfter is like MergeNodeTimelines. The timelines of the previous failover or switchover
+// show whether writes were already blocked. It also returns the interruption that the outage includes, or nil.
+func mergeTimelinesAfter(previous, timelines []NodeTimeline) (Switch, *unfinishedInterruption, bool) {
+	timelines = withEarlierBoots(timelines)
 	sources := groupByNodeAndClock(timelines)
 	changes := orderedRecordChanges(sources)
 	if len(changes) == 0 {
-		return Switch{}, false
+		return Switch{}, nil, false
 	}
 	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(timelines), LostWrites: collectLostWrites(timelines),
 		Service: slices.ContainsFunc(timelines, func(p NodeTimeline) bool { return p.Service })}
@@ -65,9 +77,12 @@ func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
 	s.correctStartTime(sources)
 	s.summarizeRecovery(timelines)
 	s.LastServed = lastServingTime(timelines, s.First-1)
-	s.measureOutage()
+	blockage := s.findUnfinishedInterruption(previous, sources)
+	if s.measureOutage(blockage); s.Stopped == nil {
+		blockage = nil
+	}
 	s.Milestones = extractMilestones(s)
-	return s, true
+	return s, blockage, true
 }
 
 // groupByNodeAndClock groups the per-node timelines by node and clock. If a timeline exists in two

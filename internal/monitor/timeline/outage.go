@@ -21,12 +21,14 @@ type Stall struct {
 // that is less certain is given as a range.
 const outagePrecision = Millis(100 * time.Millisecond)
 
+func isPrecise(took, doubt Millis) bool { return doubt <= max(outagePrecision, took/10) }
+
 // minQuorumLoss distinguishes a lost quorum from the election of a store leader.
 const minQuorumLoss = Millis(5 * time.Second)
 
 // measureOutage computes the write outage that clients experienced, and the start time of the
-// failover or switchover.
-func (s *Switch) measureOutage() {
+// failover or switchover. blockage is an interruption that preceded it, or nil.
+func (s *Switch) measureOutage(blockage *unfinishedInterruption) {
 	end := s.Changes[0].At
 	for _, c := range s.Changes {
 		end = max(end, c.At)
@@ -47,9 +49,10 @@ func (s *Switch) measureOutage() {
 	}
 
 	start, known := s.findOutageStart()
+	start, unobserved := s.includeBlockage(blockage, start)
 	stopped := start.earliest
 	if !known && s.Kind == KindRolledBack {
-		return // the old primary accepted writes the whole time
+		return // the switchover has not stopped the writes
 	}
 	if s.Serving != nil {
 		writing := s.firstWriteTime(*s.Serving)
@@ -62,7 +65,7 @@ func (s *Switch) measureOutage() {
 	if s.Writing == nil {
 		return
 	}
-	doubt := max(min(start.latest, s.fencedTime())-stopped, 0) + s.unobservedServingTime(end)
+	doubt := max(min(start.latest, s.fencedTime())-stopped, 0) + unobserved + s.unobservedServingTime(end)
 	for _, sp := range s.Spans {
 		if sp.Step == StepWriteStall && sp.Node == s.To && sp.Start >= *s.Writing {
 			s.Stalls = append(s.Stalls, Stall{At: sp.Start, Took: sp.Took, Detail: sp.Detail})
@@ -70,7 +73,7 @@ func (s *Switch) measureOutage() {
 		}
 	}
 	switch shortest := max(s.Took-doubt, 0); {
-	case doubt <= max(outagePrecision, s.Took/10):
+	case isPrecise(s.Took, doubt):
 	case s.TookAtLeast:
 		s.Took = shortest
 	default:
@@ -139,6 +142,8 @@ func (s Switch) DescribeOutage() string {
 	switch {
 	case s.Kind == KindBootstrap:
 		return ""
+	case s.Stopped == nil && s.BlockedBefore != nil:
+		return fmt.Sprintf("none from the switchover, but writes were already blocked (%s)", FormatReason(s.BlockedBefore.Reason, s.BlockedBefore.Detail))
 	case s.Stopped == nil:
 		return fmt.Sprintf("none: %s %s the whole time", s.From, served)
 	case s.TookAtLeast:
@@ -152,6 +157,9 @@ func (s Switch) DescribeOutage() string {
 		text += ": " + FormatDuration((*s.Writing - *s.Stopped).Duration())
 	}
 	text += fmt.Sprintf(" from %s %s to %s %s", last, s.From, first, s.To)
+	if b := s.BlockedBefore; b != nil {
+		text += fmt.Sprintf(", including %s of blocked writes at its start (%s)", FormatDuration(b.Took.Duration()), FormatReason(b.Reason, b.Detail))
+	}
 	if s.WithoutQuorum > 0 {
 		text += ", including " + FormatDuration(s.WithoutQuorum.Duration()) + " without a quorum"
 	}

@@ -43,7 +43,7 @@ func TestOutage_IsRangeIfItsStartIsUncertain(t *testing.T) {
 		if tt.reported != 0 {
 			s.LastServed = zero.Add(-tt.reported)
 		}
-		if s.measureOutage(); !strings.HasPrefix(s.DescribeOutage(), tt.want) || s.IsRepresentative() != tt.isForecast {
+		if s.measureOutage(nil); !strings.HasPrefix(s.DescribeOutage(), tt.want) || s.IsRepresentative() != tt.isForecast {
 			t.Errorf("%s: got %q (used for forecasts: %t), want %q", name, s.DescribeOutage(), s.IsRepresentative(), tt.want)
 		}
 	}
@@ -80,7 +80,7 @@ func TestOutage_IsRangeIfFirstCommitIsSlow(t *testing.T) {
 		{Node: "db1", Step: StepFence, Start: -second},
 		{Node: "db2", Step: StepOpenFirewallGate, Start: second, Outcome: OutcomeOK},
 		{Node: "db2", Step: StepWriteEpochMarker, Start: second, Took: 5 * second, Outcome: OutcomeOK}}}
-	if s.measureOutage(); s.formatOutageDuration() != "2.00 s to 7.00 s" {
+	if s.measureOutage(nil); s.formatOutageDuration() != "2.00 s to 7.00 s" {
 		t.Errorf("got the outage %q, but clients may have written before the agent did", s.DescribeOutage())
 	}
 }
@@ -126,7 +126,7 @@ func TestOutage_LowerBoundExcludesTimeInWhichClientsMayHaveWritten(t *testing.T)
 		Changes: []Change{{ClusterRecordSummary: ClusterRecordSummary{Phase: cluster.PhaseHandoff}}}, Spans: []Span{
 			{Node: "db1", Step: StepFence, Start: 7 * second, AtStartup: true},
 			{Node: "db2", Step: StepOpenFirewallGate, Start: 13 * second, Outcome: OutcomeOK}}}
-	if s.measureOutage(); s.formatOutageDuration() != ">=6.00 s" {
+	if s.measureOutage(nil); s.formatOutageDuration() != ">=6.00 s" {
 		t.Errorf("got the outage %q, but db1 may have served until its agent restarted", s.DescribeOutage())
 	}
 }
@@ -154,7 +154,7 @@ func TestOutage_IsRangeIfNewPrimaryMayHaveServedUnobserved(t *testing.T) {
 	} {
 		s := Switch{Kind: KindFailover, From: "db1", To: "db2", Epoch: 3, Changes: tt.changes,
 			Spans: slices.Concat([]Span{{Node: "db1", Step: StepFence, Start: -second}}, tt.spans, []Span{step(StepOpenFirewallGate, 8*second, 0)})}
-		if s.measureOutage(); s.formatOutageDuration() != tt.want {
+		if s.measureOutage(nil); s.formatOutageDuration() != tt.want {
 			t.Errorf("%s: got the outage %q, want %q", name, s.formatOutageDuration(), tt.want)
 		}
 	}

@@ -238,7 +238,7 @@ func TestOutage_IsLowerBoundIfHangEndedJustBeforeFailover(t *testing.T) {
 	for reason, want := range map[cluster.Reason]bool{cluster.PrimaryHung: true, cluster.FailoverRequested: false} {
 		s := Switch{Kind: KindFailover, From: "db1", Reason: reason, Changes: []Change{{}, {At: 700}},
 			Spans: []Span{{Node: "db1", Step: StepFence, Start: 18, Outcome: OutcomeOK}}}
-		if s.measureOutage(); s.TookAtLeast != want {
+		if s.measureOutage(nil); s.TookAtLeast != want {
 			t.Errorf("%s: got the outage %q, want a lower bound: %t", reason, s.DescribeOutage(), want)
 		}
 	}
@@ -249,7 +249,7 @@ func TestOutage_IsNotShortenedByRestartedObserver(t *testing.T) {
 		{Node: "db2", Step: StepDetectFailure, Start: -9000, Took: 9000},
 		{Node: "db3", Step: StepDetectFailure, Start: -1000, Took: 1000, AtStartup: true},
 	}}
-	if s.measureOutage(); s.Took != 9000 || s.TookAtLeast {
+	if s.measureOutage(nil); s.Took != 9000 || s.TookAtLeast {
 		t.Errorf("got the outage %q, want it to begin with the last contact of db2", s.DescribeOutage())
 	}
 }
@@ -261,7 +261,7 @@ func TestOutage_IsNotExtendedByRepeatedStep(t *testing.T) {
 	s := Switch{Kind: KindSwitchover, To: "db2", Changes: []Change{{}, {At: 9000}}, Spans: []Span{
 		step(StepOpenFirewallGate, 100), step(StepSetWritable, 110), step(StepWriteEpochMarker, 120), step(StepSetWritable, 8000)}}
 	s.Changes[1].Phase = cluster.PhaseSteady
-	if s.measureOutage(); s.Took != 130 {
+	if s.measureOutage(nil); s.Took != 130 {
 		t.Errorf("got the outage %q, want it to end with the first write", s.DescribeOutage())
 	}
 }
@@ -277,7 +277,7 @@ func TestOutage_ExcludesWritesOfInterimPrimary(t *testing.T) {
 			{Node: "db2", Step: StepFence, Epoch: 3, Start: 5100, Outcome: OutcomeOK},
 			{Node: "db3", Step: StepOpenFirewallGate, Epoch: 3, Start: 6500, Outcome: OutcomeOK},
 		}}
-	if s.measureOutage(); s.Took != 1500 || s.Resumed != 5000 {
+	if s.measureOutage(nil); s.Took != 1500 || s.Resumed != 5000 {
 		t.Errorf("got an outage of %d with %d of writes in between, want 1500 and 5000", s.Took, s.Resumed)
 	}
 }
@@ -287,7 +287,7 @@ func TestOutage_IsLowerBoundIfPrimaryFailedDuringHandoff(t *testing.T) {
 		s := Switch{Kind: KindFailover, From: "db1", Changes: []Change{{}, {At: 9000}},
 			Spans: []Span{{Node: "db1", Step: step, Phase: cluster.PhaseHandoff, Start: 5000, Outcome: OutcomeOK}}}
 		s.Changes[0].Phase = cluster.PhaseHandoff
-		if s.measureOutage(); s.TookAtLeast != want {
+		if s.measureOutage(nil); s.TookAtLeast != want {
 			t.Errorf("the writes ended with the step %s: got the outage %q, want a lower bound: %t", step, s.DescribeOutage(), want)
 		}
 	}

@@ -55,7 +55,8 @@ type Recorder struct {
 	unassignedEvents        []*recordedEvent // recent events that may belong to the next failover or switchover
 	clockSyncPoints         []ClockSyncPoint
 	lastServed              ServingReport
-	lastWrite, nextWriteDue cluster.Instant                  // of the primary's write probes; 0 if no write is expected
+	lastWrite, nextWriteDue cluster.Instant // of the primary's write probes; 0 if no write is expected
+	probes                  writeProbeState
 	earlierBoots            map[cluster.Epoch][]NodeTimeline // timelines stored before the last reboot
 }
 
@@ -108,6 +109,10 @@ func (r *Recorder) addObservation(s ClusterRecordObservation) {
 	wasSteady := r.hasSeenClusterRecord && r.phase == cluster.PhaseSteady
 	if !r.hasSeenClusterRecord {
 		r.hasSeenClusterRecord, r.firstRecordAt = true, s.At
+	}
+	if newEpoch {
+		r.saveOngoingInterruption()
+		r.probes = writeProbeState{}
 	}
 	r.epoch, r.phase, r.rev = s.Record.Epoch, s.Record.Phase, s.Rev
 	if s.Record.Phase == cluster.PhaseSteady {
@@ -350,6 +355,7 @@ func isFenceStep(s Step) bool {
 func (r *Recorder) UnsavedTimelines() []NodeTimeline {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.saveOngoingInterruption()
 	var parts []NodeTimeline
 	for _, p := range r.epochTimelines {
 		if p.Seq != p.savedSeq {
@@ -382,6 +388,7 @@ func (r *Recorder) EpochTimeline(epoch cluster.Epoch) (NodeTimeline, bool) {
 func (p *epochTimeline) snapshot() NodeTimeline {
 	s := p.NodeTimeline
 	s.Observations, s.Beacons = slices.Clone(p.Observations), slices.Clone(p.Beacons)
+	s.Interruptions = slices.Clone(p.Interruptions)
 	s.Events = make([]StepEvent, len(p.events))
 	for i, e := range p.events {
 		s.Events[i] = e.StepEvent

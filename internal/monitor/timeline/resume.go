@@ -24,6 +24,7 @@ func (r *Recorder) RestoreTimeline(stored NodeTimeline) bool {
 	own := r.findTimeline(stored.Epoch)
 	if own == nil {
 		own = &epochTimeline{NodeTimeline: stored, savedSeq: stored.Seq}
+		own.Interruptions = slices.Clone(stored.Interruptions)
 		r.insertTimeline(own)
 	} else {
 		own.Seq = max(own.Seq, stored.Seq) + 1
@@ -34,6 +35,7 @@ func (r *Recorder) RestoreTimeline(stored NodeTimeline) bool {
 			own.Recovery = stored.Recovery
 		}
 		own.LostWrites = cmp.Or(own.LostWrites, stored.LostWrites)
+		own.restoreInterruptions(stored.Interruptions)
 		own.Observations = mergeByRevision(stored.Observations, own.Observations, func(s ClusterRecordObservation) cluster.Revision { return s.Rev })
 		own.Beacons = mergeByRevision(stored.Beacons, own.Beacons, func(b ClockSyncPoint) cluster.Revision { return b.Rev })
 	}

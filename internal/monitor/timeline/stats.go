@@ -32,10 +32,10 @@ func ComputeDurationStats(switches []Switch, took func(Switch) (Millis, bool)) D
 }
 
 // IsRepresentative reports whether the durations of s can predict those of the next failure. They
-// cannot if the cluster had to wait for a quorum or for hosts to start.
+// cannot if the cluster had to wait for a quorum or for hosts to start, or if writes were already blocked.
 func (s Switch) IsRepresentative() bool {
 	start, known := s.observedOutageStart()
-	return s.Kind != KindFailover || s.WithoutQuorum == 0 && !start.mayBeEarlier && (known || s.Began == 0)
+	return s.BlockedBefore == nil && (s.Kind != KindFailover || s.WithoutQuorum == 0 && !start.mayBeEarlier && (known || s.Began == 0))
 }
 
 // SwitchoverDuration returns the duration of a completed switchover. This is longer than the

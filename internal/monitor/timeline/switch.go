@@ -74,6 +74,10 @@ type Switch struct {
 	TookAtLeast bool `json:"took_at_least,omitempty"`
 	// LastServed is when the old primary last reported that it served, on its wall clock.
 	LastServed time.Time `json:"last_served,omitzero"`
+	// BlockedBefore is the first part of the outage, if writes were blocked before the failure or the request.
+	BlockedBefore *Blockage `json:"blocked_before,omitempty"`
+	// Interruptions are the later outages of the new primary that have caused no change of the primary.
+	Interruptions []Interruption `json:"interruptions,omitempty"`
 	// WithoutQuorum is the part of the outage in which the nodes waited for the store's quorum.
 	WithoutQuorum Millis   `json:"without_quorum_ms,omitempty"`
 	Recovery      Recovery `json:"recovery,omitzero"`
@@ -154,9 +158,14 @@ func GroupByPrimaryChange(parts []NodeTimeline) []Switch {
 	}
 	epochs := slices.Sorted(maps.Keys(byEpoch))
 	var switches []Switch
-	var group []NodeTimeline
+	var group, previous []NodeTimeline
 	flush := func() {
-		if s, ok := MergeNodeTimelines(group); ok {
+		if s, blockage, ok := mergeTimelinesAfter(previous, group); ok {
+			if n := len(switches); n > 0 {
+				switches[n-1].Interruptions = listInterruptions(previous, blockage)
+			}
+			previous = withEarlierBoots(group)
+			s.Interruptions = listInterruptions(previous, nil)
 			switches = append(switches, s)
 		}
 		group = nil

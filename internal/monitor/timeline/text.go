@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -29,7 +30,7 @@ func (t TextRenderer) width() int {
 	return max(60, t.Width)
 }
 
-// WriteHistoryTable writes one line per failover or switchover, newest first.
+// WriteHistoryTable writes one line per failover or switchover, newest first, and then the other outages.
 func (t TextRenderer) WriteHistoryTable(w io.Writer, switches []Switch) error {
 	if len(switches) == 0 {
 		_, err := fmt.Fprintln(w, "no failover or switchover has been recorded yet")
@@ -46,7 +47,7 @@ func (t TextRenderer) WriteHistoryTable(w io.Writer, switches []Switch) error {
 			cmp.Or(string(s.From), "-"), cmp.Or(s.newPrimaryText(), "-"),
 			cmp.Or(s.formatOutageDuration(), "-"), ReplaceControlChars(string(s.Reason)), longest)
 	}
-	return tw.Flush()
+	return errors.Join(tw.Flush(), writeInterruptionTable(w, switches))
 }
 
 // epochRange returns the epoch or range of epochs of the failover or switchover, such as "8-9".

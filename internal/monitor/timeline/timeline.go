@@ -93,6 +93,8 @@ type NodeTimeline struct {
 	LostWrites string `json:"lost_writes,omitempty"`
 	// LastServed is the last report of a previous primary that this node has seen.
 	LastServed ServingReport `json:"last_served,omitzero"`
+	// Interruptions are the periods in which this node completed no writes as the primary, oldest first.
+	Interruptions []InterruptionEvent `json:"interruptions,omitempty"`
 	// Recovery is set in the first epoch of a recovered cluster.
 	Recovery Recovery `json:"recovery,omitzero"`
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.

@@ -125,6 +125,8 @@ func TestOutages_FindsTooLongAndTooShortOutages(t *testing.T) {
 		`"stopped_ms":-25000,"writing_ms":500,"took_ms":25500`:                   "clients wrote for 4s",
 		`"stopped_ms":-25000,"writing_ms":500,"took_ms":21500,"resumed_ms":4000`: "",
 		`"stopped_ms":0,"writing_ms":500,"took_ms":500,"took_at_least":true`:     "",
+		`"interruptions":[{"at":"1970-01-01T00:00:06Z","took_ms":14000}]`:        "",
+		`"interruptions":[{"at":"1970-01-01T00:00:00Z","took_ms":20000}]`:        "clients wrote for 4s",
 		`"stopped_ms":0,"writing_ms":500,"took_ms":500`:                          "db1 had stopped at 00:00:06",
 	} {
 		expect(t, Outages(decode[[]Change](t, `[{"epoch":2,"from":"db1","at":"1970-01-01T00:00:20Z",`+times+`}]`), writes, freeze), want)

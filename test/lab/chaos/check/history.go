@@ -17,7 +17,13 @@ type Change struct {
 	TookAtLeast bool              `json:"took_at_least"`
 	ResumedMS   float64           `json:"resumed_ms"`
 	LostWrites  map[string]string `json:"lost_writes"`
-	BackFill    struct {
+	// Interruptions are the later outages without a change of the primary.
+	Interruptions []struct {
+		At        time.Time `json:"at"`
+		TookMS    float64   `json:"took_ms"`
+		TookMinMS *float64  `json:"took_min_ms"`
+	} `json:"interruptions"`
+	BackFill struct {
 		Known   bool `json:"known"`
 		Missing int  `json:"left"`
 	} `json:"back_fill"`
@@ -84,6 +90,7 @@ const outageTolerance = 3 * time.Second
 // writes alone is no proof, because the clients may be slow or partitioned.
 func Outages(changes []Change, writes []Write, faults []Fault) (found []Violation) {
 	for _, c := range changes {
+		found = append(found, c.checkInterruptions(writes)...)
 		if c.StoppedMS == nil || c.WritingMS == nil {
 			continue
 		}
@@ -112,6 +119,21 @@ func Outages(changes []Change, writes []Write, faults []Fault) (found []Violatio
 			if !c.TookAtLeast && f.StopsServer && f.Node == c.From && isFirstChange && lastsUntilStart && f.End.After(latest) && start.After(latest) {
 				report("the primary " + f.Node + " had stopped at " + formatTime(f.Start))
 			}
+		}
+	}
+	return found
+}
+
+// checkInterruptions reports outages without a change of the primary in which clients wrote.
+func (c Change) checkInterruptions(writes []Write) (found []Violation) {
+	for _, i := range c.Interruptions {
+		took, admitted := time.Duration(i.TookMS)*time.Millisecond, time.Duration(0)
+		if i.TookMinMS != nil {
+			admitted = took - time.Duration(*i.TookMinMS)*time.Millisecond
+		}
+		if served := timeWithWrites(writes, i.At, i.At.Add(took)); served > admitted+max(time.Second, took/10) {
+			found = append(found, Violationf(TrueOutage, "epoch %d reports no writes for %s from %s, but clients wrote for %s of that time",
+				c.Epoch, took, formatTime(i.At), served.Round(time.Millisecond))...)
 		}
 	}
 	return found

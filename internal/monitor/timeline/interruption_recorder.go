@@ -1,0 +1,192 @@
+package timeline
+
+// This file records the periods in which a primary completes no writes. An interruption is saved while
+// it lasts, so that it remains known if the primary's agent or host fails next.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+const (
+	maxInterruptionsPerEpoch = 20
+	// minInterruption keeps slow commits, and the short locks of backups, out of the history.
+	minInterruption = 3 * time.Second
+	// An interruption that lasts is saved at an interval of a twentieth of its age, within these limits.
+	minInterruptionSaveInterval = 750 * time.Millisecond
+	maxInterruptionSaveInterval = 30 * time.Second
+	// maxUnblockedWrite is the duration above which a write that has succeeded counts as blocked until its end.
+	maxUnblockedWrite = 250 * time.Millisecond
+)
+
+// InterruptionEvent is a period in which a primary completed no writes, timed with its own clock.
+type InterruptionEvent struct {
+	// LastWrite and NextWrite are the completed writes before and after the period. Each is 0 if there is none.
+	LastWrite cluster.Instant `json:"last_write,omitempty"`
+	NextWrite cluster.Instant `json:"next_write,omitempty"`
+	// From and Until limit the time in which the write probes failed or waited.
+	From  cluster.Instant `json:"from"`
+	Until cluster.Instant `json:"until"`
+
+	WallTime  time.Time      `json:"wall_time,omitzero"` // From on the node's wall clock
+	SyncPoint ClockSyncPoint `json:"beacon,omitzero"`    // the latest store change that the node had seen
+	Reason    cluster.Reason `json:"reason"`
+	Detail    string         `json:"detail,omitempty"`
+}
+
+// writeProbeState is what the write probes of the current epoch have shown.
+type writeProbeState struct {
+	runningSince cluster.Instant   // start of the probe that has not returned yet; 0 if none
+	current      InterruptionEvent // From is 0 unless a probe has failed since the last write
+}
+
+// BeginWriteProbe records that the primary starts a write probe. The caller then calls
+// RecordCompletedWrite, RecordFailedWrite or CancelWriteProbe.
+func (r *Recorder) BeginWriteProbe() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.probes.runningSince = r.Now()
+}
+
+// CancelWriteProbe records that the probe does not show whether clients can write.
+func (r *Recorder) CancelWriteProbe() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.probes.runningSince = 0
+}
+
+// RecordFailedWrite records that clients cannot write to this primary. An empty detail keeps the
+// previous one of the same reason.
+func (r *Recorder) RecordFailedWrite(reason cluster.Reason, detail string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.extendInterruption(r.Now()) {
+		r.setInterruptionCause(reason, detail)
+	}
+	r.probes.runningSince = 0
+}
+
+// DescribeInterruption adds a detail, such as the holder of a lock, if writes fail for this reason.
+func (r *Recorder) DescribeInterruption(reason cluster.Reason, detail string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.probes.current.Reason == reason {
+		r.setInterruptionCause(reason, detail)
+	}
+}
+
+// RecordCompletedWrite records that the probe has succeeded, which ends an interruption.
+func (r *Recorder) RecordCompletedWrite() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.Now()
+	if since := r.probes.runningSince; since != 0 && now.Sub(since) > maxUnblockedWrite {
+		r.extendInterruption(now)
+	}
+	e := r.probes.current
+	r.probes = writeProbeState{current: InterruptionEvent{LastWrite: now}}
+	if p := r.findTimeline(r.epoch); p != nil && p.hasUnfinishedInterruption() {
+		last := len(p.Interruptions) - 1
+		e = p.Interruptions[last].continuedBy(e) // an earlier agent may have saved it
+		p.Interruptions = p.Interruptions[:last]
+		p.Seq++
+	}
+	if e.NextWrite = now; e.Until.Sub(e.From) >= minInterruption {
+		r.findOrCreateTimeline(r.epoch).putInterruption(e)
+	}
+}
+
+// extendInterruption records that no write has completed until now. It returns false before the first
+// write of a new primary, because that time is part of the failover or switchover.
+func (r *Recorder) extendInterruption(now cluster.Instant) bool {
+	e := &r.probes.current
+	if e.LastWrite == 0 && r.phase != cluster.PhaseSteady {
+		return false
+	}
+	if e.From == 0 {
+		e.From, e.Reason = now, cluster.PrimaryCannotWrite
+		if r.probes.runningSince != 0 {
+			e.From = r.probes.runningSince
+		}
+		if r.WallNow != nil {
+			e.WallTime = r.WallNow().Add(e.From.Sub(now)).UTC()
+		}
+	}
+	e.Until = now
+	if n := len(r.clockSyncPoints); n > 0 {
+		e.SyncPoint = r.clockSyncPoints[n-1]
+	}
+	return true
+}
+
+// setInterruptionCause sets the cause. A lost quorum takes precedence, because it makes the agent fence
+// a server that works.
+func (r *Recorder) setInterruptionCause(reason cluster.Reason, detail string) {
+	e := &r.probes.current
+	switch {
+	case e.Reason == cluster.StoreUnavailable:
+	case reason == cluster.PrimaryCannotWrite &&
+		slices.ContainsFunc(r.unassignedEvents, func(o *recordedEvent) bool { return o.Step == StepAwaitQuorum && !o.ended }):
+		e.Reason, e.Detail = cluster.StoreUnavailable, detail
+	case reason != e.Reason || detail != "":
+		e.Reason, e.Detail = reason, detail
+	}
+}
+
+// saveOngoingInterruption copies an interruption that lasts to the timeline, if an update is due.
+func (r *Recorder) saveOngoingInterruption() {
+	if since := r.probes.runningSince; since != 0 && r.Now().Sub(since) > minInterruptionSaveInterval {
+		r.extendInterruption(r.Now())
+	}
+	e := r.probes.current
+	if e.Until.Sub(e.From) < minInterruptionSaveInterval {
+		return
+	}
+	p := r.findOrCreateTimeline(r.epoch)
+	if p.hasUnfinishedInterruption() {
+		saved := p.Interruptions[len(p.Interruptions)-1]
+		e = saved.continuedBy(e)
+		interval := min(max(e.Until.Sub(e.From)/20, minInterruptionSaveInterval), maxInterruptionSaveInterval)
+		if e.Until.Sub(saved.Until) < interval {
+			return
+		}
+	}
+	p.putInterruption(e)
+}
+
+// continuedBy returns the unfinished interruption e with the later observations of next.
+func (e InterruptionEvent) continuedBy(next InterruptionEvent) InterruptionEvent {
+	if next.From == 0 {
+		return e
+	}
+	next.LastWrite, next.From, next.WallTime = e.LastWrite, e.From, e.WallTime
+	return next
+}
+
+func (p *NodeTimeline) hasUnfinishedInterruption() bool {
+	return len(p.Interruptions) > 0 && p.Interruptions[len(p.Interruptions)-1].NextWrite == 0
+}
+
+// putInterruption adds an interruption, or replaces the unfinished one.
+func (p *NodeTimeline) putInterruption(e InterruptionEvent) {
+	if p.hasUnfinishedInterruption() {
+		p.Interruptions = p.Interruptions[:len(p.Interruptions)-1]
+	}
+	p.Interruptions = append(p.Interruptions, e)
+	p.Interruptions = p.Interruptions[max(len(p.Interruptions)-maxInterruptionsPerEpoch, 0):]
+	p.Seq++
+}
+
+// restoreInterruptions puts the interruptions that an earlier agent has saved before this agent's own.
+func (p *NodeTimeline) restoreInterruptions(stored []InterruptionEvent) {
+	own := p.Interruptions
+	p.Interruptions = slices.Clone(stored)
+	for _, e := range own {
+		if p.hasUnfinishedInterruption() {
+			e = p.Interruptions[len(p.Interruptions)-1].continuedBy(e)
+		}
+		p.putInterruption(e)
+	}
+}
