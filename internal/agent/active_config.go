@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 
+	"github.com/baton-db/baton/internal/agent/nodewatch"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/node"
 )
@@ -30,8 +31,8 @@ type configReloader struct {
 	*environment
 	onReloaded     func(*config.Config) // may be nil
 	lastResponses  *lastResponseTimes
-	watchers       []*nodeWatcher
-	watcherUpdates chan []*nodeWatcher
+	watchers       []*nodewatch.Watcher
+	watcherUpdates chan []*nodewatch.Watcher
 }
 
 // replaceConfig activates a reloaded configuration. It returns the function that passes the
@@ -47,7 +48,7 @@ func (r *configReloader) replaceConfig(next *config.Config) (propagate func(), e
 	return func() { r.propagateConfig(next, watchers) }, nil
 }
 
-func (r *configReloader) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
+func (r *configReloader) propagateConfig(next *config.Config, watchers []*nodewatch.Watcher) {
 	if r.onReloaded != nil {
 		r.onReloaded(next)
 	}
@@ -81,7 +82,7 @@ func (r *configReloader) watchNodes(ctx context.Context) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			runNodeWatchers(watching, all)
+			nodewatch.Run(watching, all)
 		}()
 		select {
 		case <-ctx.Done():

@@ -22,9 +22,11 @@ import (
 	"github.com/baton-db/baton/internal/agent/hostedwitness"
 	"github.com/baton-db/baton/internal/agent/leasekeeper"
 	"github.com/baton-db/baton/internal/agent/membership"
+	"github.com/baton-db/baton/internal/agent/nodewatch"
 	"github.com/baton-db/baton/internal/agent/notify"
 	"github.com/baton-db/baton/internal/agent/recovery"
 	"github.com/baton-db/baton/internal/agent/settings"
+	"github.com/baton-db/baton/internal/agent/storereconnect"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
@@ -147,7 +149,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.host = newHostComponents(env, a.state.Epoch != 0)
 	a.inspector = &hostInspector{env, a.host, a.storeAccess}
 	a.restarter = &restarter{environment: env, successor: o.Successor, store: a.storeAccess}
-	a.reloader = &configReloader{environment: env, onReloaded: o.Reloaded, lastResponses: &a.lastResponses, watcherUpdates: make(chan []*nodeWatcher, 1)}
+	a.reloader = &configReloader{environment: env, onReloaded: o.Reloaded, lastResponses: &a.lastResponses, watcherUpdates: make(chan []*nodewatch.Watcher, 1)}
 	a.settingsManager = a.newSettingsManager()
 	if a.recovery, err = a.newRecoveryManager(); err != nil {
 		return nil, err
@@ -237,8 +239,9 @@ func (a *Agent) run(ctx context.Context) error {
 	a.startGoroutine(func() { a.store.forwardChanges(work, a.postEvent) })
 	a.startGoroutine(func() { a.store.pollLease(work, a.postEvent) })
 	a.startGoroutine(func() { a.loop.renewer.Run(work) })
-	for _, p := range storeReconnectors(env, a.store, a.witness.Locate) {
-		a.startGoroutine(func() { p.run(work) })
+	if a.store.member != nil {
+		storereconnect.Start(work, storereconnect.Options{Config: a.Config, Locate: a.witness.Locate,
+			ResponseOverdueBy: a.storeLiveness.responseOverdueBy, Log: a.Log}, a.startGoroutine)
 	}
 	if link := a.peerLinkForLease(work); link != nil {
 		a.peers.Connect(work, link, a.Config.Nodes, a.loop.renewer.RequestVotesNow)

@@ -18,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -210,8 +211,8 @@ func (m *storeMonitor) pollStoreStatus(ctx context.Context) {
 			if last != nil {
 				l.history, l.lastPrimaryChange, l.lastPrimaryChangeReadAt = history, last, now
 			}
-			policy := storeLeaderPolicy{record: l.node.Cache.Record, settings: l.node.Settings}
-			if better := policy.betterLeaders(l.node.Self); status.Leader == l.node.Self && len(better) > 0 {
+			policy := decide.StoreLeaderPolicy{Record: l.node.Cache.Record, Settings: l.node.Settings}
+			if better := policy.BetterLeaders(l.node.Self); status.Leader == l.node.Self && len(better) > 0 {
 				go m.store.transferLeadership(ctx, better)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -103,7 +104,7 @@ func evaluateHandover(l *mainLoop, requestID, why string) handoverState {
 		// The handover is complete once the client connections are reset and, in a database
 		// cluster, this server replicates from the new primary.
 		clientsMoved := r.Phase == cluster.PhaseSteady && l.node.Host.BoundCount == 0 && l.node.Host.Gate != reconcile.GateClientsPaused
-		leaders := storeLeaderPolicy{record: r, settings: l.node.Settings}.alternativeLeaders(l.node.Self)
+		leaders := decide.StoreLeaderPolicy{Record: r, Settings: l.node.Settings}.AlternativeLeaders(l.node.Self)
 		return handoverState{done: clientsMoved && (requestID == "" || l.node.Settings.Service || l.node.Server.Replica.Started), storeLeaders: leaders}
 
 	case r.Phase != cluster.PhaseSteady:

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/nodewatch"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
@@ -74,7 +75,7 @@ func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 			var reloaded *config.Config
 			env := &environment{Config: c, Log: slog.New(slog.NewTextHandler(&log, nil)), settings: c.ProtocolSettings(), events: make(chan loopEvent, 16)}
 			a := &Agent{environment: env, restarter: &restarter{environment: env}, reloader: &configReloader{environment: env,
-				onReloaded: func(c *config.Config) { reloaded = c }, watcherUpdates: make(chan []*nodeWatcher, 1)}}
+				onReloaded: func(c *config.Config) { reloaded = c }, watcherUpdates: make(chan []*nodewatch.Watcher, 1)}}
 			if err := a.activateConfig(c); err != nil {
 				t.Fatal(err)
 			}

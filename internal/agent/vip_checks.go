@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/agent/nodewatch"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -81,7 +82,7 @@ func (h *hostComponents) vipProbeTarget(n cluster.NodeName) *probe.Target {
 		return nil
 	}
 	if now.Config.IsService() {
-		t := serviceProbeTarget(now.Config, n, at)
+		t := nodewatch.ServiceTarget(now.Config, n, at)
 		return &t
 	}
 	t := h.probeTarget(now.Config, n, at.Port(), now.Passwords.Probe.Reveal())

@@ -1,4 +1,4 @@
-package agent
+package nodewatch
 
 import (
 	"log/slog"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/monitor/probe"
@@ -21,10 +22,18 @@ func newTestServiceProber(t *testing.T, record func() cluster.Record) (*serviceP
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { service.Close() })
-	a := newServiceEnvironment(t, serviceVIP)
-	a.Config.Addresses[0].Address, a.Config.Detection.Timeout.Port = netip.MustParseAddr("127.0.0.60"), time.Minute
+	c, found := config.Parse("/etc/baton/baton.yaml", []byte(`
+node: lb1
+cluster: edge
+nodes: [{name: lb1, address: 10.9.0.1}, {name: lb2, address: 10.9.0.2}, {name: w1, role: witness, address: 10.9.0.3}]
+service: {ports: [80]}
+addresses: [{address: 10.9.0.50, interface: e0}]`))
+	if err := found.Err(); err != nil {
+		t.Fatal(err)
+	}
+	c.Addresses[0].Address, c.Detection.Timeout.Port = netip.MustParseAddr("127.0.0.60"), time.Minute
 	own := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), uint16(service.Addr().(*net.TCPAddr).Port))
-	p, err := newServiceProber(a, &lastResponseTimes{}, a.Config, "lb2", own)
+	p, err := newServiceProber(Options{Config: c}, "lb2", own)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +71,11 @@ func TestNodeWatcher_ForgetsPortFailureOfEarlierEpoch(t *testing.T) {
 	p, service := newTestServiceProber(t, func() cluster.Record { return activeRecord(cluster.Epoch(epoch.Load()), "lb2") })
 	verdicts := make(chan cluster.HealthState, 64)
 	const interval = 5 * time.Millisecond
-	w := &nodeWatcher{node: "lb2", prober: p, log: slog.New(slog.DiscardHandler), lastResponses: &lastResponseTimes{}, clientLayer: detect.PortProbe,
+	var hasResponded atomic.Bool
+	w := &Watcher{node: "lb2", prober: p, log: slog.New(slog.DiscardHandler), clientLayer: detect.PortProbe,
+		onResponse: func(n cluster.NodeName, at cluster.Instant, _ time.Duration) {
+			hasResponded.Store(n == "lb2" && at != 0)
+		},
 		limits:  detect.HealthCheckLimits{Normal: interval, Suspect: interval, Critical: interval, Failures: 2, RecoverAfter: 1, HangTimeout: time.Hour},
 		timeout: func(detect.ProbeKind) time.Duration { return time.Minute },
 		report:  func(_ cluster.NodeName, _ detect.ProbeKind, v cluster.HealthResult) { verdicts <- v.State }}
@@ -84,7 +97,7 @@ func TestNodeWatcher_ForgetsPortFailureOfEarlierEpoch(t *testing.T) {
 	}
 
 	await(cluster.HealthUp)
-	if w.lastResponses.get("lb2").at == 0 {
+	if !hasResponded.Load() {
 		t.Error("the response was not recorded for the timeline")
 	}
 	service.Close()

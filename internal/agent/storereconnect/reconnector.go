@@ -1,4 +1,6 @@
-package agent
+// Package storereconnect reopens the connections between the members of the embedded store after a
+// network outage.
+package storereconnect
 
 import (
 	"context"
@@ -10,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -128,35 +131,41 @@ func (p *storeReconnector) resetStalledConns(ctx context.Context, wasDown bool) 
 	}
 }
 
-// storeReconnectors returns a reconnector for each other member of the embedded store, or nil for
-// an external store.
-func storeReconnectors(env *environment, client *storeClient, locate func(cluster.NodeName) (netip.Addr, bool)) []*storeReconnector {
-	if client.member == nil {
-		return nil
-	}
-	s, self := env.settings, env.Config.StorePeerAddress(env.Config.LocalNode())
-	var all []*storeReconnector
-	for _, n := range env.Config.Nodes {
-		if n.Name == env.Config.Node {
+// Options holds what the reconnectors need from their agent.
+type Options struct {
+	Config *config.Config
+	// Locate returns the current address of a node that can move between hosts.
+	Locate func(cluster.NodeName) (netip.Addr, bool)
+	// ResponseOverdueBy returns how long a response of the store is overdue.
+	ResponseOverdueBy func(now cluster.Instant) time.Duration
+	Log               *slog.Logger
+}
+
+// Start starts a reconnector for each other member of the embedded store, each with one call of
+// start. They run until ctx is cancelled.
+func Start(ctx context.Context, o Options, start func(func())) {
+	s, self := o.Config.ProtocolSettings(), o.Config.StorePeerAddress(o.Config.LocalNode())
+	for _, n := range o.Config.Nodes {
+		if n.Name == o.Config.Node {
 			continue
 		}
 		at := func() netip.AddrPort {
 			current := n
-			if address, isKnown := locate(n.Name); isKnown {
+			if address, isKnown := o.Locate(n.Name); isKnown {
 				current.Address = address
 			}
-			return env.Config.StorePeerAddress(current)
+			return o.Config.StorePeerAddress(current)
 		}
-		all = append(all, &storeReconnector{
-			node: n.Name, log: env.Log, dial: func(ctx context.Context) error { return checkTCPReachable(ctx, at()) },
+		p := &storeReconnector{
+			node: n.Name, log: o.Log, dial: func(ctx context.Context) error { return checkTCPReachable(ctx, at()) },
 			resetConns: func(ctx context.Context, idle time.Duration) (int, error) {
 				return fence.ResetStalledConns(ctx, at().Addr(), distinctPorts(self.Port(), at().Port()), idle)
 			},
-			unresponsiveFor:       func() time.Duration { return client.liveness.responseOverdueBy(clock.Now()) + s.PollInterval() },
+			unresponsiveFor:       func() time.Duration { return o.ResponseOverdueBy(clock.Now()) + s.PollInterval() },
 			unresponsiveThreshold: s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),
-		})
+		}
+		start(func() { p.run(ctx) })
 	}
-	return all
 }
 
 // distinctPorts returns the two ports without duplicates.

@@ -1,4 +1,4 @@
-package agent
+package decide
 
 import (
 	"fmt"
@@ -42,7 +42,7 @@ func TestStoreLeaderPolicy_ListsBetterLeadersInOrder(t *testing.T) {
 			if tt.isElecting {
 				r.Phase = cluster.PhaseElecting
 			}
-			if got := fmt.Sprint(storeLeaderPolicy{r, s}.betterLeaders(tt.leader)); got != tt.want {
+			if got := fmt.Sprint(StoreLeaderPolicy{r, s}.BetterLeaders(tt.leader)); got != tt.want {
 				t.Errorf("better leaders %s, want %s", got, tt.want)
 			}
 		})

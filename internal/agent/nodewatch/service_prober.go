@@ -1,4 +1,4 @@
-package agent
+package nodewatch
 
 import (
 	"context"
@@ -37,8 +37,9 @@ type serviceProber struct {
 // vipSettleTime is how long routers and neighbors may take to find a VIP that has moved.
 const vipSettleTime = 10 * time.Second
 
-func newServiceProber(env *environment, lastResponses *lastResponseTimes, c *config.Config, n cluster.NodeName, at netip.AddrPort) (*serviceProber, error) {
-	target := serviceProbeTarget(c, n, at)
+func newServiceProber(o Options, n cluster.NodeName, at netip.AddrPort) (*serviceProber, error) {
+	c := o.Config
+	target := ServiceTarget(c, n, at)
 	host, err := probe.New(target)
 	if err != nil {
 		return nil, err
@@ -48,17 +49,17 @@ func newServiceProber(env *environment, lastResponses *lastResponseTimes, c *con
 	}
 	hasAnsweredAtTarget := func(other config.Node) bool {
 		vips := c.WriterVIPsOf(other.Name)
-		return lastResponses.get(other.Name).at != 0 && (other.Name == n || len(vips) > 0 && vips[0].Address == target.Address)
+		return o.HasResponded(other.Name) && (other.Name == n || len(vips) > 0 && vips[0].Address == target.Address)
 	}
-	return &serviceProber{Prober: host, node: n, clientTarget: target, record: env.clusterRecord,
+	return &serviceProber{Prober: host, node: n, clientTarget: target, record: o.ClusterRecord,
 		reportUnreached: func(epoch cluster.Epoch) {
 			u := cluster.UnreachedService{Epoch: epoch, AnsweredEarlier: epoch != 0 && slices.ContainsFunc(c.Nodes, hasAnsweredAtTarget)}
-			env.updateNode(func(local *node.Node) { local.UpdateProbeResultsFor(n, func(v *cluster.NodeView) { v.Unreached = u }) })
+			o.UpdateNode(func(local *node.Node) { local.UpdateProbeResultsFor(n, func(v *cluster.NodeView) { v.Unreached = u }) })
 		}}, nil
 }
 
-// serviceProbeTarget returns the target for probing the service of node n at its own address.
-func serviceProbeTarget(c *config.Config, n cluster.NodeName, at netip.AddrPort) probe.Target {
+// ServiceTarget returns the target for probing the service of node n at its own address.
+func ServiceTarget(c *config.Config, n cluster.NodeName, at netip.AddrPort) probe.Target {
 	t := c.Detection.Timeout
 	return probe.Target{Node: n, Address: at.Addr(), Port: at.Port(), TCPOnly: true, HostTimeout: t.Host, PortTimeout: t.Port}
 }

@@ -1,4 +1,5 @@
-package agent
+// Package nodewatch probes the hosts and the servers of the other data nodes.
+package nodewatch
 
 import (
 	"context"
@@ -25,20 +26,20 @@ type nodeProber interface {
 	Close()
 }
 
-// nodeWatcher probes one other data node. Each kind of probe (host, port, server, user-defined
+// Watcher probes one other data node. Each kind of probe (host, port, server, user-defined
 // query) has its own interval, which is shorter after a failure. The results are sent to the main
 // loop.
-type nodeWatcher struct {
+type Watcher struct {
 	node    cluster.NodeName
 	prober  nodeProber
 	limits  detect.HealthCheckLimits
 	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// onReadResult receives the error of the user-defined read statement, or "" on success.
-	onReadResult  func(of cluster.NodeName, problem string)
-	lastResponses *lastResponseTimes
-	clientLayer   detect.ProbeKind // the kind of probe that shows whether the node serves clients
-	isResponding  atomic.Bool      // the server responded to the last probe
+	onReadResult func(of cluster.NodeName, problem string)
+	onResponse   func(n cluster.NodeName, at cluster.Instant, interval time.Duration)
+	clientLayer  detect.ProbeKind // the kind of probe that shows whether the node serves clients
+	isResponding atomic.Bool      // the server responded to the last probe
 	// onAccountRefused receives the reason why a responding server rejects the probe account, or "" if it
 	// accepts it.
 	onAccountRefused func(why string)
@@ -48,8 +49,29 @@ type nodeWatcher struct {
 	log           *slog.Logger
 }
 
-// newNodeWatchers returns a watcher for every other data node.
-func newNodeWatchers(env *environment, lastResponses *lastResponseTimes, c *config.Config) ([]*nodeWatcher, error) {
+// Options holds what the watchers need from their agent.
+type Options struct {
+	Config  *config.Config
+	Servers map[cluster.NodeName]netip.AddrPort // the other data nodes
+	// DatabaseTarget returns the target for probing the database server of node n.
+	DatabaseTarget func(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target
+	ClusterRecord  func() cluster.Record
+	// OnResponse records that a node has served a probe, and the interval until the next probe.
+	// HasResponded reports whether that has happened since the agent started.
+	OnResponse   func(n cluster.NodeName, at cluster.Instant, interval time.Duration)
+	HasResponded func(cluster.NodeName) bool
+
+	// The remaining functions queue an event in the main loop.
+	OnResult        func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
+	OnReadResult    func(of cluster.NodeName, problem string)
+	SetAccountError func(operation, why string)
+	UpdateNode      func(change func(*node.Node))
+	Log             *slog.Logger
+}
+
+// NewWatchers returns a watcher for every other data node.
+func NewWatchers(o Options) ([]*Watcher, error) {
+	c := o.Config
 	passwords, findings := c.Passwords()
 	if err := findings.Err(); err != nil {
 		return nil, err
@@ -63,49 +85,31 @@ func newNodeWatchers(env *environment, lastResponses *lastResponseTimes, c *conf
 	if c.IsService() {
 		clientLayer = detect.PortProbe
 	}
-	var all []*nodeWatcher
-	for n, at := range otherServerAddrs(c) {
-		p, err := newNodeProber(env, lastResponses, c, n, at, passwords)
+	var all []*Watcher
+	for n, at := range o.Servers {
+		p, err := newNodeProber(o, n, at, passwords)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: lastResponses,
-			clientLayer: clientLayer, log: env.Log,
-			report: func(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
-				env.postEvent(func(l *mainLoop) { l.onProbeResult(n, kind, v) })
-			},
-			onReadResult: func(n cluster.NodeName, problem string) {
-				env.postEvent(func(l *mainLoop) { l.onReadProbeResult(n, problem) })
-			},
-			onHostBlocked: func(is bool) { env.updateNode(func(local *node.Node) { local.SetProbeBlockedByServer(n, is) }) },
+		all = append(all, &Watcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, onResponse: o.OnResponse,
+			clientLayer: clientLayer, log: o.Log, report: o.OnResult, onReadResult: o.OnReadResult,
+			onHostBlocked: func(is bool) { o.UpdateNode(func(local *node.Node) { local.SetProbeBlockedByServer(n, is) }) },
 			onAccountRefused: func(why string) {
-				operation := "probing the server of " + string(n) + " as " + c.ServerConfigOf(n).Probe.User
-				env.postEvent(func(l *mainLoop) { l.setAccountError(operation, why) })
+				o.SetAccountError("probing the server of "+string(n)+" as "+c.ServerConfigOf(n).Probe.User, why)
 			}})
 	}
 	return all, nil
 }
 
-func newNodeProber(env *environment, lastResponses *lastResponseTimes, c *config.Config, n cluster.NodeName, at netip.AddrPort, passwords config.Passwords) (nodeProber, error) {
-	if c.IsService() {
-		return newServiceProber(env, lastResponses, c, n, at)
+func newNodeProber(o Options, n cluster.NodeName, at netip.AddrPort, passwords config.Passwords) (nodeProber, error) {
+	if o.Config.IsService() {
+		return newServiceProber(o, n, at)
 	}
-	return probe.New(env.probeTarget(c, n, at.Port(), passwords.Probe.Reveal()))
+	return probe.New(o.DatabaseTarget(o.Config, n, at.Port(), passwords.Probe.Reveal()))
 }
 
-func (env *environment) probeTarget(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
-	node, _ := c.NodeByName(n)
-	server := c.ServerConfigOf(n)
-	t := c.Detection.Timeout
-	return probe.Target{
-		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
-		CustomQuery: server.BusinessQueries.Read, TLS: env.serverTLS(n),
-		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, CustomQueryTimeout: t.Business,
-	}
-}
-
-// runNodeWatchers runs the watchers until ctx is cancelled.
-func runNodeWatchers(ctx context.Context, all []*nodeWatcher) {
+// Run runs the watchers until ctx is cancelled.
+func Run(ctx context.Context, all []*Watcher) {
 	var running sync.WaitGroup
 	for _, w := range all {
 		running.Go(func() { w.run(ctx) })
@@ -114,7 +118,7 @@ func runNodeWatchers(ctx context.Context, all []*nodeWatcher) {
 }
 
 // run runs the host, port, server and user query probes until ctx is cancelled.
-func (w *nodeWatcher) run(ctx context.Context) {
+func (w *Watcher) run(ctx context.Context) {
 	var probes sync.WaitGroup
 	for _, kind := range w.prober.ProbeKinds() {
 		probes.Go(func() { w.runProbeLoop(ctx, kind) })
@@ -128,7 +132,7 @@ func (w *nodeWatcher) run(ctx context.Context) {
 	w.prober.Close()
 }
 
-func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
+func (w *Watcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 	track := detect.NewHealthTracker(kind, w.limits)
 	var reported cluster.HealthResult
 	var readError string
@@ -146,7 +150,7 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 		if evidence, ok := response.ToDetectorResult(); ok {
 			track = track.Observe(now, evidence)
 			if kind == w.clientLayer && response.Class == probe.ClassOK {
-				w.lastResponses.set(w.node, lastResponse{now, w.limits.Normal})
+				w.onResponse(w.node, now, w.limits.Normal)
 			}
 		} else if response.Class == probe.ClassNotApplicable || response.Class == probe.ClassLocalError && kind == detect.HostProbe {
 			track = detect.NewHealthTracker(kind, w.limits) // the state is unknown, for example to a witness that may not ping
@@ -196,21 +200,4 @@ func probeLoginRefusalReason(kind detect.ProbeKind, r probe.Result) string {
 		return r.Detail
 	}
 	return ""
-}
-
-// onProbeResult saves the result of probing another node. The main loop then publishes it with
-// this node's other probe results.
-func (l *mainLoop) onProbeResult(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
-	l.node.UpdateProbeResultsFor(n, func(view *cluster.NodeView) {
-		switch kind {
-		case detect.HostProbe:
-			view.Host = v
-		case detect.PortProbe:
-			view.Port = v
-		case detect.ServerProbe:
-			view.Server = v
-		case detect.BusinessProbe:
-			view.Business = v
-		}
-	})
 }

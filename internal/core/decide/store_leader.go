@@ -1,4 +1,4 @@
-package agent
+package decide
 
 import (
 	"cmp"
@@ -7,31 +7,31 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// storeLeaderPolicy decides which node is the leader of the embedded store.
+// StoreLeaderPolicy decides which node is the leader of the embedded store.
 //
 // If the store grants the lease, the primary is the leader, so that the loss of another node never
 // disturbs lease renewals. If the voting nodes grant the lease, any node except the primary is the
 // leader, so that the loss of the primary causes no leader election in the store.
-type storeLeaderPolicy struct {
-	record   cluster.Record
-	settings cluster.Settings
+type StoreLeaderPolicy struct {
+	Record   cluster.Record
+	Settings cluster.Settings
 }
 
 // shouldFollowPrimarySite reports whether the store's leader should be in the primary's site, with
 // a witness as the second choice. This is the case if the cluster has several sites. If only the
 // link between two sites fails, a leader in the other site keeps its majority. The primary then
 // cannot use the store, so it cannot replace the replicas whose acknowledgements it is waiting for.
-func (p storeLeaderPolicy) shouldFollowPrimarySite() bool { return len(p.settings.SiteNames(nil)) > 1 }
+func (p StoreLeaderPolicy) shouldFollowPrimarySite() bool { return len(p.Settings.SiteNames(nil)) > 1 }
 
 // leaderRank returns how suitable a node is as the store's leader while the voting nodes grant the
 // lease. The lowest rank is best. Witnesses come before data nodes, because a witness's disk is
 // otherwise idle.
-func (p storeLeaderPolicy) leaderRank(name cluster.NodeName) int {
-	n, _ := p.settings.Node(name)
+func (p StoreLeaderPolicy) leaderRank(name cluster.NodeName) int {
+	n, _ := p.Settings.Node(name)
 	switch {
-	case name == p.record.Primary:
+	case name == p.Record.Primary:
 		return 3
-	case p.shouldFollowPrimarySite() && p.settings.AreAtSameSite(p.record.Primary, name):
+	case p.shouldFollowPrimarySite() && p.Settings.AreAtSameSite(p.Record.Primary, name):
 		return 0
 	case n.Role == cluster.WitnessRole:
 		return 1
@@ -39,14 +39,14 @@ func (p storeLeaderPolicy) leaderRank(name cluster.NodeName) int {
 	return 2
 }
 
-// alternativeLeaders returns the nodes that should become the store's leader instead of the node
+// AlternativeLeaders returns the nodes that should become the store's leader instead of the node
 // self, best first.
-func (p storeLeaderPolicy) alternativeLeaders(self cluster.NodeName) (names []cluster.NodeName) {
-	if len(p.record.Voters) == 0 {
-		return []cluster.NodeName{p.record.Primary}
+func (p StoreLeaderPolicy) AlternativeLeaders(self cluster.NodeName) (names []cluster.NodeName) {
+	if len(p.Record.Voters) == 0 {
+		return []cluster.NodeName{p.Record.Primary}
 	}
-	for _, n := range p.settings.Nodes {
-		if n.Name != p.record.Primary && n.Name != self {
+	for _, n := range p.Settings.Nodes {
+		if n.Name != p.Record.Primary && n.Name != self {
 			names = append(names, n.Name)
 		}
 	}
@@ -54,17 +54,17 @@ func (p storeLeaderPolicy) alternativeLeaders(self cluster.NodeName) (names []cl
 	return names
 }
 
-// betterLeaders returns the nodes to which the store's current leader should transfer the
+// BetterLeaders returns the nodes to which the store's current leader should transfer the
 // leadership now, best first.
-func (p storeLeaderPolicy) betterLeaders(leader cluster.NodeName) []cluster.NodeName {
-	usesVoters := len(p.record.Voters) > 0
+func (p StoreLeaderPolicy) BetterLeaders(leader cluster.NodeName) []cluster.NodeName {
+	usesVoters := len(p.Record.Voters) > 0
 	switch {
-	case p.record.Phase != cluster.PhaseSteady:
+	case p.Record.Phase != cluster.PhaseSteady:
 		return nil
-	case usesVoters == (leader == p.record.Primary):
-		return p.alternativeLeaders(leader)
+	case usesVoters == (leader == p.Record.Primary):
+		return p.AlternativeLeaders(leader)
 	case usesVoters && p.shouldFollowPrimarySite():
-		return slices.DeleteFunc(p.alternativeLeaders(leader), func(n cluster.NodeName) bool { return p.leaderRank(n) >= p.leaderRank(leader) })
+		return slices.DeleteFunc(p.AlternativeLeaders(leader), func(n cluster.NodeName) bool { return p.leaderRank(n) >= p.leaderRank(leader) })
 	}
 	return nil
 }
