@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -118,8 +119,79 @@ func (s *typedSource) isPartOfNode(e ast.Expr) bool {
 	return s.isNodeState(e) || s.isPartOfNode(e)
 }
 
-// typedSource resolves the types in the agent, the core and the simulator, without their tests. For
-// speed it reads no other package, and ignores the type errors that follow from that.
+// serverChanges lists the files of the agent that change a database server or kill its sessions
+// outside a step of reconcile.Next, each with the decision that it must use.
+var serverChanges = map[string]string{
+	"dbhost/binlog_search.go":    "PlanNetTimeout",
+	"dbhost/blockers.go":         "MayKillBlockingSessions",
+	"dbhost/commit_delay.go":     "PlanCommitDelay",
+	"dbhost/foreign_replicas.go": "ShouldDisconnectUnmanagedReplicas",
+	"dbhost/host_cache.go":       "HostCacheTracker",
+	"dbhost/write_probe.go":      "PlanBackgroundWork",
+	"preheat/preheat.go":         "PlanBackgroundWork",
+	"recovery/superseded.go":     "PlanSupersededServer",
+}
+
+// changesOnRequest lists the files and folders that change a server for a step of reconcile.Next, or
+// at the request of another file.
+var changesOnRequest = []string{
+	"executor", "binlogfetch/receiver.go", "binlogfetch/relay.go", "dbhost/step_runner.go", "dbhost/rejoin.go",
+	"errant/rewind.go", "reclone/install.go", "reclone/mysql.go",
+	"database.go",               // implements StopReplication
+	"membership/own_removal.go", // the removing node asks decide.MustStopReplicationForRemoval
+}
+
+func TestServer_IsChangedOnlyAsCoreDecides(t *testing.T) {
+	s := newTypedSource(t)
+	unused := maps.Clone(serverChanges)
+	for _, file := range s.load("internal/agent") {
+		name := strings.TrimPrefix(s.fset.File(file.Pos()).Name(), "../internal/agent/")
+		var change string
+		hasDecision := false
+		for n := range ast.Preorder(file) {
+			if e, ok := n.(*ast.SelectorExpr); ok {
+				hasDecision = hasDecision || types.ExprString(e) == "reconcile."+serverChanges[name]
+				if f, ok := s.info.Uses[e.Sel].(*types.Func); ok && changesServer(f) {
+					change = f.Name()
+				}
+			}
+		}
+		if change == "" || isBelow(name, changesOnRequest) {
+			continue
+		}
+		delete(unused, name)
+		if !hasDecision {
+			t.Errorf("%s uses %s without a decision of core/reconcile: plan the change there, and list it in serverChanges", name, change)
+		}
+	}
+	for name := range unused {
+		t.Errorf("found no change of the server in %s: remove it from serverChanges", name)
+	}
+}
+
+// changesServer reports whether a method may change a server. A new method of an interface in package
+// db counts as a change, unless it is listed here.
+func changesServer(method *types.Func) bool {
+	receiver := method.Signature().Recv()
+	if receiver == nil {
+		return false
+	}
+	owner, name := strings.TrimPrefix(types.TypeString(receiver.Type(), (*types.Package).Name), "*"), method.Name()
+	switch owner {
+	case "db.Observer", "db.TransactionInspector", "db.CopyInspector", "db.AdoptionInspector", "db.RewindPrivilegeChecker":
+		return false
+	case "dbhost.Process", "dbhost.serverProcess", "executor.Process":
+		return slices.Contains([]string{"Start", "Stop", "Kill"}, name)
+	}
+	if owner == "preheat.Server" || strings.HasPrefix(owner, "db.") && types.IsInterface(receiver.Type()) {
+		return !slices.Contains([]string{"Activity", "ApplierWork", "BinlogState", "Certificates", "CheckClonedGTIDs", "CheckClonePlugin",
+			"CheckSourceLogin", "Close", "FindLockHolders", "GroupCommit", "ListBlockingSessions", "ReadProbe", "TLSFiles"}, name)
+	}
+	return name == "StopReplication"
+}
+
+// typedSource resolves the types in the agent, the core, package db and the simulator, without their
+// tests. For speed it reads no other package, and ignores the type errors that follow from that.
 type typedSource struct {
 	t        *testing.T
 	fset     *token.FileSet
@@ -132,7 +204,7 @@ func newTypedSource(t *testing.T) *typedSource {
 	s := &typedSource{t: t, fset: token.NewFileSet(), files: map[string][]*ast.File{}, packages: map[string]*types.Package{},
 		info: types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
 	forEachGoFile(t, func(name string, _ *token.FileSet, _ *ast.File) {
-		if strings.HasSuffix(name, "_test.go") || !isBelow(name, []string{"internal/agent", "internal/core", "test/sim"}) {
+		if strings.HasSuffix(name, "_test.go") || !isBelow(name, []string{"internal/agent", "internal/core", "test/sim"}) && path.Dir(name) != "internal/db" {
 			return
 		}
 		file, err := parser.ParseFile(s.fset, filepath.Join("..", name), nil, parser.SkipObjectResolution)

@@ -1,8 +1,8 @@
 // Package executor executes the steps of a failover or switchover on a host. It defines the
 // operations of each step and their order.
 //
-// It makes no decisions; package reconcile does. Package agent runs it on a real host, and package
-// sim runs it on a simulated host, where it is interrupted between any two operations. Two rules
+// Package reconcile decides which steps run. Package agent runs them on a real host, and package
+// sim runs them on a simulated host, where they are interrupted between any two operations. Two rules
 // must always hold: everything that a step reports as done (node.StepResult) was read back
 // afterwards, and it must be safe to stop after any operation or to repeat it.
 package executor

@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
@@ -156,17 +157,14 @@ func (m *Manager) handleRecoveryNotice(ctx context.Context, from cluster.NodeNam
 // cluster, so that `baton lost` shows the server's extra transactions before the node is
 // readmitted.
 func (m *Manager) findErrantTransactions(ctx context.Context, own cluster.Fact, primary gtid.Set) {
-	if own.Mode != cluster.ModeActive || own.Server.State != cluster.ServerUp || !own.Server.ReadOnly {
+	switch reconcile.PlanSupersededServer(own) {
+	case reconcile.SupersededWait:
 		return
-	}
-	if own.Server.Replica.Started {
+	case reconcile.SupersededStopReplication:
 		if err := m.opts.Agent.StopReplication(ctx); err != nil {
 			m.opts.Log.Warn("failed to stop replication on this lost node, will retry", "err", err)
 		}
 		return
-	}
-	if r := own.Server.Replica; r.Applier && r.Delay == 0 && !own.Server.Executed.Contains(r.Received) {
-		return // the main loop applies the relay log first
 	}
 	// The two GTID positions are read at different times, so report the difference only if the
 	// previous comparison had the same result. Keep what was found earlier: on MariaDB, the primary

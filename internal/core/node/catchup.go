@@ -39,13 +39,7 @@ func (n *Node) switchoverCatchUpProgress() *cluster.CatchUpProgress {
 // on this primary (--slow-writers). Whenever the result is false, the agent restores the server's
 // original group commit delay.
 func (n *Node) MayDelayCommits(storeUnavailable bool) bool {
-	c, r := n.CatchUp, n.Cache.Record
-	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeUnavailable {
-		return false
-	}
-	if r.Phase == cluster.PhaseHandoff {
-		return r.Request == c.Request
-	}
-	q, pending := n.Cache.Requests[c.Request]
-	return r.Phase == cluster.PhaseSteady && pending && q.Value.Refused == ""
+	q, isStored := n.Cache.Requests[n.CatchUp.Request]
+	return reconcile.MayDelayCommits(reconcile.CommitDelayInput{Self: n.Self, Record: n.Cache.Record, CatchUp: n.CatchUp,
+		IsRequestPending: isStored && q.Value.Refused == "", ShuttingDown: n.ShuttingDown, StoreUnavailable: storeUnavailable})
 }

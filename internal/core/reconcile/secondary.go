@@ -44,6 +44,30 @@ func planNonPrimary(in Input, plan *Plan) {
 	}
 }
 
+// SupersededAction is what a node that `baton recover` has declared lost does with its server when it
+// learns the position of the recovered cluster.
+type SupersededAction int
+
+// The actions of a superseded node.
+const (
+	SupersededWait SupersededAction = iota
+	SupersededStopReplication
+	SupersededCompare // the server's position is final, so its errant transactions can be reported
+)
+
+// PlanSupersededServer returns the next action of a superseded node with the fact own.
+func PlanSupersededServer(own cluster.Fact) SupersededAction {
+	switch srv, r := own.Server, own.Server.Replica; {
+	case own.Mode != cluster.ModeActive || srv.State != cluster.ServerUp || !srv.ReadOnly:
+		return SupersededWait
+	case r.Started:
+		return SupersededStopReplication
+	case r.Applier && r.Delay == 0 && !srv.Executed.Contains(r.Received):
+		return SupersededWait // see planApplyOnSupersededNode
+	}
+	return SupersededCompare
+}
+
 // planApplyOnSupersededNode applies the relay log of a node that `baton recover` has declared lost,
 // because only transactions in the binary log can be reported and rewound.
 func planApplyOnSupersededNode(in Input, plan *Plan) {
