@@ -17,7 +17,7 @@ import (
 func TestManualServerChanges_CauseNoFailover(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
-	mustRunBaton(t, l, primary, "config", "set", "timing.backup=2s")
+	mustRunBaton(t, l, primary, "config", "set", "timing.backup=2s") // by default, a stopped applier stays stopped for hours
 	defer mustRunBaton(t, l, primary, "config", "undo")
 	do := func(node string, statements ...string) {
 		t.Helper()

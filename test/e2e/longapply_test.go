@@ -22,7 +22,7 @@ func TestFailover_WaitsWhileReplicasApplyOneLongTransaction(t *testing.T) {
 			t.Parallel()
 			runSubtestsInOneLab(t, lab.Options{Flavor: flavorName}, labSubtest{"rows", func(t *testing.T, l *lab.Lab) {
 				ctx, primary := testContext(t), currentPrimary(t, l)
-				mustRunBaton(t, l, primary, "config", "set", "timing.promote_stall=3s")
+				mustRunBaton(t, l, primary, "config", "set", "timing.promote_stall=3s") // far below the statement's 12 s
 				numbers := make([]string, 120)
 				for i := range numbers {
 					numbers[i] = fmt.Sprintf("(%d)", i)

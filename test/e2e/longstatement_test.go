@@ -23,7 +23,7 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 	if err := l.Servers.Exec(ctx, primary, "CREATE TABLE IF NOT EXISTS app.slow (n INT)"); err != nil {
 		t.Fatal(err)
 	}
-	mustRunBaton(t, l, primary, "config", "set", "timing.catch_up=10s")
+	mustRunBaton(t, l, primary, "config", "set", "timing.catch_up=10s") // the test waits for this timeout
 	defer mustRunBaton(t, l, primary, "config", "undo")
 	ended := make(chan error, 1)
 	insert := exec.CommandContext(ctx, "mariadb", "--no-defaults",

@@ -204,7 +204,8 @@ func assertRowsOnAllServers(t *testing.T, l *lab.Lab, table, want string) {
 }
 
 // createDivergedPrimary partitions the primary, calls write after a new primary is elected, and
-// heals the partition. It returns the old and the new primary.
+// heals the partition. It returns the old and the new primary. The lab must be asynchronous, so that
+// the old primary can commit without a replica.
 func createDivergedPrimary(t *testing.T, l *lab.Lab, write func(old, primary string) error) (old, primary string) {
 	t.Helper()
 	if err := l.WaitSteady(testContext(t)); err != nil {

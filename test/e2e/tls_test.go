@@ -44,7 +44,8 @@ func TestTLS_OperationsWorkWhenServersRequireTLS(t *testing.T) {
 
 // TestTLS_AdoptedChannelsKeepTheirOptions adopts a cluster whose replication uses TLS, although
 // Baton's configuration does not mention TLS. The replication account requires a client
-// certificate, and the channels and certificates use host names.
+// certificate, and the channels and certificates use host names. Replication is asynchronous, so that
+// the failover needs a back-fill.
 func TestTLS_AdoptedChannelsKeepTheirOptions(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
