@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/baton-db/baton/internal/cli"
 	"github.com/baton-db/baton/test/lab/labcli"
 )
@@ -71,6 +73,33 @@ func TestValidateCommand_DetectsInvalidCommands(t *testing.T) {
 	}
 }
 
+func TestCommands_KeepNamesAndFlagsOfReleasedVersions(t *testing.T) {
+	for line := range strings.Lines(readFile(t, "testdata/released_commands.txt")) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		path, _, _ := strings.Cut(strings.TrimSpace(line), " -")
+		cmd, unknown, err := findCommand(strings.Fields(path)[1:])
+		if err != nil || len(unknown) > 0 {
+			t.Errorf("`%s` no longer exists", path)
+			continue
+		}
+		flags := cmd.Flags()
+		flags.AddFlagSet(cmd.PersistentFlags())
+		flags.AddFlagSet(cmd.InheritedFlags())
+		for _, word := range strings.Fields(line[len(path):]) {
+			name, takesValue := strings.CutSuffix(strings.TrimLeft(word, "-"), "=")
+			flag := flags.Lookup(name)
+			if len(name) == 1 {
+				flag = flags.ShorthandLookup(name)
+			}
+			if flag == nil || takesValue != (flag.NoOptDefVal == "") {
+				t.Errorf("`%s` no longer accepts %s", path, word)
+			}
+		}
+	}
+}
+
 // docCommand is a command from the documentation: a full command line in a code block, or an inline
 // mention.
 type docCommand struct {
@@ -78,18 +107,26 @@ type docCommand struct {
 	inCodeBlock bool
 }
 
-// validateCommand parses a command line as the program does, without running it.
-func validateCommand(c docCommand) error {
-	program, words := cli.CommandTree(), c.words[1:]
+// findCommand returns the command that the arguments of baton select, and the remaining arguments.
+func findCommand(words []string) (*cobra.Command, []string, error) {
+	program := cli.CommandTree()
 	if len(words) > 0 && words[0] == "lab" {
 		program, words = labcli.Commands(), words[1:]
 	}
 	cmd, rest, err := program.Find(words)
+	if err == nil {
+		cmd.InitDefaultHelpFlag()
+		cmd.InitDefaultVersionFlag()
+	}
+	return cmd, rest, err
+}
+
+// validateCommand parses a command line as the program does, without running it.
+func validateCommand(c docCommand) error {
+	cmd, rest, err := findCommand(c.words[1:])
 	if err != nil {
 		return err
 	}
-	cmd.InitDefaultHelpFlag()
-	cmd.InitDefaultVersionFlag()
 	if err := cmd.ParseFlags(rest); err != nil {
 		return err
 	}
