@@ -147,7 +147,7 @@ func automationAndGeneralKeys() []Key {
 		}).sameOnAllNodes().asReloadable().
 			withDoc("Like rejoin.acknowledged, but for transactions that were never confirmed to a client."),
 		newKey("rejoin.reclone_limit", Size).withDefault("0").withRange("0", "1TiB").sameOnAllNodes().asAddedInLaterRelease().asReloadable().withExample(RecloneLimitOfNewClusters).
-			withDoc("If rejoin.unacknowledged is rewind and the transactions cannot be undone, reclone the server if its data is at most this large. The old data that earlier reclones have kept counts too. 0: wait for an operator. `baton init` sets " + RecloneLimitOfNewClusters + "."),
+			withDoc("If rejoin.unacknowledged is rewind and the transactions cannot be undone, reclone the server if its data and that of each possible donor are at most this large. The old data that earlier reclones have kept counts too. 0: wait for an operator. `baton init` sets " + RecloneLimitOfNewClusters + "."),
 		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").asReloadable().withExample("50MiB/s").
 			withDoc("The rate limit of a reclone, which protects the donor server and its network. Each node has its own value: the donor's applies on MariaDB, and the recipient's on MySQL. 0 means no limit."),
 		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").asReloadable().

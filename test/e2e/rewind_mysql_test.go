@@ -1,8 +1,12 @@
 package e2e_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -102,7 +106,24 @@ func testCrashedPrimaryIsRecloned(t *testing.T, l *lab.Lab) {
 	execOn(t, l, old, "DROP TABLE app.orders", "CREATE TABLE app.orders (id INT, v TEXT)", "INSERT INTO app.orders VALUES (4, 'kept')")
 	mustRunBaton(t, l, old, "config", "set", "durability.alone=wait")
 	c := startWaitingCommit(t, l, 5)
+
+	// While one of the other servers is larger than the limit, the old primary waits.
+	large := replicaNames(l, old)[1]
+	dir, err := l.Servers.QueryValue(c.ctx, large, "SELECT @@datadir")
+	noError(t, err)
+	sparse := filepath.Join(dir, "app", "large")
+	noError(t, errors.Join(os.WriteFile(sparse, nil, 0o644), os.Truncate(sparse, 11<<30)))
 	c.failOver("power")
+	waitForCondition(t, "the reclone is refused", func(context.Context) error {
+		if !strings.Contains(readAgentLog(t, l, old), "the data of "+large+" and the old data of earlier reclones exceed rejoin.reclone_limit") {
+			return errors.New("the agent has not logged the cause")
+		}
+		return nil
+	})
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "baton rejoin "+old+" --reclone")
+	noError(t, os.Remove(sparse))
+	retryBatonUntilSuccess(t, l, old, "restart") // the agent would measure again only after 30 s
+
 	waitForQueryResult(t, l, old, c.countSQL(), "0")
 	waitSteady(t, l)
 	assertRowsOnAllServers(t, l, "app.orders", "4 kept")

@@ -175,10 +175,12 @@ func (h *Host) initDatabaseServer() error {
 			})
 		},
 		MeasureReclone: func(ctx context.Context) (int64, error) {
-			if h.opts.ActiveConfig().Config.Rejoin.RecloneLimit == 0 {
+			limit := h.opts.ActiveConfig().Config.Rejoin.RecloneLimit
+			if limit == 0 {
 				return 0, nil
 			}
-			return h.Cloner.MeasureAutomaticReclone(ctx)
+			_, facts := h.opts.ClusterState()
+			return h.Cloner.MeasureAutomaticReclone(ctx, limit, facts)
 		},
 		OnLostWrites: h.opts.Timeline.RecordLostWrites,
 		LostNodes: func() (names []cluster.NodeName) {

@@ -5,39 +5,87 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// MeasureAutomaticReclone returns the size of this server's data plus that of the old data which
-// earlier reclones have kept. It returns an error if a reclone without an operator would fail or
-// could fill the disk. This server's own data stands in for the donor's, which is not chosen yet.
-func (c *Cloner) MeasureAutomaticReclone(ctx context.Context) (int64, error) {
+// MeasureAutomaticReclone returns the size of the largest data on this server and its possible
+// donors, plus that of the old data which earlier reclones have kept. It returns an error if a
+// reclone without an operator would fail, exceed the limit, or could fill the disk.
+func (c *Cloner) MeasureAutomaticReclone(ctx context.Context, limit config.Bytes, facts map[cluster.NodeName]cluster.Fact) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
 	place, err := c.dataDir(ctx)
 	if err != nil {
 		return 0, err
 	}
-	info, err := c.checkRecipient(ctx, place, c.readLayout(ctx, place))
+	own, err := c.checkRecipient(ctx, place, c.readLayout(ctx, place))
 	if err != nil {
 		return 0, err
-	}
-	obstacles, err := c.Database.FindCopyObstacles(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if len(obstacles) > 0 {
-		return 0, errors.New(strings.Join(obstacles, "; "))
-	}
-	data, err := measureDonorData(place)
-	if err != nil {
-		return 0, err
-	}
-	if data.Bytes+data.Redo > info.FreeBytes/2 {
-		return 0, fmt.Errorf("a copy would take more than half of the free space in %s", place)
 	}
 	kept, err := place.OldDataBytes()
 	if err != nil {
 		return 0, err
 	}
-	return data.Bytes + kept, nil
+	var data, redo int64
+	include := func(n cluster.NodeName, dataOfNode, redoOfNode int64) error {
+		switch data, redo = max(data, dataOfNode), max(redo, redoOfNode); {
+		case data+kept > int64(limit):
+			return fmt.Errorf("the data of %s and the old data of earlier reclones exceed rejoin.reclone_limit (%s)", n, limit)
+		case data+redo > own.FreeBytes/2:
+			return fmt.Errorf("a copy of the size of %s would take more than half of the free space in %s", n, place)
+		}
+		return nil
+	}
+
+	// This server comes first, so that a large cluster is not queried again and again.
+	if err := include(c.Self, own.CopyBytes, own.RedoBytes); err != nil {
+		return 0, err
+	}
+	if err := c.checkTablesCanBeCopied(ctx); err != nil {
+		return 0, err
+	}
+	primary := c.ClusterRecord().Primary
+	if primary == "" {
+		return 0, errors.New("the cluster has no primary")
+	}
+	for _, n := range possibleDonors(c.Self, primary, facts) {
+		donor, err := c.measureDonor(ctx, n)
+		if err != nil {
+			return 0, fmt.Errorf("measure the data of %s: %w", n, err)
+		}
+		if err := include(n, donor.Bytes, donor.Redo); err != nil {
+			return 0, err
+		}
+	}
+	return data + kept, nil
+}
+
+// possibleDonors returns the primary and the other running servers whose agents it reaches. The
+// donor is chosen only when the reclone begins.
+func possibleDonors(self, primary cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) []cluster.NodeName {
+	all := []cluster.NodeName{primary}
+	for _, n := range facts[primary].Links {
+		if n != self && facts[n].Server.State == cluster.ServerUp {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// measureDonor asks another node for the size of its data. The node's other problems do not matter
+// here, because it may not become the donor.
+func (c *Cloner) measureDonor(ctx context.Context, n cluster.NodeName) (h hostCheckResult, err error) {
+	link := c.Link()
+	if link == nil {
+		return h, errNoLink
+	}
+	if err := link.Call(ctx, n, checkPath, checkRequest{IsDonor: true}, &h); err != nil {
+		return h, err
+	}
+	if h.Bytes == 0 {
+		return h, fmt.Errorf("its agent reports no size: %s", strings.Join(h.Problems, "; "))
+	}
+	return h, nil
 }

@@ -43,15 +43,20 @@ func (c *Cloner) checkStartedCopy(ctx context.Context) error {
 			return errors.New(why)
 		}
 	}
-	obstacles, err := c.Database.FindCopyObstacles(ctx)
-	if err != nil {
+	if err := c.checkTablesCanBeCopied(ctx); err != nil {
 		return err
-	}
-	if len(obstacles) > 0 {
-		return errors.New(strings.Join(obstacles, "; "))
 	}
 	if server, can := c.Database.(db.Cloner); can {
 		return server.CheckClonedGTIDs(ctx)
 	}
 	return nil // on MariaDB, the agent sets the GTID state itself
+}
+
+// checkTablesCanBeCopied returns an error if this host's server has tables that a copy does not include.
+func (c *Cloner) checkTablesCanBeCopied(ctx context.Context) error {
+	obstacles, err := c.Database.FindCopyObstacles(ctx)
+	if err == nil && len(obstacles) > 0 {
+		return errors.New(strings.Join(obstacles, "; "))
+	}
+	return err
 }

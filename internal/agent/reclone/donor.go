@@ -77,6 +77,8 @@ func (c *Cloner) readDataSizeAndGTIDs(ctx context.Context) (s donorDataInfo, err
 	return s, err
 }
 
+var errNoLink = errors.New("there is no direct link between the agents to copy data over: configure tls")
+
 // checkRequest asks a host whether it is ready to be the donor or the recipient of a reclone.
 type checkRequest struct {
 	IsDonor bool `json:"gives"`
@@ -140,7 +142,7 @@ func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor c
 		case own != nil && n == own.Self:
 			h = own.checkHost(ctx, q)
 		case link == nil:
-			err = errors.New("there is no direct link between the agents to copy data over: configure tls")
+			err = errNoLink
 		default:
 			err = link.Call(ctx, n, checkPath, q, &h)
 		}

@@ -31,8 +31,8 @@ func (c *Cloner) fetchMySQLCopy(ctx context.Context, s reconcile.Step, dataDir d
 		return err
 	}
 	stop := clock.StartPeriodic(ctx, progressInterval, func() {
-		n, _ := datadir.BytesToCopy(dataDir.StagedCopyPath()) // ignore an error: the size is only for the progress report
-		c.reportCopy(n, donor.Bytes, s.Node)
+		staged, _ := datadir.MeasureSizes(dataDir.StagedCopyPath()) // ignore an error: the size is only for the progress report
+		c.reportCopy(staged.CopyBytes, donor.Bytes, s.Node)
 	})
 	err = runWithStallTimeout(ctx, dataDir.RecloneProgressBytes, func(ctx context.Context) error {
 		return server.CloneFrom(ctx, c.Source(s.Node), dataDir.StagedCopyPath(), c.RateLimit())

@@ -29,11 +29,9 @@ type donorDataInfo struct {
 }
 
 // measureDonorData returns the sizes of a donor's data.
-func measureDonorData(place datadir.Dir) (d donorDataInfo, err error) {
-	if d.Bytes, err = datadir.BytesToCopy(string(place)); err == nil {
-		d.Redo, err = datadir.RedoLogBytes(string(place))
-	}
-	return d, err
+func measureDonorData(place datadir.Dir) (donorDataInfo, error) {
+	sizes, err := datadir.MeasureSizes(string(place))
+	return donorDataInfo{Bytes: sizes.CopyBytes, Redo: sizes.RedoBytes}, err
 }
 
 // checkSpace returns an error if the file system has no room for the copy, a margin of 10 %, and a
@@ -61,7 +59,7 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 	info datadir.DirInfo) (d donorDataInfo, err error) {
 	link := c.Link()
 	if link == nil {
-		return d, errors.New("there is no direct link to the other agents: configure tls")
+		return d, errNoLink
 	}
 	for until := time.Now().Add(donorReadyTimeout); ; clock.Sleep(ctx, time.Second) {
 		err = link.Call(ctx, s.Node, statePath, rejoinRequestID{s.RequestID}, &d)

@@ -37,7 +37,7 @@ func Resolve(dir string) Dir {
 
 // DirInfo contains the size, free space and owner of a data directory.
 type DirInfo struct {
-	Bytes     int64 // total size of the files in the directory
+	Sizes
 	FreeBytes int64 // free bytes on its file system
 	OwnerUID  int   // user and group that the server runs as
 	OwnerGID  int
@@ -87,7 +87,7 @@ func (p Dir) Inspect() (DirInfo, error) {
 		return DirInfo{}, fmt.Errorf("inspect the file system of %s: %w", dir, err)
 	}
 	l := DirInfo{FreeBytes: int64(fsys.Bavail) * fsys.Bsize, OwnerUID: int(stat.Uid), OwnerGID: int(stat.Gid)}
-	l.Bytes, err = TotalBytes(dir)
+	l.Sizes, err = MeasureSizes(dir)
 	return l, err
 }
 

@@ -19,26 +19,34 @@ var (
 	redoLogPattern = regexp.MustCompile(`^(ib_logfile|#innodb_redo/)`)
 )
 
+// Sizes contains the sizes of the files in a data directory, without a reclone's work directory.
+type Sizes struct {
+	Bytes int64 // all files
+	// CopyBytes counts the files that a reclone copies. It excludes logs of any kind, temporary
+	// tablespaces and doublewrite files.
+	CopyBytes int64
+	// RedoBytes counts the redo log. A reclone does not copy it, but the server creates a new one when
+	// it starts from the copied data.
+	RedoBytes int64
+}
+
+// add counts a file. Its path is relative to the data directory.
+func (s *Sizes) add(path string, size int64) {
+	s.Bytes += size
+	switch top, _, nested := strings.Cut(path, "/"); {
+	case redoLogPattern.MatchString(path):
+		s.RedoBytes += size
+	case !nested && systemFilePattern.MatchString(path),
+		nested && !strings.HasPrefix(top, "#") && !strings.HasPrefix(top, ".") && !numberedLogPattern.MatchString(path):
+		s.CopyBytes += size
+	}
+}
+
 // TotalBytes returns the size of all files in a directory, except for a reclone's work directory.
 func TotalBytes(dir string) (int64, error) {
-	return sumFileSizes(dir, func(string) bool { return true })
+	s, err := MeasureSizes(dir)
+	return s.Bytes, err
 }
-
-// BytesToCopy returns the size of the files that a reclone copies from a data directory. It
-// excludes logs of any kind, temporary tablespaces and doublewrite files.
-func BytesToCopy(dir string) (int64, error) {
-	return sumFileSizes(dir, func(path string) bool {
-		top, _, nested := strings.Cut(path, "/")
-		if !nested {
-			return systemFilePattern.MatchString(path)
-		}
-		return !strings.HasPrefix(top, "#") && !strings.HasPrefix(top, ".") && !numberedLogPattern.MatchString(path)
-	})
-}
-
-// RedoLogBytes returns the size of the redo log. A reclone does not copy the redo log, but the server
-// creates a new one when it starts from the copied data.
-func RedoLogBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
 
 // OldDataBytes returns the size of the old data that earlier reclones have kept.
 func (p Dir) OldDataBytes() (total int64, err error) {
@@ -59,10 +67,9 @@ func (p Dir) OldDataBytes() (total int64, err error) {
 	return total, nil
 }
 
-// sumFileSizes returns the total size of the files for which include returns true. It passes paths
-// relative to dir.
-func sumFileSizes(dir string, include func(path string) bool) (int64, error) {
-	var n int64
+// MeasureSizes walks a data directory once, and returns its sizes.
+func MeasureSizes(dir string) (Sizes, error) {
+	var sizes Sizes
 	root := filepath.Clean(dir) + "/" // the trailing slash makes WalkDir follow a symbolic link
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		path = strings.TrimPrefix(path, root)
@@ -73,7 +80,7 @@ func sumFileSizes(dir string, include func(path string) bool) (int64, error) {
 			return nil // a running server has removed the file
 		case err != nil:
 			return err
-		case !d.Type().IsRegular() || !include(path):
+		case !d.Type().IsRegular():
 			return nil
 		}
 
@@ -82,12 +89,12 @@ func sumFileSizes(dir string, include func(path string) bool) (int64, error) {
 			return nil
 		}
 		if err == nil {
-			n += info.Size()
+			sizes.add(path, info.Size())
 		}
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("measure the size of %s: %w", dir, err)
+		return Sizes{}, fmt.Errorf("measure the size of %s: %w", dir, err)
 	}
-	return n, nil
+	return sizes, nil
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestBytesToCopy_FollowsSymlinkAndCountsOnlyCopiedFiles(t *testing.T) {
+func TestMeasureSizes_FollowsSymlinkAndCountsOnlyCopiedFiles(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	copied := []string{"ibdata1", "undo001", "mysql.ibd", "aria_log.00000001", "app/t.ibd", "app/t.frm"}
 	for _, name := range append(copied, "ib_logfile0", "#innodb_redo/#ib_redo7", "ibtmp1", "#innodb_temp/temp_1.ibt",
@@ -16,23 +16,20 @@ func TestBytesToCopy_FollowsSymlinkAndCountsOnlyCopiedFiles(t *testing.T) {
 	if err := os.Symlink(dir, link); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := BytesToCopy(link); err != nil || got != int64(len(copied)) {
-		t.Errorf("BytesToCopy is %d, %v; want %d", got, err, len(copied))
-	}
-	if got, err := RedoLogBytes(link); err != nil || got != 2 {
-		t.Errorf("RedoLogBytes is %d, %v; want 2", got, err)
+	if got, err := MeasureSizes(link); err != nil || got.CopyBytes != int64(len(copied)) || got.RedoBytes != 2 {
+		t.Errorf("the sizes are %+v, %v; want %d to copy and a redo log of 2", got, err, len(copied))
 	}
 }
 
-func TestBytesToCopy_OmitsBinaryAndRelayLogs(t *testing.T) {
+func TestMeasureSizes_OmitsBinaryAndRelayLogs(t *testing.T) {
 	dir := t.TempDir()
 	for name, size := range map[string]int{"ibdata1": 1, "undo_001": 10, "mysql-bin.000007": 100, "db1-relay-bin.1000002": 1000} {
 		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := BytesToCopy(dir); err != nil || got != 11 {
-		t.Errorf("BytesToCopy is %d, %v; want 11", got, err)
+	if got, err := MeasureSizes(dir); err != nil || got.CopyBytes != 11 {
+		t.Errorf("the sizes are %+v, %v; want 11 to copy", got, err)
 	}
 	if got, err := TotalBytes(dir); err != nil || got != 1111 {
 		t.Errorf("TotalBytes is %d, %v; want 1111", got, err)
