@@ -47,7 +47,7 @@ var systemTests = map[string][]string{
 	"internal/agent/errant": {"TestRewindOnMySQL_.*"},
 	"internal/agent/notify": {"TestMailSender_DeliversToRealServer", "TestMailSender_SupportsLOGINAuth", "TestMailSender_ReportsServerErrors"},
 	"internal/api/public": {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool", "TestDashboard_FleetTableRanksClusters",
-		"TestDashboard_ShowsNoPrimaryWithoutQuorum"},
+		"TestDashboard_ShowsNoPrimaryWithoutQuorum", "TestDashboard_ShowsBoundsOfUncertainOutage"},
 	"internal/cli": {"TestKeepalived_MovesVIPWithPrimary"},
 
 	"internal/db/binlog/backfill": {"TestBackfill_RealServersReceiveMissingTransactions/mysql"},

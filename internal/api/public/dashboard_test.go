@@ -17,6 +17,10 @@ func TestDashboard_ShowsNoPrimaryWithoutQuorum(t *testing.T) {
 	checkPanelQueries(t, "Writable primary", "primary_panel.yaml")
 }
 
+func TestDashboard_ShowsBoundsOfUncertainOutage(t *testing.T) {
+	checkPanelQueries(t, "Last outage", "outage_panel.yaml")
+}
+
 // checkPanelQueries runs the promtool tests in a file of testdata with the queries of a panel.
 func checkPanelQueries(t *testing.T, title, name string) {
 	t.Helper()

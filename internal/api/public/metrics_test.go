@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -87,6 +88,34 @@ func TestMetrics_HaveExpectedValues(t *testing.T) {
 
 	if got := scrapeSeries(t, replicaNode()); got["baton_replica_lag_seconds"] != "3" || got["baton_primary"] != "0" {
 		t.Errorf("metrics of a replica: %v", got)
+	}
+}
+
+// The dashboard's panel "Conditions" and its panel of the VIPs show these series.
+func TestMetrics_ShowRootCausesAndVIPs(t *testing.T) {
+	const vip = `baton_vip_settled{address="10.77.0.50"}`
+	for name, tt := range map[string]struct {
+		snapshot api.Snapshot
+		problems []string
+		vip      string
+	}{
+		"healthy":      {apitest.HealthyCluster(), nil, "1"},
+		"dead replica": {apitest.OneHostDown(), []string{`{node="db3",reason="node-unreachable",severity="warning"}`}, "1"},
+		"dead primary": {apitest.PausedWithPrimaryDown(),
+			[]string{`{node="",reason="paused",severity="critical"}`, `{node="db1",reason="primary-down",severity="critical"}`}, "0"},
+	} {
+		n := primaryNode()
+		n.snapshot = &tt.snapshot
+		got := scrapeSeries(t, n)
+		var problems []string
+		for series := range got {
+			if labels, isProblem := strings.CutPrefix(series, "baton_problem"); isProblem {
+				problems = append(problems, labels)
+			}
+		}
+		if slices.Sort(problems); !slices.Equal(problems, tt.problems) || got[vip] != tt.vip {
+			t.Errorf("%s: the problems are %v and the VIP is %q, want %v and %q", name, problems, got[vip], tt.problems, tt.vip)
+		}
 	}
 }
 
