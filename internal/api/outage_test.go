@@ -99,6 +99,16 @@ func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 	}
 }
 
+func TestEstimateOutage_OmitsDrainWhileClientsWrite(t *testing.T) {
+	ms, at := buildMilestones(timeline.MilestoneRequestAccepted, 0, timeline.MilestoneDrained, 750, timeline.MilestoneCandidateChosen, 10,
+		timeline.MilestonePromoted, 30, timeline.MilestoneFirewallOpened, 10)
+	planned := timeline.Switch{Kind: timeline.KindSwitchover, Epoch: 8, Ended: true, Milestones: ms, Serving: &at, Stopped: new(millis(700))}
+	w := findScenario(t, api.EstimateOutage(apitest.HealthyCluster(), []timeline.Switch{planned}, api.ClientPath{}), api.ScenarioSwitchover)
+	if want := millis(50 + 10 + 30 + 10); w.Total == nil || *w.Total != want || w.Measured.Median != want {
+		t.Errorf("got %+v, want a total of %s", w, want.Duration())
+	}
+}
+
 // TestEstimateOutage_LeavesUnknownPhasesEmpty checks that a phase without a setting or history has
 // no duration, and that the total is then unknown too.
 func TestEstimateOutage_LeavesUnknownPhasesEmpty(t *testing.T) {

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -151,6 +152,16 @@ func TestStatus_ReportsWhetherClusterIsStable(t *testing.T) {
 	} {
 		if got := tt.status.IsSettled(); got != tt.want {
 			t.Errorf("%s: settled %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestStatus_NamesRecoveryInsteadOfBootstrap(t *testing.T) {
+	for epoch, want := range map[cluster.Epoch]string{1: "first primary", 1_000_001: "baton recover"} {
+		s := apitest.HealthyCluster()
+		s.Record.Epoch, s.Record.Reason = epoch, cluster.Bootstrapped
+		if got := api.NewStatus(s).Detail; !strings.Contains(got, want) {
+			t.Errorf("in epoch %d, the detail is %q, want %q", epoch, got, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -37,5 +38,20 @@ func TestValidate_ChecksCascadingReplicas(t *testing.T) {
 			}
 			wantFindings(t, text, tt.want...)
 		})
+	}
+}
+
+func TestValidate_ReportsDataNodeWithoutSite(t *testing.T) {
+	text := strings.Replace(hybridConfig, "10.1.0.12, site: a", "10.1.0.12", 1) + "dns: {zone: shop.test}\n"
+	running, found := Parse("baton.yaml", []byte(text))
+	i := slices.IndexFunc(found, func(f Finding) bool { return f.Kind == NodeWithoutSite })
+	if running == nil || i < 0 || found[i].Key != "nodes[1].site" || !found[i].FailsCheck {
+		t.Fatalf("want a warning that fails `baton config check`, got %v", found)
+	}
+	if found.RefuseNewNodesWithoutSite(nil).Err() == nil {
+		t.Error("a new cluster was accepted")
+	}
+	if err := found.RefuseNewNodesWithoutSite(running).Err(); err != nil {
+		t.Errorf("a running cluster cannot be changed: %v", err)
 	}
 }

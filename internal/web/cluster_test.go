@@ -24,7 +24,7 @@ func TestOverview_ShowsHealthThenProblemsThenTopology(t *testing.T) {
 	}{
 		"healthy": {apitest.HealthyCluster(), []string{"<title>Healthy · shop", "icon-healthy.svg", `data-primary="db1"`, `data-route="10.77.0.50" data-target="db1"`,
 			`data-node="db1" data-role="primary" data-state="ok"`, "10.77.0.11", "MariaDB 10.11.6", "0-1-4711",
-			`data-edge="db2" data-source="db1" data-state="replicating"`, "Semi-sync", `data-edge="db3"`, "Lag 0.9 s"}, "data-problem"},
+			`data-edge="db2" data-source="db1" data-state="replicating"`, "Semi-sync", "Caught up", `data-edge="db3"`, "Lag 0.9 s"}, "data-problem"},
 		"one host down": {apitest.OneHostDown(), []string{"<title>Degraded (", "icon-degraded.svg", `data-problem="node-unreachable"`, `data-nodes="db3"`,
 			`data-edge="db3" data-source="db1" data-state="unknown"`, "Unreachable since", `datetime="2026-03-01T03:09:00Z"`}, `data-target="db3" href="do?kind=switchover`},
 		"replicas broken": {apitest.ReplicasBroken(), []string{"<title>Degraded (", `data-nodes="db2 db3"`, "error 1062", `data-state="broken"`,
@@ -104,6 +104,14 @@ func TestHistory_ShowsNoOutageUntilTheFailoverHasEnded(t *testing.T) {
 	if wantInOrder(t, page, "data-interruption", "db2", "20.00 s", "holds a lock"); strings.Contains(page, "held by") {
 		t.Error("the page shows the holder of a lock without a login")
 	}
+}
+
+func TestSwitchPage_ShowsDataLossBesideOutage(t *testing.T) {
+	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
+	electing := cluster.Record{Epoch: 8, Phase: cluster.PhaseElecting, Previous: "db1", Reason: cluster.LeaseExpired}
+	c.SetHistory([]timeline.NodeTimeline{{Node: "db1", Epoch: 8, LostWrites: "0-1-9",
+		Observations: []timeline.ClusterRecordObservation{{Rev: 1, Record: timeline.SummarizeClusterRecord(electing)}}}})
+	wantInOrder(t, mustGet(t, at+"/switch?epoch=8", tokens[auth.Viewer]), "Write outage", "Data loss", "may have seen 0-1-9 commit", "Timeline")
 }
 
 func TestCommands_SelectTheClusterOnASharedHost(t *testing.T) {

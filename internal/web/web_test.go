@@ -15,6 +15,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -216,6 +217,16 @@ func TestSettingsPage_ShowsVersions(t *testing.T) {
 			t.Errorf("%q is not shown:\n%s", want, text)
 		}
 	}
+}
+
+func TestSettingsPage_ShowsDefaultValues(t *testing.T) {
+	active, found := config.Load("../../docs/examples/two-and-witness.yaml")
+	if active == nil {
+		t.Fatal(found)
+	}
+	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
+	c.Server.ActiveConfig = func() *config.Config { return active }
+	wantInOrder(t, mustGet(t, at+"/settings", tokens[auth.Viewer]), "timing.hang", "durability.mode", "lossless")
 }
 
 func TestClusterPage_AcknowledgesCondition(t *testing.T) {

@@ -123,6 +123,20 @@ func testExpiry(t *testing.T, l *lab.Lab) {
 	_, err := l.Faults.Heal(ctx)
 	noError(t, err)
 	noError(t, l.RestoreSteadyState(ctx))
+
+	// An expiry outlasts a change of the primary.
+	retryBatonUntilSuccess(t, l, other, "maintenance", primary, "on", "--for", "10m")
+	retryBatonUntilSuccess(t, l, other, "switchover")
+	requireTexts(t, mustRunBaton(t, l, other, "status"), ", until ")
+	noError(t, l.Agents.AdvanceClocks(10*time.Minute))
+	noError(t, waitStatus(ctx, l, "the maintenance has expired", l.Nodes(), func(st api.Status) error {
+		if len(st.Maintenance) > 0 {
+			return fmt.Errorf("maintenance %+v", st.Maintenance)
+		}
+		return nil
+	}))
+	noError(t, l.Agents.AdvanceClocks(-10*time.Minute))
+	waitSteady(t, l)
 }
 
 func testSupportBundle(t *testing.T, l *lab.Lab, token string) {

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -98,6 +99,9 @@ func TestForecastFailover_PredictsWinnerAndDataLoss(t *testing.T) {
 			}
 			if o.BlockReason != cluster.NoReason && o.BlockDetail == "" {
 				t.Error("the election is blocked, but no detail is given")
+			}
+			if strings.Contains(o.DeferDetail, "is pending") {
+				t.Errorf("the assumed failure is given as a fact: %s", o.DeferDetail)
 			}
 			if before.Facts["db2"].Value.Promise != nil || tt.world.Facts["db2"].Value.Promise != nil {
 				t.Error("the forecast modified its input")

@@ -424,3 +424,10 @@ func TestRejoin_ReclonesInsteadOfImpossibleRewindWithinLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanRejoin_NamesRecloneForStoppedApplier(t *testing.T) {
+	w := newWorld(editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Broken = true }))
+	if p := PlanRejoin(w, cluster.Request{Kind: cluster.RequestRejoin, Node: "db3"}, testNow); p.Refusal == nil || p.Refusal.ID != "rejoin-of-broken-replica" {
+		t.Errorf("the plan is %+v", p)
+	}
+}
