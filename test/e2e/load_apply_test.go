@@ -29,7 +29,7 @@ func TestLoad_FailoverWaitsForLongRelayLogApply(t *testing.T) {
 			if isFullSizeRun() || flavorName == flavor.MariaDB {
 				checks = append(checks, labSubtest{"no primary key", testHostLossAfterDeleteWithoutKey})
 			}
-			if !isFullSizeRun() {
+			if !isFullSizeRun() { // a small transaction must exceed the timeout
 				checks = append([]labSubtest{{"setup", func(t *testing.T, l *lab.Lab) {
 					mustRunBaton(t, l, currentPrimary(t, l), "config", "set", "timing.promote_stall=3s")
 				}}}, checks...)

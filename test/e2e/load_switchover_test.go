@@ -325,6 +325,7 @@ func testSwitchoverAfterDDL(t *testing.T, l *lab.Lab) {
 // the primary. In the second, the candidate cannot apply the last transaction. Clients must keep
 // their connections during both.
 func testSwitchoverAttemptRollsBack(t *testing.T, l *lab.Lab) {
+	// An attempt must last long enough to be observed, and the switchover must outlast both attempts.
 	mustRunBaton(t, l, currentPrimary(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=2m")
 	execOn(t, l, currentPrimary(t, l), `CREATE PROCEDURE app.await_attempt(running BOOL)
 		WHILE running <> EXISTS (SELECT 1 FROM information_schema.processlist WHERE info LIKE 'SET GLOBAL %read_only = ON') DO

@@ -27,7 +27,7 @@ func TestLossVerdict_MatchesClientsOnMySQL(t *testing.T) {
 	if server := os.Getenv(mysqldVar); server != "" {
 		t.Setenv(serverbin.MySQLEnvVar, server)
 	}
-	run := startLossVerdictLab(t, lab.Options{Flavor: flavor.MySQL}, "rejoin.unacknowledged=reclone")
+	run := startLossVerdictLab(t, lab.Options{Flavor: flavor.MySQL})
 	run("discarded relay log", (*waitingCommit).discardOnlyCopy)
 	run("shutdown", func(c *waitingCommit) {
 		noError(c.t, c.lab.Servers.Exec(c.ctx, c.old, "SHUTDOWN"))
@@ -105,11 +105,8 @@ type waitingCommit struct {
 
 // startLossVerdictLab returns a function that runs one case with a new waiting commit. The lab has the
 // default settings, except that commits wait without a limit and failovers are not delayed.
-func startLossVerdictLab(t *testing.T, o lab.Options, settings ...string) func(name string, test func(*waitingCommit)) {
+func startLossVerdictLab(t *testing.T, o lab.Options) func(name string, test func(*waitingCommit)) {
 	l := startLabForWaitingCommits(t, o)
-	for _, s := range settings {
-		mustRunBaton(t, l, currentPrimary(t, l), "config", "set", s)
-	}
 	id := 0
 	return func(name string, test func(*waitingCommit)) {
 		id++
