@@ -2,6 +2,7 @@ package dbtest
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -62,6 +63,7 @@ func testLaggingReplica(t *testing.T, d Driver) {
 	lagging.WaitForValue(t, "0,1,2,3,4", "SELECT GROUP_CONCAT(v ORDER BY v) FROM app.t")
 	if d.Flavor == flavor.MySQL {
 		testParallelApplierRestartsAfterSourceChange(t, next, old, lagging)
+		testParallelApplierReportsFirstError(t, next, lagging)
 	}
 }
 
@@ -84,4 +86,44 @@ func testParallelApplierRestartsAfterSourceChange(t *testing.T, source, other, r
 	replica.Exec(t, replica.spec.stopApplierSQL, translate("START REPLICA"))
 	source.Exec(t, "INSERT INTO app.t VALUES (6)")
 	replica.waitForRow(6)
+}
+
+// testParallelApplierReportsFirstError makes one worker fail with a duplicate key while the worker of
+// the next transaction waits for its turn to commit. If that transaction ends with a COMMIT statement,
+// as an empty one does, its error 3030 replaces the first error in the replication status.
+func testParallelApplierReportsFirstError(t *testing.T, source, replica *testNode) {
+	if replica.QueryValue(t, replica.Translate("SELECT @@replica_preserve_commit_order")) != "1" {
+		return // the default before MySQL 8.0.27
+	}
+	source.Exec(t, "CREATE TABLE app.keyed (id INT PRIMARY KEY)")
+	if source.QueryValue(t, "SELECT VERSION() LIKE '8.0.%'") == "1" {
+		source.Exec(t, "SET GLOBAL binlog_transaction_dependency_tracking = WRITESET")
+	}
+	replica.replicateFrom(source, false)
+	source.Exec(t, "INSERT INTO app.t VALUES (7)")
+	replica.waitForRow(7)
+
+	connect := func(n *testNode) (exec func(...string)) {
+		sessions := n.openAsRoot()
+		sessions.SetMaxOpenConns(1)
+		t.Cleanup(func() { sessions.Close() })
+		return func(statements ...string) {
+			for _, statement := range statements {
+				if _, err := sessions.ExecContext(testContext(t), statement); err != nil {
+					t.Fatalf("%s: %v", statement, err)
+				}
+			}
+		}
+	}
+	onSource, onReplica := connect(source), connect(replica)
+	onReplica("SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "BEGIN", "INSERT INTO app.keyed VALUES (1)")
+	onSource("INSERT INTO app.keyed VALUES (1)", "SET gtid_next = '00000000-0000-0000-0000-000000003030:1'", "BEGIN", "COMMIT")
+	replica.WaitForValue(t, "1", "SELECT COUNT(*) FROM performance_schema.threads WHERE processlist_state = 'Waiting for preceding transaction to commit'")
+	onReplica("COMMIT")
+
+	got := replica.waitForObservation("the applier has stopped", func(o db.Observation) bool { return o.Server.Replica.Broken }).Server.Replica.Error
+	code := replica.queryRows(replica.spec.showReplicaSQL)[0]["Last_SQL_Errno"]
+	if code != "3030" || !strings.HasPrefix(got, "error 1062 (Duplicate entry)") || !strings.Contains(got, "table app.keyed") {
+		t.Errorf("got %q while the server reports error %s, want the duplicate key behind error 3030", got, code)
+	}
 }
