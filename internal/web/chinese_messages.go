@@ -63,7 +63,7 @@ var chineseMessages = map[cluster.MessageID]string{
 	"login-refused":                "它的数据库拒绝 agent：{1}",
 	"relay-log-discarded":          "{1} 的中继日志连同已确认的事务 {2} 一起被丢弃；选举需要一个拥有这些事务的节点，例如 {3}",
 	"voters-rebooted":              "{1} 重启过，可能丢失了中继日志，因此 {2} 也必须做出承诺",
-	"needs-all-votes":              "此前没有主库，因此 {1} 都必须报告位点；尚缺：{2}",
+	"needs-all-votes":              "本次选举需要 {1} 都报告位点；尚缺：{2}",
 	"needs-votes":                  "{1} 在任期 {2} 的提交由 {3} 确认；选举需要其中 {4} 个节点做出承诺，或 {5} 自己做出承诺；尚缺：{6}",
 	"repeated-failover":            "{1}；这是一小时内的第 {2} 次自动故障切换：请排查反复出现的原因",
 	"server-shut-down":             "{1} 的数据库已被关闭",

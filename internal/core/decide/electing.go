@@ -312,8 +312,8 @@ func describeMissingVotes(w World, q cluster.AckQuorum, votedNodes []cluster.Nod
 			cluster.NewMessage("voters-rebooted", "%s restarted and may have lost their relay logs, so %s must promise too", formatNames(lost), q.Primary))
 	}
 
-	if q.Primary == "" {
-		return cluster.NewMessage("needs-all-votes", "there has been no primary yet, so all of %s must report their positions; missing: %s", formatNames(q.Members), missing)
+	if q.Primary == "" { // a new cluster, or one that `baton recover` continues
+		return cluster.NewMessage("needs-all-votes", "this election needs the positions of all of %s; missing: %s", formatNames(q.Members), missing)
 	}
 	return cluster.NewMessage("needs-votes", "commits of %s in epoch %d were acknowledged by %s; the election needs promises from %d of them, or from %s itself; missing: %s",
 		q.Primary, q.Epoch, formatNames(q.Members), q.RequiredVoteCount(), q.Primary, missing)

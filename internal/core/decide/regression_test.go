@@ -57,3 +57,12 @@ func TestAckSet_AdmitsFormerPrimaryWithTruncatedBinlog(t *testing.T) {
 		})
 	}
 }
+
+// The first election after `baton recover` has no ack set, although the cluster had a primary.
+func TestElection_WithoutAckSetNamesOnlyTheMissingVotes(t *testing.T) {
+	w := newWorld(electingAfterDb1, withStaleFact("db3"))
+	got := describeMissingVotes(w, cluster.AckQuorum{Members: []cluster.NodeName{"db2", "db3"}, K: 1}, []cluster.NodeName{"db2"}, testNow)
+	if want := "this election needs the positions of all of db2, db3; missing: db3 (its agent does not respond)"; got.Text != want {
+		t.Errorf("got  %q\nwant %q", got.Text, want)
+	}
+}
