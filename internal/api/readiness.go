@@ -77,9 +77,16 @@ func failoverPlan(s Snapshot, force bool) SwitchPlan {
 
 // lastPrimaryChangeSummary returns the summary of the latest failover or switchover. The history of
 // a blocked operation ends at its last event, although the outage continues. In that case the
-// reported outage lasts until the time of the snapshot.
+// reported outage lasts until the time of the snapshot. The result is nil while the cluster record
+// has a newer primary than the history, which is read less often.
 func lastPrimaryChangeSummary(s Snapshot) *SwitchSummary {
-	if s.LastSwitch == nil || !s.LastSwitch.Ongoing {
+	if s.LastSwitch == nil {
+		return nil
+	}
+	if r := s.Record; !s.LastSwitch.Ongoing {
+		if r.Epoch > s.LastSwitch.Epoch && (r.Phase == cluster.PhasePromoting || r.Phase == cluster.PhaseSteady) {
+			return nil
+		}
 		return s.LastSwitch
 	}
 	last := *s.LastSwitch

@@ -67,3 +67,17 @@ func TestFailoverPreview_DoesNotAwaitUnneededReplica(t *testing.T) {
 		t.Errorf("the plan waits for %+v", waits)
 	}
 }
+
+func TestLastSwitch_IsNeverOlderThanThePrimary(t *testing.T) {
+	for phase, isShown := range map[cluster.Phase]bool{cluster.PhaseHandoff: true, cluster.PhasePromoting: false, cluster.PhaseSteady: false} {
+		s := apitest.HealthyCluster()
+		s.Record.Epoch, s.Record.Phase = s.LastSwitch.Epoch+1, phase
+		if got := api.NewStatus(s).LastSwitch; (got != nil) != isShown {
+			t.Errorf("%s, before the history has the new epoch: got %+v", phase, got)
+		}
+		s.LastSwitch.Epoch++
+		if api.NewStatus(s).LastSwitch == nil {
+			t.Errorf("%s: the switch of the current epoch is missing", phase)
+		}
+	}
+}

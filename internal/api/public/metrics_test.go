@@ -19,7 +19,7 @@ import (
 // withAllMetrics gives a node a snapshot in which every metric has a value.
 func withAllMetrics(n *fakeNode) *fakeNode {
 	shop := apitest.HealthyCluster()
-	shop.LastSwitch = &api.SwitchSummary{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
+	shop.LastSwitch = &api.SwitchSummary{Epoch: shop.Record.Epoch, Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
 	shop.EndpointCalls = []convergence.EndpointLatency{{Endpoint: "dns", Kind: "dns",
 		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
 	db1 := shop.Facts["db1"]
