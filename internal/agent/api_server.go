@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/hooks"
 	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/server"
@@ -36,6 +37,15 @@ type apiAgent struct {
 	*restarter
 	*hostInspector
 	*membership.Manager
+}
+
+// clearHookFailures ends the condition hook-failed on this node, and returns the failures.
+func (env *environment) clearHookFailures(ctx context.Context) ([]string, error) {
+	set, err := callInMainLoop(ctx, env, func(l *mainLoop) *hooks.Set { return l.hooks })
+	if err != nil {
+		return nil, err
+	}
+	return set.ClearFailures(), nil // outside the main loop, because it posts an event there
 }
 
 // storeAccess gives API requests and components access to the store. Its methods fail until this

@@ -68,6 +68,7 @@ type mainLoop struct {
 	storeOutageEvent        *timeline.RunningStep   // timeline event that is open while the store does not respond
 	storeStatus             api.StoreStatus
 	history                 []timeline.Switch
+	systemdUnit             string
 	lastPrimaryChange       *api.SwitchSummary
 	lastPrimaryChangeReadAt cluster.Instant // when lastPrimaryChange was read from the store
 	liveState               *server.LiveState

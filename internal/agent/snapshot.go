@@ -18,7 +18,7 @@ import (
 func (l *mainLoop) buildAPISnapshot(w decide.World, ownState cluster.Fact, now cluster.Instant) api.Snapshot {
 	forecast := l.node.FailoverForecastInput(w, ownState, now)
 	s := api.Snapshot{
-		Node: l.node.Self, Agent: l.node.Agent, Build: l.node.Build, Mode: l.node.Mode, Wall: l.wallClock(), Settings: l.node.Settings,
+		Node: l.node.Self, Agent: l.node.Agent, Build: l.node.Build, Unit: l.systemdUnit, Mode: l.node.Mode, Wall: l.wallClock(), Settings: l.node.Settings,
 		Record: l.node.Cache.Record, Rev: l.node.Cache.RecordRev,
 		Lease: api.ValueWithAge[cluster.Lease]{Value: cluster.Lease{Epoch: l.node.Cache.Lease.Epoch, Holder: l.node.Cache.Lease.Holder,
 			Agent: l.node.Cache.Lease.Agent}, Age: now.Sub(l.voter.CurrentVote().LastContactWithHolder(l.node.Cache.Lease))},

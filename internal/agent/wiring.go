@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -38,7 +39,8 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	l := &mainLoop{
 		node: node.New(id, nodeConfiguration(c), saved),
 		log:  a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
-		observeNow: func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
+		systemdUnit: installed.Cluster{Name: c.Cluster, File: c.File}.Unit(),
+		observeNow:  func() {}, state: state, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
 	}
 
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.peers.QueryLeaseExpiry, a.store.pollNow, a.peers.SetHeartbeat
@@ -74,6 +76,7 @@ func (a *Agent) newLoop(state persistentState) *mainLoop {
 	l.hooks = hooks.New(hooks.Options{Config: &hookConfig, Timeline: a.recorder, Log: a.Log,
 		OnVerdict:         func(request, why string) { a.updateNode(func(local *node.Node) { local.SetHookResult(request, why) }) },
 		OnFailuresChanged: func(which string) { a.setCondition(cluster.HookFailed, which) }})
+	l.node.SetRepairCommand(cluster.HookFailed, "baton hook clear")
 	l.node.SetHasBlockingHooks(l.hooks.HasBlockingHooks())
 	a.attachComponents(l)
 	if c.Shared.Recovery.Generation != 0 {
@@ -114,7 +117,7 @@ func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
 		Live: a.liveState, Agent: apiAgent{a.storeAccess, a.restarter, a.inspector, a.membership}, Rejoins: a.inspector, SharedSettings: a.settingsManager,
 		Recoverer: recoveryAPIHandler{a.membership, a.recovery}, Notes: a.storeAccess, HTTPListener: a.describeHTTPListener, Certificates: a.certificateManager(),
-		Diagnostics: a.diagnostics.collect, ActiveConfig: a.activeConfigWithoutPasswords,
+		Diagnostics: a.diagnostics.collect, ActiveConfig: a.activeConfigWithoutPasswords, ClearHookFailures: a.clearHookFailures,
 		RunAdoptionStep: a.adoption.run, Verifier: a.newVerificationRouter(), Now: a.Wall, Log: a.Log})
 }
 

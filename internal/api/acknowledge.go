@@ -12,3 +12,9 @@ type Acknowledgement struct {
 	By     string           `json:"by,omitempty"`
 	At     string           `json:"at,omitempty"` // The time of the acknowledgement, in RFC 3339 format.
 }
+
+// ClearedHookFailures is the response of DELETE /v1/hooks/failures.
+type ClearedHookFailures struct {
+	Node     cluster.NodeName `json:"node"`
+	Failures []string         `json:"failures,omitempty"` // the last run of each hook that had failed
+}

@@ -17,7 +17,7 @@ const Withheld = "(withheld)"
 var publicFields = []string{
 	"address", "addresses", "agent", "agent_url", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
 	"epoch_since", "full_at", "gtids", "last_contact",
-	"reader_vips", "readers", "server_started_at", "server_version", "since", "site", "until", "writer_vips", "writes_stopped_at",
+	"reader_vips", "readers", "server_started_at", "server_version", "since", "site", "unit", "until", "writer_vips", "writes_stopped_at",
 }
 
 // RedactForRole returns the document without the text that the role may not see. Anonymous callers

@@ -32,6 +32,7 @@ type Snapshot struct {
 	Node     cluster.NodeName
 	Agent    string // ID of this run of the agent (its incarnation)
 	Build    string
+	Unit     string // the agent's systemd unit
 	Mode     cluster.Mode
 	Wall     time.Time // wall clock time, for display
 	Settings cluster.Settings
@@ -61,6 +62,9 @@ type Snapshot struct {
 	History []timeline.Switch
 	// ObservePlan is set in observe mode. It describes what the agents would do in active mode.
 	ObservePlan *ObserveModePlan
+	// RecloneChecks has the inspections of the hosts for the AdvisedReclones, by recipient. The API
+	// server adds them to its copy of a snapshot.
+	RecloneChecks map[cluster.NodeName]RecloneCheck
 
 	Addresses ConfiguredAddresses // configured host addresses and VIPs
 	// Endpoints are the configured endpoints other than VIPs.

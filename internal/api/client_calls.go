@@ -197,6 +197,11 @@ func (c *Client) RestartAgent(ctx context.Context) error {
 	return err
 }
 
+// ClearHookFailures ends the condition hook-failed on the agent's node.
+func (c *Client) ClearHookFailures(ctx context.Context) (ClearedHookFailures, error) {
+	return requestJSON[ClearedHookFailures](ctx, c, http.MethodDelete, "/v1/hooks/failures", nil)
+}
+
 // ScheduledRequests lists the scheduled requests.
 func (c *Client) ScheduledRequests(ctx context.Context) ([]ScheduledRequest, error) {
 	return get[[]ScheduledRequest](ctx, c, "/v1/planned")

@@ -17,6 +17,8 @@ type Error struct {
 	Refusal *cluster.Message `json:"refusal,omitempty"`
 	// Capabilities are the newer request fields that the agent accepts. They are set with status 400.
 	Capabilities []Capability `json:"capabilities,omitempty"`
+
+	IsStoreFailure bool `json:"-"` // the store could not be read or written
 }
 
 // NewError returns an error that the web UI can translate. The translation includes the hint.

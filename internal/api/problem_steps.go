@@ -17,20 +17,24 @@ type StepKind string
 const (
 	StepCheck      StepKind = "check"       // The step changes nothing.
 	StepRepair     StepKind = "repair"      // The step ends the problem.
+	StepManual     StepKind = "manual"      // The operator must do what the note says. There is no command for it.
+	StepWait       StepKind = "wait"        // The problem ends without the operator.
 	StepLastResort StepKind = "last-resort" // The step can lose data. It is only for nodes that will not return.
 )
 
 // NextStep is a command with which an operator examines or repairs a problem.
 type NextStep struct {
-	// Kind is check, repair or last-resort.
+	// Kind is check, repair, manual, wait or last-resort.
 	Kind StepKind `json:"kind"`
-	// Command has no placeholders. It is absent if the step is a manual procedure, which Note names.
+	// Command has no placeholders. It is absent if the step consists only of its Note.
 	Command string `json:"command,omitempty"`
 	// IsSQL is true for an SQL statement, and false for a shell command.
 	IsSQL bool `json:"sql,omitempty"`
 	// On is the node on which the command must run. If it is absent, use the responding node.
 	On   cluster.NodeName `json:"on,omitempty"`
 	Note string           `json:"note,omitempty"`
+
+	IsPlacedByNote bool `json:"-"` // Note says where the command must run, because the node is not known
 }
 
 // String returns the step as a line that can be pasted: # begins a comment in a shell and in SQL.
@@ -56,7 +60,14 @@ func (s NextStep) onHost(n cluster.NodeName) NextStep   { s.On = n; return s }
 func (s NextStep) onServer(n cluster.NodeName) NextStep { s.On, s.IsSQL = n, true; return s }
 func (s NextStep) withNote(note string) NextStep        { s.Note = note; return s }
 
-// addNextSteps gives every root cause at least one step.
+func manualStep(note string) NextStep { return NextStep{Kind: StepManual, Note: note} }
+
+// isRemedy reports whether the step says how the problem ends.
+func (s NextStep) isRemedy() bool {
+	return s.Kind == StepRepair || s.Kind == StepManual || s.Kind == StepWait
+}
+
+// addNextSteps gives every root cause a remedy.
 func (h *Health) addNextSteps(st Status) {
 	for i, p := range h.Problems {
 		if p.CausedBy != 0 {
@@ -67,8 +78,8 @@ func (h *Health) addNextSteps(st Status) {
 			n, _ := st.findNode(name)
 			steps = slices.Concat(steps, st.hostSteps(p.Reason, n), st.replicaSteps(p.Reason, n), blockedWriteSteps(p.Reason, n))
 		}
-		if len(steps) == 0 {
-			steps = append(steps, newStep(StepCheck, "baton explain %s", p.Reason).withNote("shows the remedy"))
+		if !slices.ContainsFunc(steps, NextStep.isRemedy) {
+			steps = append(steps, st.generalSteps(p, len(steps) > 0)...)
 		}
 		for _, effect := range append(h.ConsequencesOf(p), p) {
 			steps = append(steps, st.lastResortSteps(effect)...)
@@ -103,7 +114,7 @@ func (st Status) clusterSteps(p Problem) (steps []NextStep) {
 			return []NextStep{newStep(StepRepair, "baton switchover --to %s", st.Preview.Switchover.Candidate)}
 		}
 	case cluster.CertificateExpiring:
-		return []NextStep{newStep(StepRepair, "baton certificate renew").withNote("where the CA key is")}
+		return []NextStep{{Kind: StepRepair, Command: "baton certificate renew", Note: "where the CA key is", IsPlacedByNote: true}}
 	case cluster.PrimaryChangeInProgress, cluster.AwaitingFence, cluster.AwaitingCatchUp, cluster.AwaitingDrain:
 		return []NextStep{waitStep("Baton continues automatically")}
 	}
@@ -132,7 +143,7 @@ func (st Status) readmissionSteps(n cluster.NodeName, when string) []NextStep {
 		newStep(StepRepair, "baton node readmit %s --rewind", n).withNote("undoes the transactions that only it has, and keeps their report")}
 }
 
-func waitStep(why string) NextStep { return newStep(StepCheck, "baton status --wait").withNote(why) }
+func waitStep(why string) NextStep { return newStep(StepWait, "baton status --wait").withNote(why) }
 
 // startAgentStep does not suggest a restart, because the responding node may be the one that is cut off.
 func startAgentStep(n NodeStatus) NextStep {
@@ -149,7 +160,7 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 		if n.RuntimeRole == RoleUnreachable {
 			return []NextStep{startAgentStep(n)}
 		}
-		if n.failsToStart() && n.RejoinStep != nil && n.RejoinStep.Kind == StepRepair && !st.isRejoining(n) {
+		if n.failsToStart() && n.RejoinStep != nil && n.RejoinStep.isRemedy() && !st.isRejoining(n) {
 			return []NextStep{readLog.withNote("the start keeps failing; continue only if the server's error log shows damaged data"), *n.RejoinStep}
 		}
 		if start := n.repairCommand(cluster.ServerDown); start != "" && n.Server == cluster.ServerStopped && !st.isRejoining(n) {
@@ -159,12 +170,17 @@ func (st Status) hostSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 	case cluster.Superseded:
 		steps := st.readmissionSteps(n.Name, "review the transactions first")
 		repair := &steps[len(steps)-1]
+		repair.IsPlacedByNote = true
 		repair.Note = "on a node of the recovered cluster" + st.Terminology().SelectMessage(": "+repair.Note, "")
 		return steps
-	case cluster.RepairFailing, cluster.HookFailed:
+	case cluster.RepairFailing:
 		return []NextStep{readLog}
+	case cluster.HookFailed:
+		c, _ := n.findCondition(reason)
+		command := cmp.Or(c.Command, "baton restart") // an older agent forgets the failure only when it restarts
+		return []NextStep{readLog, newStep(StepRepair, "%s", command).onHost(n.Name).withNote("first do manually what the hook should have done; it does not run again")}
 	case cluster.DiskUnfit:
-		return []NextStep{newStep(StepCheck, "df -h").onHost(n.Name).withNote("free some space, or repair the file system")}
+		return []NextStep{newStep(StepCheck, "df -h").onHost(n.Name)}
 	case cluster.UnfitAsPrimary, cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ReplicationTLS, cluster.GTIDsDisabled, cluster.SiteMissing,
 		cluster.ServerFilesDiffer, cluster.FirewallGateUnavailable, cluster.SettingsOutdated, cluster.ClonedServer, cluster.ConfigDiffers:
 		return []NextStep{newStep(StepCheck, "baton config check").onHost(n.Name)}
@@ -198,7 +214,8 @@ func (st Status) replicaSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 		return []NextStep{readReport, rejoin}
 	case reason == cluster.DataDiffers:
 		return []NextStep{newStep(StepCheck, "baton verify --last").withNote("continue only if the primary's data is right"), rejoin}
-	case reason == cluster.HistoryChanged, reason == cluster.RejectedOnHold:
+	case reason == cluster.HistoryChanged, reason == cluster.RejectedOnHold,
+		reason == cluster.ReplicationStopped && n.Source == "" && n.RejoinStep != nil:
 		return []NextStep{rejoin}
 	case reason == cluster.ReplicaBroken && n.RejoinStep != nil:
 		return []NextStep{sql(StepCheck, "SHOW REPLICA STATUS").withNote("if you can fix the cause, no copy is needed"), rejoin}
@@ -218,7 +235,7 @@ func blockedWriteSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 	case reason != cluster.WritesLocked && reason != cluster.TableLocked && reason != cluster.RowsLocked && reason != cluster.ConnectionsExhausted:
 		return nil
 	case repair.Command == "":
-		return []NextStep{list.withNote("find the session, and end it with KILL")}
+		return []NextStep{list}
 	case reason == cluster.ConnectionsExhausted:
 		return []NextStep{list.withNote("find the client that holds the connections"), repair.withNote("if the host has enough memory")}
 	}

@@ -1,13 +1,17 @@
 package api_test
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
 func withCondition(n cluster.NodeName, c cluster.Condition, edit func(*cluster.Fact)) api.Snapshot {
@@ -43,6 +47,8 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 		f.Conditions = append(f.Conditions, cluster.Condition{Reason: cluster.AckSetEmpty})
 	})
 	recovered.Settings.Nodes, recovered.Addresses.LostNodes, recovered.World = recovered.Settings.Nodes[:1], []cluster.NodeName{"db2"}, nil
+	failedCopy := withCondition("db3", cluster.Condition{}, func(f *cluster.Fact) { f.Conditions, f.Server.Replica = nil, cluster.ReplicaFact{} })
+	failedCopy.Record.HeldNodes = []cluster.NodeName{"db3"}
 	superseded := apitest.QuorumLost()
 	superseded.Record = cluster.Record{Epoch: 1_000_000, Phase: cluster.PhaseFencing, Reason: cluster.Superseded}
 	own := superseded.Facts[superseded.Node]
@@ -57,23 +63,26 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 		"lock": {withCondition("db1", cluster.Condition{Reason: cluster.WritesLocked, Command: "KILL 7;"}, func(*cluster.Fact) {}),
 			"down | writes-locked, KILL 7;"},
 		"long lock":          {longLock("latency"), "down | writes-locked, KILL 7;"},
-		"lock and full disk": {longLock("disk"), "down | writes-locked, KILL 7; | degraded, baton explain degraded"},
+		"lock and full disk": {longLock("disk"), "down | writes-locked, KILL 7; | degraded, baton explain degraded, manual"},
 		"promotion":          {promoting, "degraded | switch-in-progress, baton status --wait"},
 		"after a recovery":   {recovered, "degraded | nodes-lost, baton lost, baton node readmit db2 --rewind"},
 		"on a lost node":     {superseded, "unknown | superseded, baton lost, baton node readmit db2 --rewind"},
+		"failed copy":        {failedCopy, "degraded | replication-stopped, baton rejoin db3 --reclone"},
 		"no report yet":      {errant(cluster.ErrantSummary{}), "degraded | errant-transactions, baton status --wait"},
 		"no rewind":          {errant(cluster.ErrantSummary{ReportPath: "r"}), "degraded | errant-transactions, baton lost, baton rejoin db3 --reclone"},
-		"connection error":   {refused(true), "degraded | replication-broken, SHOW REPLICA STATUS;"},
+		"connection error":   {refused(true), "degraded | replication-broken, SHOW REPLICA STATUS;, manual"},
 		"stopped applier":    {refused(false), "degraded | replication-stopped, START REPLICA;"},
+		"failed hook": {withCondition("db3", cluster.Condition{Reason: cluster.HookFailed, Command: "baton hook clear"}, func(*cluster.Fact) {}),
+			"degraded | hook-failed, journalctl -u baton -n 50, baton hook clear"},
 		"pending check": {withCondition("db1", cluster.Condition{}, func(f *cluster.Fact) { f.Conditions, f.PendingChecks = nil, "cpu" }),
-			"healthy | check-pending, baton explain check-pending"},
+			"healthy | check-pending, wait"},
 	} {
 		h := api.NewStatus(c.snapshot).Health
 		got := string(h.State)
 		for _, p := range h.RootCauses() {
 			got += fmt.Sprint(" | ", p.Reason)
 			for _, step := range p.Next {
-				got += ", " + step.Command
+				got += ", " + cmp.Or(step.Command, string(step.Kind))
 			}
 		}
 		if got != c.want {
@@ -109,5 +118,61 @@ func TestIsSettled_NotWhileAllWritesAreBlocked(t *testing.T) {
 		if st := api.NewStatus(withCondition("db1", cluster.Condition{Reason: reason}, func(*cluster.Fact) {})); st.IsSettled() != want {
 			t.Errorf("%s: want settled %v, got the reasons %q", reason, want, st.WhyUnsettled(api.DefaultMaxLag))
 		}
+	}
+}
+
+// TestEveryRootCause_HasARemedy checks each reason that can be a problem: on a primary, on a replica,
+// and as the reason why a cluster has no primary.
+func TestEveryRootCause_HasARemedy(t *testing.T) {
+	// The other reasons of these categories occur only in the history and in the choice of a candidate.
+	alsoProblems := []cluster.Reason{cluster.NetworkLost, cluster.AckSetLeft, cluster.RejectedMaintenance, cluster.RejectedOnHold,
+		cluster.RejectedObserveOnly, cluster.RejectedNoBinLog, cluster.RejectedNewerServer}
+	ofHistory := []cluster.Reason{cluster.LeaseExpired, cluster.Bootstrapped, cluster.OnlyCandidate, cluster.BackFilled}
+	for _, category := range reasons.Categories() {
+		isHistory := slices.ContainsFunc(category.Entries, func(e reasons.Entry) bool { return slices.Contains(ofHistory, e.Reason) })
+		for _, entry := range category.Entries {
+			reason := entry.Reason
+			if reason == cluster.NoReason || isHistory && !slices.Contains(alsoProblems, reason) {
+				continue
+			}
+			electing := apitest.HealthyCluster()
+			electing.Record.Phase, electing.Record.Primary, electing.Verdict = cluster.PhaseElecting, "", api.Verdict{Reason: reason}
+			snapshots := []api.Snapshot{electing}
+			for _, n := range []cluster.NodeName{"db1", "db3"} {
+				snapshots = append(snapshots, withCondition(n, cluster.Condition{Reason: reason, Detail: "x"}, func(*cluster.Fact) {}))
+			}
+			if isNodeState := reason == cluster.RejectedMaintenance || reason == cluster.Superseded || reason == cluster.HookFailed; isNodeState {
+				snapshots = snapshots[1:] // their commands need a node
+			}
+			var numChecked int
+			for _, s := range snapshots {
+				for _, p := range api.NewStatus(s).Health.RootCauses() {
+					if p.Reason == reason {
+						numChecked++
+						checkRemedy(t, p)
+					}
+				}
+			}
+			if numChecked == 0 {
+				t.Errorf("%s is never a root cause in this test", reason)
+			}
+		}
+	}
+}
+
+var placeholderPattern = regexp.MustCompile(`\b(NODE|NAME|EPOCH|SITE|ID)\b|[<>…]|%!`)
+
+func checkRemedy(t *testing.T, p api.Problem) {
+	t.Helper()
+	hasRemedy := false
+	for _, step := range p.Next {
+		isExplained := (step.Kind == api.StepManual || step.Kind == api.StepWait) && step.Note != ""
+		hasRemedy = hasRemedy || isExplained || step.Kind == api.StepRepair
+		if placeholderPattern.MatchString(step.Command) || step.Command == "" && !isExplained {
+			t.Errorf("%s: the %s step cannot be pasted: %s", p.Reason, step.Kind, step)
+		}
+	}
+	if !hasRemedy {
+		t.Errorf("%s on %v has neither a repair command, nor manual work, nor an automatic end: %v", p.Reason, p.Nodes, p.Next)
 	}
 }

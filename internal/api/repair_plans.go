@@ -1,18 +1,55 @@
 package api
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// planRejoinStep returns the least destructive rejoin that the cluster would accept now. It returns
-// nil without evidence that the node needs one: a connection error is no reason to replace data.
-func planRejoinStep(s Snapshot, n NodeStatus) *NextStep {
+// RecloneCheck is the result of inspecting the hosts of a reclone that the status would advise.
+type RecloneCheck struct {
+	IsPending bool
+	Obstacles []string // each with its remedy
+}
+
+// AdvisedReclones returns the reclones that the status advises unless the hosts have an obstacle.
+func AdvisedReclones(s Snapshot) (all []decide.RejoinPlan) {
+	for _, n := range s.Settings.Nodes {
+		if _, reclone := planRejoinStep(s, newNodeStatus(s, n)); reclone != nil {
+			all = append(all, *reclone)
+		}
+	}
+	return all
+}
+
+// checkedRejoinStep is like planRejoinStep, but replaces a reclone that the hosts would refuse.
+func checkedRejoinStep(s Snapshot, n NodeStatus) *NextStep {
+	step, reclone := planRejoinStep(s, n)
+	switch check := s.RecloneChecks[n.Name]; {
+	case reclone == nil:
+	case check.IsPending:
+		return new(newStep(StepCheck, "baton rejoin %s --reclone --dry-run", n.Name).withNote("the hosts are still being inspected for a reclone"))
+	case len(check.Obstacles) > 0:
+		return new(refusedRecloneStep(n.Name, strings.Join(check.Obstacles, "; ")))
+	}
+	return step
+}
+
+func refusedRecloneStep(n cluster.NodeName, why string) NextStep {
+	return manualStep(fmt.Sprintf("a reclone of %s would be refused: %s", n, why))
+}
+
+// planRejoinStep returns the least destructive rejoin that the cluster would accept now, and its plan
+// if it is a reclone. It returns nil without evidence that the node needs a rejoin: a connection
+// error is no reason to replace data.
+func planRejoinStep(s Snapshot, n NodeStatus) (*NextStep, *decide.RejoinPlan) {
 	_, isListed := n.findCondition(cluster.ReplicaBroken, cluster.DataDiffers, cluster.HistoryChanged)
-	if s.World == nil || s.Settings.Service || n.Name == s.Record.Primary || !isListed && !n.failsToStart() && n.Errant == "" && n.Held == "" {
-		return nil
+	isHeld := n.Held != "" || n.RuntimeRole == RoleStandalone && slices.Contains(s.Record.HeldNodes, n.Name) // as after a failed copy to an empty server
+	if s.World == nil || s.Settings.Service || n.Name == s.Record.Primary || !isListed && !n.failsToStart() && n.Errant == "" && !isHeld {
+		return nil, nil
 	}
 	plan := func(method cluster.RejoinMethod, force bool) decide.RejoinPlan {
 		return decide.PlanRejoin(*s.World, cluster.Request{Kind: cluster.RequestRejoin, Node: n.Name, Method: method, Force: force}, s.WorldAt)
@@ -20,22 +57,24 @@ func planRejoinStep(s Snapshot, n NodeStatus) *NextStep {
 	f, last := s.Facts[n.Name].Value, s.Record.Rejoined
 	hasFailed := last != nil && last.Node == n.Name && last.Failed != ""
 	_, isDamaged := n.findCondition(cluster.DataDiffers, cluster.HistoryChanged)
-	rewind, reclone := plan(cluster.RejoinRewind, false), plan(cluster.RejoinReclone, false)
+	rewind, reclone, forced := plan(cluster.RejoinRewind, false), plan(cluster.RejoinReclone, false), plan(cluster.RejoinReclone, true)
 	switch {
-	case n.Errant == "" && n.Held == "" && !isDamaged && !n.failsToStart() && !f.Server.Replica.Broken && !f.RefusedBySource && reclone.Cause == "":
-		return nil
+	case n.Errant == "" && !isHeld && !isDamaged && !n.failsToStart() && !f.Server.Replica.Broken && !f.RefusedBySource && reclone.Cause == "":
+		return nil, nil
 	case rewind.IsWaitingForReport() && !n.failsToStart():
-		return new(waitStep("Baton is still writing the report of these transactions"))
+		return new(waitStep("Baton is still writing the report of these transactions")), nil
 	case n.Errant != "" && !hasFailed && !n.failsToStart() && rewind.Refusal == nil:
-		return new(newStep(StepRepair, "baton rejoin %s --rewind", n.Name).withNote("undoes the transactions, and keeps their report"))
+		return new(newStep(StepRepair, "baton rejoin %s --rewind", n.Name).withNote("undoes the transactions, and keeps their report")), nil
 	case reclone.Refusal == nil:
-		return new(newStep(StepRepair, "baton rejoin %s --reclone", n.Name).withNote("replaces its data with a copy, and keeps the old data"))
-	case plan(cluster.RejoinReclone, true).Refusal == nil:
-		return new(newStep(StepRepair, "baton rejoin %s --reclone --force", n.Name).withNote("replaces its data; meanwhile, only the primary has the newest writes"))
+		return new(newStep(StepRepair, "baton rejoin %s --reclone", n.Name).withNote("replaces its data with a copy, and keeps the old data")), &reclone
+	case forced.Refusal == nil:
+		return new(newStep(StepRepair, "baton rejoin %s --reclone --force", n.Name).withNote("replaces its data; meanwhile, only the primary has the newest writes")), &forced
 	case reclone.NeedsBackup():
-		return &NextStep{Kind: StepRepair, On: n.Name, Note: "restore a backup of the primary (docs/mysql-5.7.md)"}
+		return new(manualStep("restore a backup of the primary (docs/mysql-5.7.md)").onHost(n.Name)), nil
+	case s.Record.Phase != cluster.PhaseSteady:
+		return new(previewRejoinStep(n.Name)), nil
 	}
-	return new(previewRejoinStep(n.Name))
+	return new(refusedRecloneStep(n.Name, reclone.Refused)), nil
 }
 
 // failsToStart reports whether the server stays stopped although its agent keeps starting it.

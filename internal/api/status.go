@@ -26,6 +26,7 @@ type Status struct {
 	Node    cluster.NodeName `json:"node"`            // the node that produced this document
 	Agent   string           `json:"agent,omitempty"` // The agent's incarnation ID, which changes when the agent restarts.
 	Build   string           `json:"build,omitempty"`
+	Unit    string           `json:"unit,omitempty"` // The agent's systemd unit, which follows from the path of its configuration file.
 	Mode    cluster.Mode     `json:"mode"`
 	At      string           `json:"at"` // The creation time of the document, in RFC 3339 format.
 
@@ -233,7 +234,7 @@ func NewStatus(s Snapshot) Status {
 	r := s.Record
 	st := Status{
 		Schema: StatusSchema, Cluster: s.Settings.Cluster, Service: s.Settings.Service,
-		Node: s.Node, Agent: s.Agent, Build: s.Build, Mode: s.Mode,
+		Node: s.Node, Agent: s.Agent, Build: s.Build, Unit: s.Unit, Mode: s.Mode,
 		At: s.Wall.UTC().Format(time.RFC3339), HasRecord: s.Rev != 0,
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
 		Since: r.Since, EpochSince: r.EpochStartTime(), Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
@@ -256,7 +257,7 @@ func NewStatus(s Snapshot) Status {
 	}
 	for _, n := range s.Settings.Nodes {
 		row := newNodeStatus(s, n)
-		row.Replication, row.RejoinStep = replicationStateOf(s, row), planRejoinStep(s, row)
+		row.Replication, row.RejoinStep = replicationStateOf(s, row), checkedRejoinStep(s, row)
 		if row.RuntimeRole == RoleUnreachable && st.Store.Unreachable && slices.Contains(s.Facts[s.Node].Value.Links, n.Name) {
 			row.State = NodeUnknown
 		}

@@ -17,24 +17,42 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/ops/importer/legacyhook"
 )
 
-// newHookCommand returns the command `baton hook`, which runs the scripts of another failover
-// manager. `baton import` generates hooks that call this command.
+// newHookCommand returns the command `baton hook`. Most subcommands run the scripts of another
+// failover manager, and `baton import` generates hooks that call them.
 func newHookCommand(e *Env) *cobra.Command {
-	cmd := newParentCommand("hook", "Run another failover manager's script from a Baton hook",
+	cmd := newParentCommand("hook", "Clear a hook's failure, or run another failover manager's script", newHookClearCommand(e),
 		newOrchestratorHookCommand(e), newMHAHookCommand(e), newKeepalivedHookCommand(e), newReplicationManagerHookCommand(e))
-	cmd.Annotations = Properties{Local: true, WithoutCluster: true}.Annotations()
-	cmd.Long = `Use this command in a hook to call a script of another failover manager with the
+	cmd.Long = `Use the command of another failover manager in a hook to call its script with the
 arguments, placeholders and environment that it expects. ` + "`baton import`" + ` generates such hooks.
 
 It reads the hook's event from standard input. To test a script:
 
   echo '{"phase":"steady","from":"db1","to":"db2"}' | baton hook mha report_script /usr/local/bin/report`
 	return cmd
+}
+
+func newHookClearCommand(e *Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "clear", Short: "End the problem hook-failed on this node", Args: NoArgs,
+		Long: `Removes the failed runs of this node's hooks from the status, and prints them. They stay in
+the history. No hook runs again, because its event may be outdated: first correct the hook,
+and do manually what it should have done.`,
+		Example: "  baton hook clear",
+		RunE: newFetchAndPrintRunFunc(e, (*api.Client).ClearHookFailures, func(b *strings.Builder, cleared api.ClearedHookFailures) {
+			if len(cleared.Failures) == 0 {
+				fmt.Fprintf(b, "no hook has failed on %s; run this command on the node that `baton status` names\n", cleared.Node)
+			}
+			for _, failure := range cleared.Failures {
+				fmt.Fprintf(b, "cleared on %s: %s\n", cleared.Node, StripControlChars(failure))
+			}
+		}),
+	}
 }
 
 // addHostsFlag adds the flag that maps node names to the host names that scripts expect.
@@ -48,7 +66,7 @@ func newOrchestratorHookCommand(e *Env) *cobra.Command {
 	var shell string
 	cmd := &cobra.Command{
 		Use: "orchestrator LIST COMMAND...", Short: "Run the commands of an orchestrator hook list",
-		Annotations: Properties{DatabaseOnly: true}.Annotations(),
+		Annotations: Properties{Local: true, DatabaseOnly: true}.Annotations(),
 		Long: `LIST is one of ` + strings.Join(legacyhook.OrchestratorHookNames(), ", ") + `.
 Placeholders such as {failedHost} and {successorHost} are replaced, and the environment has
 ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & is not waited for.`,
@@ -72,7 +90,7 @@ func newMHAHookCommand(e *Env) *cobra.Command {
 	var passwordFile string
 	cmd := &cobra.Command{
 		Use: "mha PARAMETER SCRIPT", Short: "Run an MHA script",
-		Annotations: Properties{DatabaseOnly: true}.Annotations(),
+		Annotations: Properties{Local: true, DatabaseOnly: true}.Annotations(),
 		Long: `PARAMETER is one of ` + strings.Join(legacyhook.MHAScriptNames(), ", ") + `.
 The script gets --command=…, --orig_master_host=…, --new_master_host=… and the others. With
 --password-file it also gets the credentials, which other users on this host can see while it runs.`,
@@ -121,6 +139,7 @@ func newKeepalivedHookCommand(e *Env) *cobra.Command {
 	keywords := []string{"notify", "notify_master", "notify_backup"}
 	cmd := &cobra.Command{
 		Use: "keepalived KEYWORD SCRIPT", Short: "Run a keepalived notify script",
+		Annotations: Properties{Local: true}.Annotations(),
 		Long: `KEYWORD is notify, notify_master or notify_backup. The new primary is MASTER, and the old
 primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the priority.`,
 		Example: "  baton hook keepalived notify --instance VI_1 /etc/keepalived/notify.sh",
@@ -142,7 +161,7 @@ func newReplicationManagerHookCommand(e *Env) *cobra.Command {
 	scripts := []string{"failover-pre-script", "failover-post-script"}
 	cmd := &cobra.Command{
 		Use: "replication-manager PARAMETER SCRIPT", Short: "Run a replication-manager script",
-		Annotations: Properties{DatabaseOnly: true}.Annotations(),
+		Annotations: Properties{Local: true, DatabaseOnly: true}.Annotations(),
 		Long: `PARAMETER is failover-pre-script or failover-post-script. The script gets the old and the new
 host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 		Example: "  baton hook replication-manager failover-post-script /usr/local/bin/after",

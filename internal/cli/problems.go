@@ -40,17 +40,28 @@ func (e *Env) printProblems(b *strings.Builder, h api.Health, now string) {
 	}
 	for _, p := range h.RootCauses() {
 		fmt.Fprintf(b, "  %s\n", e.colorize(severityColors[p.Severity], fmt.Sprintf("%-8s  %s", p.Severity, problemText(p, now))))
-		for _, effect := range h.ConsequencesOf(p) {
-			fmt.Fprintf(b, "    %-6s  %s\n", "effect", problemText(effect, ""))
-		}
-		for _, step := range p.Next {
-			fmt.Fprintf(b, "    %-6s  %s\n", step.Kind, StripControlChars(step.String()))
+		for _, line := range effectAndStepLines(h.ConsequencesOf(p), p.Next) {
+			fmt.Fprintln(b, line)
 		}
 	}
 }
 
+// effectAndStepLines returns the lines below a root cause.
+func effectAndStepLines(effects []api.Problem, steps []api.NextStep) (lines []string) {
+	for _, effect := range effects {
+		lines = append(lines, fmt.Sprintf("    %-6s  %s", "effect", problemText(effect, "")))
+	}
+	for _, step := range steps {
+		lines = append(lines, fmt.Sprintf("    %-6s  %s", step.Kind, StripControlChars(step.String())))
+	}
+	return lines
+}
+
 // problemText returns a problem as one line, with its age if that is known.
 func problemText(p api.Problem, now string) string {
+	if p.Detail == api.Withheld {
+		p.Detail = ""
+	}
 	text := timeline.FormatReason(p.Reason, p.Detail)
 	if len(p.Nodes) > 0 {
 		text = api.JoinNames(p.Nodes) + ": " + text

@@ -126,6 +126,8 @@ func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 					c.SetSnapshot(apitest.StoreUnreachable())
 				case "quorum-lost":
 					c.SetSnapshot(apitest.QuorumLost())
+				case "store-fails":
+					c.Notes.SetUnavailable(true)
 				case "one-host-down":
 					c.SetSnapshot(apitest.OneHostDown())
 				case "primary":

@@ -24,7 +24,7 @@ func refusedWith(args ...string) serviceCase { return serviceCase{refused: args}
 
 var serviceCases = map[string]serviceCase{
 	"status": worksWith("", "--wait"), "explain": worksWith(""), "doctor": worksWith("", "--all"), "history": worksWith(""),
-	"actions": worksWith(""), "conns": worksWith(""), "planned": worksWith(""), "restart": worksWith(""),
+	"actions": worksWith(""), "conns": worksWith(""), "planned": worksWith(""), "restart": worksWith(""), "hook clear": worksWith(""),
 	"pause": worksWith(""), "resume": worksWith(""), "maintenance": worksWith("lb2 on"),
 	"switchover": {works: []string{"--dry-run", "--at 23:59 --dry-run"}, refused: []string{"--slow-writers", "--slow-writers --dry-run", "--force"}},
 	"failover":   worksWith("--dry-run", "--force --dry-run"),

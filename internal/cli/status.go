@@ -23,7 +23,8 @@ func newStatusCommand(e *Env) *cobra.Command {
 		Annotations: Properties{ReadOnly: true}.Annotations(),
 		Long: `Shows the cluster as seen by this host's agent. The first line says whether clients can
 write. Each root cause is listed once, with its effects and with commands: "check" changes
-nothing, "repair" ends the problem, and "last-resort" can lose data.
+nothing, "repair" ends the problem, and "last-resort" can lose data. "manual" names work
+for which there is no command, and "wait" means that the problem ends without you.
 
 With --watch, a terminal is redrawn on every change; other outputs get one line per change.
 

@@ -252,6 +252,9 @@ func (e *Env) printDryRun(ctx context.Context, c *api.Client, st api.Status, kin
 	}); err != nil {
 		return err
 	}
+	if p.Refused != "" && st.Store.Unreachable {
+		return exitErrorf(exitRefused, "the %s would be refused, because %s cannot reach a quorum of the store; see `baton status`", kind, st.Node)
+	}
 	if p.Refused != "" {
 		return exitErrorf(exitRefused, "the cluster would refuse the %s: %s", kind, StripControlChars(p.Refused))
 	}

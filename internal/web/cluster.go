@@ -47,6 +47,7 @@ func (s *webUI) buildClusterView(role auth.Role) *clusterView {
 		v.Health.State = api.HealthUnknown
 		return v
 	}
+	snap = s.API.AddRecloneChecks(snap)
 	v.snapshot, v.Status, v.AgeMillis = snap, api.RedactForRole(role, api.NewStatus(snap)), s.snapshotAge(snap).Milliseconds()
 	if v.Phase == cluster.PhaseSteady { // A wait without a reason only notes what this node's agent leaves unchanged.
 		v.Waiting = slices.DeleteFunc(slices.Clone(v.Waiting), func(w api.WaitCondition) bool { return w.For == cluster.NoReason })

@@ -181,6 +181,8 @@ func (c recloneCase) testMyISAMTable(t *testing.T) {
 		t.Fatalf("the automatic copy ended with %q, want a refusal that names %s", failure, table)
 	}
 
+	waitForBatonOutput(t, l, c.primary, []string{"status"}, "a reclone of "+c.node+" would be refused", table, "ENGINE=InnoDB")
+
 	// The remedy works, also for a stopped server, whose logs only the option files can locate.
 	execOn(t, l, c.primary, "ALTER TABLE app.legacy ENGINE=InnoDB")
 	noError(t, l.DataDirs.Wipe(testContext(t), c.node))

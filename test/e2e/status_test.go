@@ -318,7 +318,7 @@ func (c *incident) repair() int {
 			if len(p.Steps) == 0 {
 				c.t.Fatalf("%s has no command:\n%s", p.Reason, status)
 			}
-			repairs = append(repairs, slices.DeleteFunc(p.Steps, func(s operator.Step) bool { return s.Kind != "repair" || slices.Contains(done, s) })...)
+			repairs = append(repairs, slices.DeleteFunc(p.Steps, func(s operator.Step) bool { return !s.IsRepair() || slices.Contains(done, s) })...)
 		}
 		if first := cmp.Or(repairs...); first != next {
 			next, shownSince = first, time.Now()

@@ -181,10 +181,26 @@ func (s *Set) recordResult(name string, m hookEvent, err error) {
 	if delete(s.lastErrors, name); err != nil {
 		s.lastErrors[name] = fmt.Sprintf("%s, %s %s of epoch %d: %v", name, m.When, m.Phase, m.Epoch, err)
 	}
+	s.opts.OnFailuresChanged(strings.Join(s.listFailures(), "; "))
+}
 
-	var all []string
+// ClearFailures forgets the failed runs and returns their descriptions. It runs no hook, because the
+// event of a failed run may be outdated.
+func (s *Set) ClearFailures() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cleared := s.listFailures()
+	if len(cleared) > 0 {
+		clear(s.lastErrors)
+		s.opts.OnFailuresChanged("")
+	}
+	return cleared
+}
+
+// listFailures returns the errors of the failed hooks, sorted by name. The caller holds s.mu.
+func (s *Set) listFailures() (all []string) {
 	for _, n := range slices.Sorted(maps.Keys(s.lastErrors)) {
 		all = append(all, s.lastErrors[n])
 	}
-	s.opts.OnFailuresChanged(strings.Join(all, "; "))
+	return all
 }

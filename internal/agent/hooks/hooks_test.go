@@ -234,6 +234,24 @@ func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 	}
 }
 
+func TestClearFailures_EndsTheFailureWithoutRunningTheHook(t *testing.T) {
+	h := newHookFixture("db1", config.Hook{Name: "x", Command: []string{"false"}})
+	fail := func() {
+		h.runHook(t.Context(), h.configuredHooks[0], hookEvent{When: "after", Phase: cluster.PhaseSteady, Epoch: 6})
+	}
+	fail()
+	runs := h.timelineEvents("x")
+	if got := h.ClearFailures(); len(got) != 1 || !strings.HasPrefix(got[0], "x, after steady of epoch 6") || *h.failed.Load() != "" {
+		t.Errorf("cleared %q, and the status is %q", got, *h.failed.Load())
+	}
+	if queued := h.drainQueues(); len(queued) > 0 || h.timelineEvents("x") != runs || len(h.ClearFailures()) > 0 {
+		t.Errorf("queued %q, and the timeline has %q", queued, h.timelineEvents("x"))
+	}
+	if fail(); *h.failed.Load() == "" {
+		t.Error("a later failure is not reported")
+	}
+}
+
 func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 	hook := func(name, script string, veto bool) config.Hook {
 		return config.Hook{Name: name, Command: []string{"sh", "-c", script}, On: config.HookOnOldPrimary,

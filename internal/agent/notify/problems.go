@@ -36,7 +36,7 @@ func (v *ClusterView) applyProblems(h api.Health) {
 func describeRepairs(p api.Problem) string {
 	var text strings.Builder
 	for _, step := range p.Next {
-		if step.Kind == api.StepRepair {
+		if step.Kind == api.StepRepair || step.Kind == api.StepManual {
 			text.WriteString("\n" + step.String())
 		}
 	}

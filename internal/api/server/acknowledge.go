@@ -83,3 +83,15 @@ func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, e
 	slices.SortFunc(all, func(a, b api.Acknowledgement) int { return cmp.Compare(acknowledgementKey(a), acknowledgementKey(b)) })
 	return all, nil
 }
+
+func (s *Server) clearHookFailures(w http.ResponseWriter, r *http.Request) error {
+	snap, err := s.snapshot()
+	cleared := api.ClearedHookFailures{Node: snap.Node}
+	if err == nil && s.ClearHookFailures != nil {
+		cleared.Failures, err = s.ClearHookFailures(r.Context())
+	}
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, cleared)
+}

@@ -93,7 +93,11 @@ func (s *Server) recordRequestResults(ctx context.Context) {
 }
 
 func (s *Server) listAuditLog(ctx context.Context) ([]auth.Action, error) {
-	return auth.ListActions(ctx, s.Notes)
+	all, err := auth.ListActions(ctx, s.Notes)
+	if err != nil {
+		return nil, storeUnavailableError(err)
+	}
+	return all, nil
 }
 
 // describeRequestForAudit returns a short description of a request for the audit log.

@@ -36,7 +36,7 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 		return snap.History, nil
 	case err != nil:
 		return nil, &api.Error{Status: http.StatusServiceUnavailable, Message: fmt.Sprintf("read the history from the store: %v", err),
-			Hint: "this agent has not read the history since it started: ask another node, or see `baton status`"}
+			Hint: "this agent has not read the history since it started: ask another node, or see `baton status`", IsStoreFailure: true}
 	}
 	return timeline.GroupByPrimaryChange(parts), nil
 }
@@ -56,7 +56,7 @@ func (s *Server) snapshotAndHistory(ctx context.Context) (api.Snapshot, []timeli
 		return snap, snap.History, err
 	}
 	past, _ := s.readHistory(ctx)
-	return snap, past, nil
+	return s.waitForRecloneChecks(ctx, snap), past, nil
 }
 
 func (s *Server) handleGetPrimaryChange(w http.ResponseWriter, r *http.Request) error {

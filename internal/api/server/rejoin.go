@@ -33,11 +33,14 @@ func (s *Server) planRejoin(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	p := api.RejoinPlan{RejoinPlan: decide.PlanRejoin(*snap.World, q, snap.WorldAt)}
+	if snap.Store.Unreachable { // the plan is based on outdated reports
+		refusal := noQuorumError(snap, "see `baton status`")
+		p.RejoinPlan = decide.RejoinPlan{Node: q.Node, Method: q.Method, Refused: refusal.Error(), Refusal: refusal.Refusal}
+	}
 	if p.Refused == "" && p.Method == cluster.RejoinReclone && s.Rejoins != nil {
 		inspection, err := s.Rejoins.InspectRejoin(r.Context(), p.RejoinPlan)
 		if err != nil {
-			return api.NewError(http.StatusServiceUnavailable, cluster.NewMessage("inspection-failed", "%s", err),
-				"check that the agents of both nodes are running and can reach each other (peer.port)")
+			return inspectionError(err)
 		}
 		if p.Inspection = &inspection; len(inspection.Problems) > 0 {
 			p.Refusal = cluster.NewMessage("host-not-ready", "%s", inspection.Problems[0])
@@ -45,6 +48,11 @@ func (s *Server) planRejoin(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return writeJSON(w, http.StatusOK, p)
+}
+
+func inspectionError(cause error) error {
+	return api.NewError(http.StatusServiceUnavailable, cluster.NewMessage("inspection-failed", "%s", cause),
+		"check that the agents of both nodes are running and can reach each other (peer.port)")
 }
 
 // nextRejoinState returns the state of a rejoin request after the snapshot s.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
@@ -130,6 +132,66 @@ func TestPlanRejoin_ReportsPlanAndProblems(t *testing.T) {
 	} {
 		if code, _, text := requestPlan(body, healthy, nil); code != want {
 			t.Errorf("%s: %d %s", body, code, text)
+		}
+	}
+}
+
+type inspectorFunc func(context.Context) (api.RejoinInspection, error)
+
+func (f inspectorFunc) InspectRejoin(ctx context.Context, _ decide.RejoinPlan) (api.RejoinInspection, error) {
+	return f(ctx)
+}
+
+func TestStatus_AdvisesOnlyARecloneThatTheHostsAccept(t *testing.T) {
+	s := apitest.HealthyCluster()
+	db3 := s.Facts["db3"]
+	db3.Value.Server.Replica.Broken, db3.Value.Conditions = true, []cluster.Condition{{Reason: cluster.ReplicaBroken, Detail: "error 1062"}}
+	s.Facts["db3"] = db3
+	c, client := startServer(t, apitest.WithDecisionInput(s))
+	results := make(chan fakeRejoinInspector)
+	c.Server.Rejoins = inspectorFunc(func(ctx context.Context) (api.RejoinInspection, error) {
+		select {
+		case r := <-results:
+			return r.inspection, r.err
+		case <-ctx.Done():
+			return api.RejoinInspection{}, ctx.Err()
+		}
+	})
+	readSteps := func() string {
+		st, err := client.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprint(st.Health.RootCauses()[0].Next)
+	}
+	const command = "baton rejoin db3 --reclone  #"
+	if got := readSteps(); strings.Contains(got, command) || !strings.Contains(got, "--reclone --dry-run") {
+		t.Errorf("during the inspection: %s", got)
+	}
+	for want, result := range map[string]fakeRejoinInspector{
+		"a reclone of db3 would be refused: on db2: convert app.t": {inspection: api.RejoinInspection{Problems: []string{"on db2: convert app.t"}}},
+		"would be refused: no route: check that the agents":        {err: errors.New("no route")},
+		command: {},
+	} {
+		results <- result
+		got := readSteps()
+		for deadline := time.Now().Add(time.Minute); !strings.Contains(got, want); { // until the result is stored
+			if time.Now().After(deadline) {
+				t.Fatalf("got %s, want %q", got, want)
+			}
+			got = readSteps()
+		}
+		if strings.Contains(got, command) != (want == command) {
+			t.Errorf("got %s, want only %q", got, want)
+		}
+		select {
+		case results <- result:
+			t.Fatal("a current result is inspected again")
+		default:
+		}
+		c.AdvanceClock(10 * time.Second)
+		if again := readSteps(); again != got {
+			t.Errorf("during the next inspection: got %s, want %s", again, got)
 		}
 	}
 }

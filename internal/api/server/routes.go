@@ -122,6 +122,8 @@ func (s *Server) Routes() []Route {
 		jsonGetRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
 		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
 			"acknowledge a condition", s.acknowledgeCondition).withAuditName("acknowledge a condition"),
+		actionRoute[none, api.ClearedHookFailures](http.MethodDelete, "/v1/hooks/failures", operator,
+			"end the condition hook-failed on this node without running a hook", s.clearHookFailures).withAuditName("clear the hook failures"),
 
 		jsonGetRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostTransactionReports).databaseOnly(),
 		nonJSONGetRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostTxReport).databaseOnly(),

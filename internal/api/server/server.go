@@ -22,6 +22,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
@@ -42,6 +43,8 @@ type Options struct {
 	Notes           auth.DocumentStore    // storage for tokens and the audit log; if nil, nothing can be stored
 	Now             func() time.Time      // The wall clock, which is used for request timestamps.
 	Log             *slog.Logger
+	// ClearHookFailures forgets the failed runs of this node's hooks, and returns them. It is nil without hooks.
+	ClearHookFailures func(context.Context) ([]string, error)
 }
 
 // Server serves the API.
@@ -49,6 +52,8 @@ type Server struct {
 	Options
 	Tokens       *auth.TokenStore
 	localHandler http.Handler // This handler serves the in-process clients that As returns.
+
+	recloneChecks recloneChecker
 
 	mu             sync.Mutex
 	pendingActions map[string]auth.Action // audit log entries of unfinished requests, by request ID
@@ -60,6 +65,7 @@ func NewServer(o Options) *Server {
 		o.Notes = noopSharedStorage{}
 	}
 	s := &Server{Options: o, Tokens: auth.NewTokenStore(o.Notes, o.Now)}
+	s.recloneChecks.queue, s.recloneChecks.checks = make(chan func(context.Context), maxQueuedRecloneChecks), map[cluster.NodeName]*cachedRecloneCheck{}
 	s.localHandler = s.newMux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
 	return s
 }
@@ -77,6 +83,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer background.Wait()
 	background.Go(func() { s.recordRequestResults(ctx) })
 	background.Go(func() { s.runScheduler(ctx) })
+	background.Go(func() { s.recloneChecks.run(ctx) })
 	return ServeUntilDone(ctx, h, l, func() {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
@@ -112,6 +119,10 @@ func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if apiErr.Status >= 500 {
 		s.Log.WarnContext(r.Context(), "API request failed", "method", r.Method, "path", r.URL.Path,
 			"status", apiErr.Status, "err", err)
+	}
+	// A failed write keeps its own message, which says whether it may have been applied.
+	if snap, _ := s.Live.Snapshot(); apiErr.IsStoreFailure && snap.Store.Unreachable && r.Method == http.MethodGet {
+		apiErr = noQuorumError(snap, "this information is only in the store; `baton status` shows what this node knows, and what to do")
 	}
 	body := *apiErr
 	if body.Status == http.StatusBadRequest {

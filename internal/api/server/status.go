@@ -17,7 +17,7 @@ func (s *Server) handleStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	st := api.NewStatus(snap)
+	st := api.NewStatus(s.waitForRecloneChecks(r.Context(), snap))
 	if lists, asked := r.URL.Query()["lost"]; asked {
 		lost, err := parseNodeList(strings.Join(lists, ","), snap.Settings)
 		if err != nil {

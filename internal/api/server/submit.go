@@ -82,8 +82,11 @@ func checkMajority(snap api.Snapshot) error {
 	if command == "" {
 		return nil
 	}
-	return api.NewError(http.StatusServiceUnavailable, cluster.NewMessage("node-without-quorum", "%s cannot reach a quorum of the store", snap.Node),
-		fmt.Sprintf("the request was not submitted; restore the unreachable nodes or, if they are lost, run `%s`", command))
+	return noQuorumError(snap, fmt.Sprintf("the request was not submitted; restore the unreachable nodes or, if they are lost, run `%s`", command))
+}
+
+func noQuorumError(snap api.Snapshot, hint string) *api.Error {
+	return api.NewError(http.StatusServiceUnavailable, cluster.NewMessage("node-without-quorum", "%s cannot reach a quorum of the store", snap.Node), hint)
 }
 
 // checkEpoch refuses a request whose epoch differs from the cluster's current epoch.

@@ -28,7 +28,7 @@ func (s *Server) listTokens(ctx context.Context) ([]api.TokenInfo, error) {
 }
 
 func storeUnavailableError(err error) error {
-	return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "see `baton status`"}
+	return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "see `baton status`", IsStoreFailure: true}
 }
 
 func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {

@@ -64,6 +64,9 @@ func (s *Server) createLoginLink(w http.ResponseWriter, r *http.Request) error {
 	return runAudited(s, w, r, fmt.Sprintf("create a login link with the role %s", req.Role), true, func() (api.LoginLink, error) {
 		secret, link, err := s.Tokens.CreateLoginLink(r.Context(), who, validFor)
 		if err != nil {
+			if snap, _ := s.Live.Snapshot(); snap.Store.Unreachable {
+				return api.LoginLink{}, noQuorumError(snap, "see `baton status`")
+			}
 			return api.LoginLink{}, api.NewStoreUnavailableError(err)
 		}
 		// Browsers send the fragment of a URL neither to the server nor in the Referer header.

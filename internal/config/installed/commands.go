@@ -5,7 +5,7 @@ import "regexp"
 // These patterns match the baton and systemd commands that Baton's messages suggest to the
 // operator.
 var (
-	commandHintPattern = regexp.MustCompile("(^|[\\s`(])baton (actions|advise|certificate|check|clean|config|conns|doctor|explain|export|failover|history|lost|" +
+	commandHintPattern = regexp.MustCompile("(^|[\\s`(])baton (actions|advise|certificate|check|clean|config|conns|doctor|explain|export|failover|history|hook clear|lost|" +
 		"maintenance|node|notify|pause|planned|recover|rejoin|restart|resume|status|store|support-bundle|switchover|token|ui|verify)\\b")
 	unitHintPattern = regexp.MustCompile("((?:systemctl [a-z]+(?: --now)?|journalctl -u) baton)($|[\\s`),;])")
 )

@@ -61,8 +61,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		return FailoverForecast{}, false
 	}
 	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
-		return FailoverForecast{Primary: p, MissingQuorums: []cluster.ReadinessReason{{Reason: out.Why,
-			Detail: out.Detail + "; ask another node for the current state"}}}, true
+		return FailoverForecast{Primary: p, MissingQuorums: []cluster.ReadinessReason{{Reason: out.Why, Detail: out.Detail}}}, true
 	}
 	o := w.forecastFailoverAfterLossOf([]cluster.NodeName{p}, now)
 	if o.nextRecord.Primary == "" {

@@ -46,7 +46,7 @@ func (r *run) followAdvice(ctx context.Context, asked string) {
 		if len(p.Steps) == 0 {
 			r.report(check.Violationf(check.Recovery, "baton status prints no command for %s", p.Reason))
 		}
-		if i := slices.IndexFunc(p.Steps, func(s operator.Step) bool { return s.Kind == "repair" }); i >= 0 && needsRepair(p) {
+		if i := slices.IndexFunc(p.Steps, operator.Step.IsRepair); i >= 0 && needsRepair(p) {
 			r.runRepair(ctx, asked, p, p.Steps[i])
 			return
 		}

@@ -27,14 +27,14 @@ func (p Problem) NeedsRepair() bool {
 
 // Step is a printed command.
 type Step struct {
-	Kind string // check, repair or last-resort
+	Kind string // check, repair, manual, wait or last-resort
 	Line string // the command and its comment
 }
 
 var (
 	problemPattern = regexp.MustCompile(`^  (critical|warning|notice) +(?:if a failover were needed: )?(?:((?:(?:\w+\d|witness)(?:, )?)+): )?([a-z-]+)`)
-	stepPattern    = regexp.MustCompile(`^    (check|repair|last-resort) +(.*)`)
-	reclonePattern = regexp.MustCompile(`^baton rejoin (\w+) --reclone`)
+	stepPattern    = regexp.MustCompile(`^    (check|repair|manual|wait|last-resort) +(.*)`)
+	backupPattern  = regexp.MustCompile(`^# (?:on|a reclone of) (\w+)\b.*restore a backup`)
 	placePattern   = regexp.MustCompile(`# (SQL )?on (\w+)`)
 )
 
@@ -50,6 +50,10 @@ func ParseProblems(status string) (all []Problem) {
 	}
 	return all
 }
+
+// IsRepair reports whether Run can end a problem with the step. The only manual work that the lab
+// does is the restore of a backup.
+func (s Step) IsRepair() bool { return s.Kind == "repair" || backupPattern.MatchString(s.Line) }
 
 // Command returns the step without its comment, or only the comment for a manual procedure.
 func (s Step) Command() string {
@@ -69,16 +73,12 @@ func Run(ctx context.Context, l *lab.Lab, asked string, s Step) error {
 		return l.Servers.Exec(ctx, node, strings.TrimSuffix(s.Command(), ";"))
 	case s.Command() == "systemctl start baton":
 		return l.Agents.Start(ctx, node)
-	case strings.HasPrefix(s.Line, "# on "+node+": restore a backup"):
-		return restoreBackup(ctx, l, node)
+	case backupPattern.MatchString(s.Line):
+		return restoreBackup(ctx, l, backupPattern.FindStringSubmatch(s.Line)[1])
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-c", batonFunction+s.Line)
 	cmd.Env = append(os.Environ(), "LAB_BINARY="+l.Binary, "LAB_SOCKET="+l.ControlSocket(node))
-	output, err := cmd.CombinedOutput()
-	if m := reclonePattern.FindStringSubmatch(s.Line); err != nil && m != nil && strings.Contains(string(output), "a backup") {
-		return restoreBackup(ctx, l, m[1]) // only the command inspects the donor, and finds tables that cannot be cloned
-	}
-	if err != nil {
+	if output, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", s.Command(), err, strings.TrimSpace(string(output)))
 	}
 	return nil
