@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/fleet"
+	"github.com/baton-db/baton/internal/monitor/reasons"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -22,6 +24,8 @@ func newFleetStatusCommand(e *Env, flags *fleetFlags) *cobra.Command {
 		Use: "status", Short: "List all clusters, worst first",
 		Long: `Shows one line for every cluster, and then the problems. FAILOVER says whether a failover
 would work now, NODES how many agents respond, and LAG the highest replication lag.
+The problems and commands are those of "baton status". A command's comment names the node
+on which to run it; a command without a node runs on this host.
 
 A cluster that does not respond is shown as unknown, also with --site or --host, because
 it may have a node there. The exit code is 1 if any cluster needs attention.
@@ -59,7 +63,7 @@ every cluster that changes, or with -o json the whole list as one line per round
 	return cmd
 }
 
-// maxProblemsPerCluster is the number of a cluster's problems that are listed below the table.
+// maxProblemsPerCluster is the number of a cluster's root causes that are listed below the table.
 const maxProblemsPerCluster = 3
 
 // printFleetStatus prints the table of clusters and their problems. If maxLines is positive, it omits
@@ -68,7 +72,7 @@ func (e *Env) printFleetStatus(b *strings.Builder, r fleet.StatusReport, maxLine
 	var table strings.Builder
 	w := NewTable(&table)
 	fmt.Fprintln(w, "CLUSTER\tHEALTH\tSTATE\tFAILOVER\tPRIMARY\tSITE\tNODES\tLAG\tSERVER\tBATON\tLAST SWITCH")
-	var problems []string
+	var problems, rootCauses []string
 	for _, s := range r.Clusters {
 		nodes, server := "", joinShortVersions(s.ServerVersions)
 		if s.Nodes > 0 {
@@ -77,18 +81,17 @@ func (e *Env) printFleetStatus(b *strings.Builder, r fleet.StatusReport, maxLine
 		if s.Kind == fleet.KindService {
 			server = s.Kind
 		}
-		cells := []string{s.Name, string(s.Health), s.State, string(s.Readiness), string(s.Primary), s.Site, nodes, s.LagText(),
+		primary := string(s.Primary)
+		if s.LastPrimary != "" {
+			primary = "last: " + string(s.LastPrimary)
+		}
+		cells := []string{s.Name, string(s.Health), s.State, string(s.Readiness), primary, s.Site, nodes, s.LagText(),
 			server, strings.Join(s.BatonVersions, ","), formatLastPrimaryChange(s)}
 		for i := range cells {
 			cells[i] = DashIfEmpty(cells[i])
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
-		for _, p := range s.Attention[:min(len(s.Attention), maxProblemsPerCluster)] {
-			problems = append(problems, e.colorize(healthColors[p.Health], fmt.Sprintf("  %s: %s", s.Name, p)))
-		}
-		if more := len(s.Attention) - maxProblemsPerCluster; more > 0 {
-			problems = append(problems, fmt.Sprintf("  %s: and %d more; see -o json", s.Name, more))
-		}
+		problems, rootCauses = append(problems, e.fleetProblemLines(s, true)...), append(rootCauses, e.fleetProblemLines(s, false)...)
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
 
@@ -98,17 +101,38 @@ func (e *Env) printFleetStatus(b *strings.Builder, r fleet.StatusReport, maxLine
 			lines[i+1] = e.colorize(healthColors[s.Health], lines[i+1])
 		}
 	}
+	room := max(maxLines/3, maxLines-len(lines)-2)
+	if maxLines > 0 && len(problems)+2 > room { // one cluster's commands must not hide the other clusters
+		problems = rootCauses
+	}
 	if len(problems) > 0 {
 		problems = slices.Insert(problems, 0, "", e.colorize(bold, "needs attention"))
 	}
 	if maxLines > 0 {
-		problems = truncateLines(problems, max(maxLines/3, maxLines-len(lines)-2))
+		problems = truncateLines(problems, room)
 		lines = truncateLines(lines, maxLines-len(problems)-2)
 	}
 	for _, line := range slices.Concat(lines, problems) {
 		fmt.Fprintln(b, line)
 	}
 	fmt.Fprintf(b, "\n%d in total: %d ok, %d warning, %d unknown, %d critical\n", r.Total, r.OK, r.Warning, r.Unknown, r.Critical)
+}
+
+// fleetProblemLines lists a cluster's worst root causes, optionally with their critical effects and next steps.
+func (e *Env) fleetProblemLines(s fleet.ClusterSummary, withDetails bool) (lines []string) {
+	h := api.Health{Problems: s.Problems}
+	roots := h.RootCauses()
+	for _, p := range roots[:min(len(roots), maxProblemsPerCluster)] {
+		lines = append(lines, e.colorize(severityColors[p.Severity], fmt.Sprintf("  %s: %s", s.Name, problemText(p, s.AgentTime))))
+		effects := slices.DeleteFunc(h.ConsequencesOf(p), func(effect api.Problem) bool { return effect.Severity != reasons.Critical })
+		if withDetails {
+			lines = append(lines, effectAndStepLines(effects, p.Next)...)
+		}
+	}
+	if more := len(roots) - maxProblemsPerCluster; more > 0 {
+		lines = append(lines, fmt.Sprintf("  %s: and %d more; see -o json", s.Name, more))
+	}
+	return lines
 }
 
 var healthColors = map[fleet.Health]string{fleet.HealthCritical: red, fleet.HealthUnknown: red, fleet.HealthWarning: yellow}

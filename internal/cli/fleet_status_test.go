@@ -4,7 +4,9 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,16 +43,16 @@ func TestFleetStatus_ListsWorstClusterFirst(t *testing.T) {
 
 	got := execFleet(t, "status", "--fleet", f.WriteFile())
 	table, _, _ := strings.Cut(got.stdout, "\n\n")
-	const want = `CLUSTER  HEALTH    STATE     FAILOVER      PRIMARY  SITE  NODES  LAG    SERVER   BATON   LAST SWITCH
-billing  critical  electing  not-possible  -        -     2/4    -      10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
-search   unknown   unknown   -             -        -     -      -      -        -       -
-crm      warning   steady    not-possible  db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
-edge     ok        steady    ready         lb1      -     3/3    -      service  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
-shop     ok        steady    ready         db1      a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms`
+	const want = `CLUSTER  HEALTH    STATE     FAILOVER      PRIMARY    SITE  NODES  LAG    SERVER   BATON   LAST SWITCH
+billing  critical  electing  not-possible  last: db1  a     2/4    -      10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
+search   unknown   unknown   -             -          -     -      -      -        -       -
+crm      warning   steady    not-possible  db1        a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
+edge     ok        steady    ready         lb1        -     3/3    -      service  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms
+shop     ok        steady    ready         db1        a     4/4    900ms  10.11.6  v0.1.0  failover 2026-03-01T02:58:07Z, 140 ms`
 	if table != want || got.code != exitFailed {
 		t.Errorf("exit code %d, table:\n%s", got.code, table)
 	}
-	wantContains(t, got.stdout, "  billing: awaiting-promises: the election needs", "  search: the baton agent does not respond",
+	wantContains(t, got.stdout, "  billing: db1: node-unreachable", "    effect  awaiting-promises: the election needs", "  search: the baton agent does not respond",
 		`  crm: paused: by ann: =1+1,"<script>x</script>"'); DROP TABLE t; -- \ [2J 库`, "5 in total: 2 ok, 1 warning, 1 unknown, 1 critical")
 	if strings.Contains(got.stdout, "\x1b") {
 		t.Errorf("the output has a control sequence: %q", got.stdout)
@@ -318,8 +320,45 @@ func TestFleetWatch_KeepsWorstClustersOnTheScreen(t *testing.T) {
 	for !strings.Contains(screen, "13 in total") {
 		screen += "\n" + w.nextLine()
 	}
-	wantContains(t, screen, clearScreen, "\nz        critical", "more lines)", "z: awaiting-promises")
+	wantContains(t, screen, clearScreen, "\nz        critical", "more lines)", "z: paused")
 	if lines := strings.Count(screen, "\n") + 1; lines >= height {
 		t.Errorf("%d lines do not fit on the screen:\n%s", lines, screen)
+	}
+}
+
+func TestFleetStatus_ShowsAgeAndCommandsOfEachRootCause(t *testing.T) {
+	f := fleettest.New(t)
+	paused := apitest.HealthyCluster()
+	paused.Record.Paused = &cluster.Pause{By: "ann", At: apitest.WallTime().Add(-12 * time.Minute).Format(time.RFC3339)}
+	crm := f.Add("crm", apitest.WithDecisionInput(paused))
+	second := apitest.OneHostDown()
+	second.Unit = "baton@billing.service"
+	f.Add("billing", second)
+	f.Add("lost", apitest.QuorumLost())
+	f.Add("shop", apitest.HealthyCluster())
+
+	got := execFleet(t, "status", "--fleet", f.WriteFile()).stdout
+	wantContains(t, got, "last: db1",
+		"  crm: paused: by ann (began 12m0s ago)\n    repair  baton --cluster crm resume  # on db1: enables",
+		"    repair  systemctl start baton@billing  # on ",
+		"    last-resort  baton --cluster lost recover --lost")
+	if strings.Count(got, "  billing: ") != 1 || strings.Count(got, "  lost: ") != 1 || strings.Contains(got, "  shop: ") {
+		t.Errorf("want each root cause once:\n%s", got)
+	}
+	if c := readFleetStatus(t, "--fleet", f.WriteFile(), "--cluster", "lost").Clusters[0]; c.Primary != "" || c.LastPrimary != "db1" ||
+		len(c.Attention) != 1 || c.Problems[0].Since == "" || len(c.Problems[0].Next) == 0 {
+		t.Errorf("got %+v", c)
+	}
+
+	// The command for a local agent works on the fleet's host.
+	pasted := regexp.MustCompile(`repair  baton (resume.*)`).FindStringSubmatch(execFleet(t, "status", "--sockets", f.Dir, "--cluster", "crm").stdout)
+	if pasted == nil {
+		t.Fatal("no command for the local agent")
+	}
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", `exec "$0" `+pasted[1], os.Args[0]).CombinedOutput(); err != nil {
+		t.Errorf("%s: %v: %s", pasted[1], err, out)
+	}
+	if crm.Snapshot().Record.Paused != nil {
+		t.Error("the printed command has not resumed the cluster")
 	}
 }

@@ -55,9 +55,11 @@ type ClusterSummary struct {
 	Readiness cluster.ReadinessState `json:"readiness,omitempty"`
 	Epoch     cluster.Epoch          `json:"epoch,omitempty"`
 	Primary   cluster.NodeName       `json:"primary,omitempty"`
-	Site      string                 `json:"site,omitempty"` // the primary's site
-	Online    int                    `json:"online,omitempty"`
-	Nodes     int                    `json:"nodes,omitempty"`
+	// LastPrimary is set instead of Primary if the cluster has none, or if its state is not current.
+	LastPrimary cluster.NodeName `json:"last_primary,omitempty"`
+	Site        string           `json:"site,omitempty"` // the site of Primary or LastPrimary
+	Online      int              `json:"online,omitempty"`
+	Nodes       int              `json:"nodes,omitempty"`
 	// Lag is the highest lag of a replica without a configured delay. LagAtLeast is true if it is only a lower bound.
 	Lag            *timeline.Millis `json:"lag_ms,omitempty"`
 	LagAtLeast     bool             `json:"lag_at_least,omitempty"`
@@ -66,8 +68,13 @@ type ClusterSummary struct {
 	// LastSwitch is the most recent failover or switchover.
 	LastSwitch *api.SwitchSummary `json:"last_switch,omitempty"`
 	Attention  []Problem          `json:"attention,omitempty"` // worst first
-	URL        string             `json:"url,omitempty"`       // the cluster's web UI
-	ObservedAt time.Time          `json:"observed_at"`
+	// Problems is the problem list of `baton status` without the notices, and with the problems that only the
+	// fleet can see. Its commands name the cluster and the node. Attention has the same root causes, node by node.
+	Problems []api.Problem `json:"problems,omitempty"`
+	// AgentTime is the time on the responding agent's clock, to which the ages of the problems refer.
+	AgentTime  string    `json:"agent_time,omitempty"`
+	URL        string    `json:"url,omitempty"` // the cluster's web UI
+	ObservedAt time.Time `json:"observed_at"`
 }
 
 // Problem is one reason why a cluster needs attention.
@@ -109,13 +116,19 @@ func (o Observation) IsCurrent() bool { return o.Err == nil && IsCurrentStatus(o
 // Summary returns the cluster's row in the fleet's list.
 func (o Observation) Summary() ClusterSummary {
 	s := ClusterSummary{Name: o.Cluster.Name, Labels: o.Cluster.Labels, Health: HealthOK, State: StateUnknown, URL: o.webURL(),
-		Attention: o.problems(), ObservedAt: o.At.UTC().Truncate(time.Millisecond)}
+		AgentTime: o.Status.At, ObservedAt: o.At.UTC().Truncate(time.Millisecond)}
+	s.Problems = o.listProblems()
+	s.Attention = o.listAttention(s.Problems)
 	if len(s.Attention) > 0 {
 		s.Health = s.Attention[0].Health
 	}
-	for _, n := range o.Status.Nodes {
-		if o.Err == nil && o.Status.Reason != cluster.Superseded && n.Name == o.Status.Primary {
-			s.Site = n.Site // without a quorum, the site of the last known primary
+	if st := o.Status; st.Reason != cluster.Superseded {
+		newest := cmp.Or(st.Primary, st.Previous)
+		if i := slices.IndexFunc(st.Nodes, func(n api.NodeStatus) bool { return n.Name == newest }); i >= 0 {
+			s.Site = st.Nodes[i].Site
+		}
+		if !o.IsCurrent() || st.Primary == "" {
+			s.LastPrimary = newest
 		}
 	}
 	if !o.IsCurrent() {
@@ -174,13 +187,12 @@ func (o Observation) webURL() string {
 	return ""
 }
 
-// problems returns the reasons why the cluster needs attention, worst first.
-func (o Observation) problems() (all []Problem) {
+// listAttention returns the reasons why the cluster needs attention, worst first.
+func (o Observation) listAttention(problems []api.Problem) (all []Problem) {
 	st := o.Status
 	switch {
 	case o.Err != nil:
-		m := cluster.NewMessage("status-unavailable", "%s", o.Err)
-		return []Problem{{Health: HealthUnknown, Detail: m.Text, Message: m}}
+		return []Problem{{Health: HealthUnknown, Detail: problems[0].Detail, Message: problems[0].Message}}
 	case st.Reason == cluster.Superseded:
 		return []Problem{{Health: HealthUnknown, Node: st.Node, Reason: cluster.Superseded,
 			Detail: "the cluster was recovered without this node, and no agent of the recovered cluster responds"}}
@@ -192,12 +204,9 @@ func (o Observation) problems() (all []Problem) {
 		return []Problem{{Health: HealthUnknown, Node: st.Node, Reason: cluster.StoreUnavailable,
 			Detail: fmt.Sprintf("no agent that responds can reach the store; the last known state is %s, epoch %d", st.RecordHeadline(), st.Epoch)}}
 	}
-	for _, conflict := range o.Conflicts {
-		all = append(all, Problem{Health: HealthCritical, Detail: conflict})
-	}
-	for _, p := range api.AssessHealth(st).Problems {
-		health, needsAttention := healthBySeverity[p.Severity]
-		if !needsAttention || p.CausedBy != 0 && health != HealthCritical { // a critical consequence may be the outage
+	for _, p := range problems {
+		health := healthBySeverity[p.Severity]
+		if p.CausedBy != 0 && health != HealthCritical { // a critical consequence may be the outage
 			continue
 		}
 		if p.IsForecast && p.Detail != api.Withheld {
@@ -234,8 +243,9 @@ func NewReport(all []Observation, filter Filter) StatusReport {
 	for _, o := range all {
 		s := o.Summary()
 		if o.Err == nil && !filter.CanEvaluateSiteAndHost(o) {
-			s.Attention = append(s.Attention, Problem{Health: HealthWarning,
-				Detail: "it is unknown whether the cluster has a node on " + filter.Host + ": use a token, or upgrade its agents"})
+			detail := "it is unknown whether the cluster has a node on " + filter.Host + ": use a token, or upgrade its agents"
+			s.Attention = append(s.Attention, Problem{Health: HealthWarning, Detail: detail})
+			s.Problems = append(s.Problems, api.Problem{ID: unusedID(s.Problems), Severity: reasons.Warning, Detail: detail})
 			s.Health = s.Attention[0].Health
 		}
 		r.Clusters = append(r.Clusters, s)

@@ -28,7 +28,7 @@ var chineseTexts = map[string]string{
 	"Primary: %s": "主库：%s", "%s shows the last state that it knows": "以下是 %s 最后已知的状态",
 	"This cluster is not bootstrapped yet": "集群尚未初始化", "%s is being promoted": "正在提升 %s",
 	"A new primary is being elected": "正在选出新的主库", "The old primary is being fenced": "正在隔离旧主库",
-	"Primary %s does not accept writes": "主库 %s 不接受写入", "Last known state:": "最后已知状态：",
+	"Primary %s does not accept writes": "主库 %s 不接受写入", "Last known state:": "最后已知状态：", "Last known: %s": "最后已知：%s",
 	"Primary %s has been unreachable for %s.":             "主库 %s 已有 %s无法访问。",
 	"%s cannot reach a quorum, so it makes no decisions.": "%s 无法联系多数派，因此不做任何决策。",
 	"Operations need a quorum.":                           "执行操作需要多数派。", "Automatic failover is paused.": "自动故障切换已暂停。",

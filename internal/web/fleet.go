@@ -139,7 +139,7 @@ func (s *fleetUI) buildDocument(filter fleet.Filter, role auth.Role) fleetDocume
 	}
 	d.SourceError, d.CatalogueError = api.RedactForRole(role, d.SourceError), api.RedactForRole(role, d.CatalogueError)
 	for i, c := range d.Clusters {
-		d.Clusters[i].Attention = api.RedactForRole(role, c.Attention)
+		d.Clusters[i].Attention, d.Clusters[i].Problems = api.RedactForRole(role, c.Attention), api.RedactForRole(role, c.Problems)
 	}
 	return d
 }
