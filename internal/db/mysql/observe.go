@@ -52,9 +52,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		return sqlbase.ObservationSample{}, err
 	}
 	r, v, reported := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2], results[3])
-	if err := r.resolveWorkerError(ctx, l); err != nil {
-		return sqlbase.ObservationSample{}, err
-	}
+	r.resolveWorkerError(ctx, l)
 	s.foreignKeys.observe(id, r.IsApplierRunning() || !sqlbase.IsOn(v["plain_read_only"]))
 	semi := flavor.AddCurrentNameAliases(reported)
 	s.mu.Lock()

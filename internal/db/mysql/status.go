@@ -53,8 +53,8 @@ func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStat
 		return replicaStatus{}, fmt.Errorf("read the replication status: %w", err)
 	}
 	r := parseReplicaStatus(status)
-	err = r.resolveWorkerError(ctx, l)
-	return r, err
+	r.resolveWorkerError(ctx, l)
+	return r, nil
 }
 
 // erPreviousWorkerFailed is the error of an applier worker that cannot commit in order, because the
@@ -62,21 +62,18 @@ func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStat
 const erPreviousWorkerFailed = 3030
 
 // resolveWorkerError replaces erPreviousWorkerFailed with the error that has caused it. The
-// replication status has only the error of the worker that has stopped last.
-func (r *replicaStatus) resolveWorkerError(ctx context.Context, l *sqlbase.Connection) error {
+// replication status has only the error of the worker that has stopped last. If the query fails, that
+// error remains, because an election may need the rest of the status.
+func (r *replicaStatus) resolveWorkerError(ctx context.Context, l *sqlbase.Connection) {
 	if r.SQLErrno != erPreviousWorkerFailed {
-		return nil
+		return
 	}
 	rows, err := l.Query(ctx, fmt.Sprintf(`SELECT last_error_number AS code, last_error_message AS message
 		FROM performance_schema.replication_applier_status_by_worker
 		WHERE channel_name = '' AND last_error_number NOT IN (0, %d) ORDER BY last_error_timestamp, worker_id LIMIT 1`, erPreviousWorkerFailed))
-	if err != nil {
-		return fmt.Errorf("read the errors of the applier's workers: %w", err)
-	}
-	if len(rows) > 0 {
+	if err == nil && len(rows) > 0 {
 		r.SQLErrno, r.SQLError = int(sqlbase.ParseNumber(rows[0]["code"])), rows[0]["message"]
 	}
-	return nil
 }
 
 // ownerThreadSuffix matches the thread ID that follows a GTID in gtid_owned.
