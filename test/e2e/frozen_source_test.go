@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"testing"
@@ -42,8 +43,8 @@ func testFrozenSource(t *testing.T, flavorName string) {
 	err := waitStatus(ctx, l, "every replica has reported how long its receiver took to stop",
 		[]string{primary}, func(st api.Status) error {
 			var s timeline.Switch
-			if err := json.Unmarshal([]byte(mustRunBaton(t, l, primary, "history", fmt.Sprint(st.Epoch), "-o", "json")),
-				&s); err != nil {
+			out, err := runBaton(t, l, primary, "history", fmt.Sprint(st.Epoch), "-o", "json") // fails until a node has saved its steps
+			if err = cmp.Or(err, json.Unmarshal([]byte(out), &s)); err != nil {
 				return err
 			}
 			spans = spans[:0]
