@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func withCondition(n cluster.NodeName, c cluster.Condition, edit func(*cluster.Fact)) api.Snapshot {
@@ -174,5 +175,14 @@ func checkRemedy(t *testing.T, p api.Problem) {
 	}
 	if !hasRemedy {
 		t.Errorf("%s on %v has neither a repair command, nor manual work, nor an automatic end: %v", p.Reason, p.Nodes, p.Next)
+	}
+}
+
+func TestStatus_ReadmitsFormerPrimaryLast(t *testing.T) {
+	s := apitest.HealthyCluster()
+	s.Addresses.LostNodes = []cluster.NodeName{"a1", "a2", "a3"}
+	s.History = []timeline.Switch{{Kind: timeline.KindRecovery, Recovery: timeline.Recovery{Primary: "a1"}}, {Kind: timeline.KindSwitchover}}
+	if got, want := api.NewStatus(s).LostNodes, []cluster.NodeName{"a2", "a3", "a1"}; !slices.Equal(got, want) || s.Addresses.LostNodes[0] != "a1" {
+		t.Errorf("got the order %v, want %v and an unchanged snapshot", got, want)
 	}
 }

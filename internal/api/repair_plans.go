@@ -103,3 +103,15 @@ func planRecoveryCommand(s Snapshot, st Status) cluster.OperatorCommand {
 	}
 	return decide.RecoverCommand(s.Settings, lost)
 }
+
+// planReadmissionOrder returns the lost nodes with their former primary last. MySQL can rewind its own
+// transactions only when no other node has them.
+func planReadmissionOrder(s Snapshot) []cluster.NodeName {
+	lost := slices.Clone(s.Addresses.LostNodes)
+	for _, change := range s.History {
+		if i := slices.Index(lost, change.Recovery.Primary); i >= 0 {
+			lost = append(slices.Delete(lost, i, i+1), change.Recovery.Primary)
+		}
+	}
+	return lost
+}

@@ -69,7 +69,7 @@ type Status struct {
 	// RecoveryCommand continues the cluster without the unreachable nodes. It is set only while this
 	// node reaches neither a majority nor a serving primary.
 	RecoveryCommand cluster.OperatorCommand `json:"recovery_command,omitempty"`
-	// LostNodes are the nodes that a recovery has declared lost, until they are readmitted.
+	// LostNodes are the nodes that a recovery has declared lost, in the order in which to readmit them.
 	LostNodes []cluster.NodeName `json:"lost_nodes,omitempty"`
 	// IfLost is the predicted effect of losing the nodes that the query parameter "lost" names.
 	IfLost *cluster.LossForecast `json:"if_lost,omitempty"`
@@ -268,7 +268,7 @@ func NewStatus(s Snapshot) Status {
 	}
 
 	slices.SortFunc(st.Nodes, func(a, b NodeStatus) int { return cmp.Compare(a.Name, b.Name) })
-	st.RecoveryCommand, st.LostNodes = planRecoveryCommand(s, st), s.Addresses.LostNodes
+	st.RecoveryCommand, st.LostNodes = planRecoveryCommand(s, st), planReadmissionOrder(s)
 	st.Health = AssessHealth(st)
 	st.Routes = clientRoutes(s, st)
 	for i, n := range st.Nodes {

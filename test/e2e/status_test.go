@@ -82,7 +82,7 @@ var statusIncidents = []statusCase{
 		}},
 	{name: "primary on the host of the witness", lab: "two hosts", needsRepair: true, want: []string{`\(degraded`, `votes-share-host`},
 		begin: func(c *incident) { mustRunBaton(c.t, c.lab, c.primary, "switchover") }},
-	{name: "recovery", lab: "two sites", begin: (*incident).loseSiteAndRecover, isExternal: true, needsRepair: true, want: []string{`baton node readmit db1`}},
+	{name: "recovery", lab: "two sites", begin: (*incident).loseSiteAndRecover, isExternal: true, needsRepair: true, want: []string{`(?s)baton node readmit db2.*baton node readmit db1`}},
 }
 
 // everyCommitStatusCases run on MySQL in every run. All other cases rotate.
