@@ -300,8 +300,10 @@ func (h gtidHistoryLab) duplicateServerUUID() {
 }
 
 // testManualRepair resets the GTID history of an idle primary and repairs the cluster without a
-// reclone, as described in the manual.
+// reclone, as described in the manual. The receiver of one replica stops before the primary has
+// written its first transaction.
 func (h gtidHistoryLab) testManualRepair() {
+	unblockProbes := h.blockWriteProbes()
 	h.execSQL(h.primary, h.resetGTIDStatement())
 	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
 	for _, n := range []string{h.replicaA, h.replicaB} {
@@ -316,9 +318,44 @@ func (h gtidHistoryLab) testManualRepair() {
 			return err
 		}))
 	}
+	mustRunBaton(h.t, h.Lab, h.replicaB, "rejoin", h.replicaA, "--as-is", "--yes", "--wait=false")
+	h.waitSemiSyncReceiver(h.replicaA)
+	h.execSQL(h.replicaA, "STOP REPLICA IO_THREAD")
+	h.waitSemiSyncReceiver(h.replicaA)
+	if executed := h.fetchNodeFact(h.replicaA).Server.Executed; !executed.IsZero() {
+		h.t.Fatalf("%s has applied %s, but the test needs an empty GTID state", h.replicaA, executed)
+	}
+	unblockProbes()
+	retryBatonUntilSuccess(h.t, h.Lab, h.replicaB, "rejoin", h.replicaB, "--as-is", "--dry-run")
 	mustRunBaton(h.t, h.Lab, h.replicaB, "rejoin", "--all", "--as-is", "--yes")
 	assertReplicaMatchesPrimary(h.t, h.Lab, h.primary, h.replicaB)
 	h.waitConditionCleared(h.primary, cluster.HistoryChanged)
+}
+
+// blockWriteProbes keeps the primary's agent from writing, and waits until the replicas have all
+// earlier transactions.
+func (h gtidHistoryLab) blockWriteProbes() (unblock func()) {
+	// A lock would also block the reset. Error 1142 (access denied) causes no failover.
+	h.execSQL(h.primary, "SET sql_log_bin = 0",
+		"CREATE TRIGGER baton.deny_probe BEFORE INSERT ON baton.probe FOR EACH ROW SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1142")
+	const writes = "SELECT COALESCE(SUM(writes), 0) FROM baton.probe"
+	for _, n := range []string{h.replicaA, h.replicaB} {
+		h.waitNodeStatus(n, n, "has all write probes", func(api.NodeStatus) bool { return h.queryValue(n, writes) == h.queryValue(h.primary, writes) })
+	}
+	return func() { h.execSQL(h.primary, "SET sql_log_bin = 0", "DROP TRIGGER baton.deny_probe") }
+}
+
+// waitSemiSyncReceiver waits until the server itself reports that its receiver runs with semi-sync.
+func (h gtidHistoryLab) waitSemiSyncReceiver(node string) {
+	h.t.Helper()
+	schema := "information_schema"
+	if h.Flavor == flavor.MySQL {
+		schema = "performance_schema"
+	}
+	h.waitNodeStatus(node, node, "receives with semi-sync", func(r api.NodeStatus) bool {
+		return r.RuntimeRole == api.RoleReplica && h.queryValue(node, "SELECT variable_value FROM "+schema+".global_status "+
+			"WHERE variable_name IN ('Rpl_semi_sync_replica_status', 'Rpl_semi_sync_slave_status')") == "ON"
+	})
 }
 
 // testReplicaGTIDReset clears the GTID state of a MySQL replica.

@@ -75,5 +75,10 @@ func (r Record) GTIDHistoryMismatchReason(n NodeName, s ServerFact) string {
 func (r Record) LacksGTIDPosition(n NodeName, s ServerFact) bool {
 	founded := len(r.Quorums) > 0 && r.Quorums[0].Primary != ""
 	return founded && n != r.Primary && n != r.CurrentAckQuorum().Primary && r.RejoinOf(n) == nil &&
-		s.State == ServerUp && s.Marker != 0 && s.Executed.IsZero() && !s.Replica.Started
+		s.HasClusterDataWithoutGTIDs() && !s.Replica.Started
+}
+
+// HasClusterDataWithoutGTIDs reports whether a running server has an epoch marker and an empty GTID state.
+func (s ServerFact) HasClusterDataWithoutGTIDs() bool {
+	return s.State == ServerUp && s.Marker != 0 && s.Executed.IsZero()
 }

@@ -163,6 +163,15 @@ func (w World) adoptOldGTIDHistory(next cluster.Record) cluster.Record {
 		func(n cluster.NodeName) bool { return !r.HasOutdatedGTIDHistory(n) })
 }
 
+// isAwaitingFirstTransaction reports whether the rejoining node n still has an empty GTID state, as
+// after a GTID reset on an idle primary. Its rejoin must stay in the cluster record meanwhile.
+// Otherwise the next restart of its receiver, such as for semi-sync, would put it on hold
+// (cluster.Record.LacksGTIDPosition).
+func (w World) isAwaitingFirstTransaction(n cluster.NodeName, now cluster.Instant) bool {
+	s := w.fact(n).Server
+	return w.isAlive(n, now) && s.HasClusterDataWithoutGTIDs() && !s.Replica.Broken
+}
+
 // checkRejoinAsIsRequest checks a request for `baton rejoin --as-is`, with which the operator
 // states that a node's data and GTID position are correct.
 func (w World) checkRejoinAsIsRequest(plan *RejoinPlan) {

@@ -163,3 +163,32 @@ func TestGTIDReset_NodeKeepsOutdatedMarkUntilRepaired(t *testing.T) {
 		}
 	}
 }
+
+func TestGTIDReset_RejoinLastsUntilFirstTransaction(t *testing.T) {
+	broken := editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Broken, f.Server.Replica.Applier = true, false })
+	for name, tt := range map[string]struct {
+		executed           string
+		changes            []worldOption
+		ends, blocksOthers bool
+	}{
+		"empty GTID state":  {blocksOthers: true},
+		"first transaction": {executed: "0-1-1", ends: true},
+		"node lost":         {changes: []worldOption{withStaleFact("db3")}},
+		"applier failed":    {changes: []worldOption{broken}},
+	} {
+		for _, method := range []cluster.RejoinMethod{cluster.RejoinAsIs, cluster.RejoinReclone} {
+			w := newWorld(append([]worldOption{withRejoin("db3"), editFact("db3", func(f *cluster.Fact) {
+				f.RejoinResult, f.Server.Executed = &cluster.RejoinResult{ID: "r0"}, mustParseGTID(tt.executed)
+			})}, tt.changes...)...)
+			w.Record.Rejoin.Method = method
+			if ends := finishRejoin(w, testNow).Next != nil; ends != tt.ends {
+				t.Errorf("%s, %s: the rejoin ends: %t, want %t", name, method, ends, tt.ends)
+			}
+			for n, want := range map[cluster.NodeName]bool{"db2": tt.blocksOthers, "db3": false} {
+				if why := w.whyRejoinRefused(cluster.Request{Node: n, Method: cluster.RejoinReclone}, testNow); (why != nil && why.ID == "rejoin-in-progress") != want {
+					t.Errorf("%s, %s: the refusal of a rejoin of %s is %q", name, method, n, why)
+				}
+			}
+		}
+	}
+}

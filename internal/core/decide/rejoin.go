@@ -107,7 +107,8 @@ func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) *cluster
 		return cluster.NewMessage("rejoin-during-election", "a primary is being elected (epoch %d): wait for it to end. If no node can take over, baton rejoin NODE --rewind makes a held server eligible, and baton failover --force decides the election", r.Epoch)
 	case r.Phase != cluster.PhaseSteady && !toElect:
 		return cluster.NewMessage("rejoin-during-switch", "a failover or switchover is in progress (%s at epoch %d): wait for it to end", r.Phase, r.Epoch)
-	case r.Rejoin != nil && !r.Rejoin.IsLocalWorkFinished(w.fact(r.Rejoin.Node)):
+	case r.Rejoin != nil && !r.Rejoin.IsLocalWorkFinished(w.fact(r.Rejoin.Node)),
+		r.Rejoin != nil && r.Rejoin.Node != q.Node && !toElect && w.isAwaitingFirstTransaction(r.Rejoin.Node, now):
 		return cluster.NewMessage("rejoin-in-progress", "only one rejoin at a time is allowed, and the %s is in progress. Wait for it to end (baton status), or cancel it (baton rejoin %s --hold)", r.Rejoin, r.Rejoin.Node)
 	case r.Paused != nil:
 		return cluster.NewMessage("rejoin-while-paused", "the cluster is paused, so the node would not resume replication: run baton resume first")
@@ -492,7 +493,8 @@ func finishRejoin(w World, now cluster.Instant) Outcome {
 		return Outcome{}
 	}
 	res := w.checkedRejoinResult(*j)
-	if res.Failed == "" && !w.isHealthyReplica(j.Node, now) && j.Node != w.Record.Primary {
+	isReplicating := w.isHealthyReplica(j.Node, now) && !w.isAwaitingFirstTransaction(j.Node, now)
+	if res.Failed == "" && !isReplicating && j.Node != w.Record.Primary {
 		why := cmp.Or(w.Record.RecloneReason(w.fact(j.Node).Server), describePersistentRefusal(w.fact(j.Node)))
 		if why == "" {
 			return Outcome{}
