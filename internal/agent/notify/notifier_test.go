@@ -103,3 +103,17 @@ func TestNotifier_ReportsActionableConditions(t *testing.T) {
 		t.Errorf("notified: %s, want %s", got, want)
 	}
 }
+
+func TestDescribeRepairs_KeepsChecksAndOmitsLastResort(t *testing.T) {
+	h := api.AssessHealth(api.Status{LostNodes: []cluster.NodeName{"db2"},
+		Nodes: []api.NodeStatus{{Name: "db1", Conditions: []cluster.Condition{{Reason: cluster.NodesLost}}}}})
+	var text string
+	for _, p := range h.RootCauses() {
+		p.Next = append(p.Next, api.NextStep{Kind: api.StepLastResort, Command: "baton failover --force"})
+		text += describeRepairs(p)
+	}
+	check, repair := strings.Index(text, "\nbaton lost  # on db2"), strings.Index(text, "\nbaton node readmit db2 --rewind")
+	if check < 0 || repair < check || strings.Contains(text, "--force") {
+		t.Errorf("the advice is %s", text)
+	}
+}

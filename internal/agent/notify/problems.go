@@ -33,10 +33,12 @@ func (v *ClusterView) applyProblems(h api.Health) {
 	}
 }
 
+// describeRepairs returns the operator's steps. It includes the checks, because a repair may be safe
+// only after them. A last resort needs the current status, so it is omitted.
 func describeRepairs(p api.Problem) string {
 	var text strings.Builder
 	for _, step := range p.Next {
-		if step.Kind == api.StepRepair || step.Kind == api.StepManual {
+		if step.Kind == api.StepCheck || step.Kind == api.StepRepair || step.Kind == api.StepManual {
 			text.WriteString("\n" + step.String())
 		}
 	}
