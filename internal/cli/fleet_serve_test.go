@@ -119,6 +119,10 @@ func TestFleetServe_ShowsWorstClusterFirstAndHidesStaleState(t *testing.T) {
 	if strings.Contains(page, "<script>x") || strings.Index(page, `data-cluster="search"`) > strings.Index(page, `data-cluster="auth"`) {
 		t.Errorf("the page has markup from a user, or the wrong order:\n%s", page)
 	}
+	wantContains(t, page, "What to do", `<code lang="en">baton --cluster crm resume  # on db`)
+	if page := s.wantStatus(http.StatusOK, http.MethodGet, "/"); strings.Contains(page, "What to do") {
+		t.Errorf("the page shows steps without a login:\n%s", page)
+	}
 	wantContains(t, s.wantStatus(http.StatusOK, http.MethodGet, "/", "Accept-Language", "zh-CN"), "共 4 个集群", "正在选举")
 	wantContains(t, s.wantStatus(http.StatusOK, http.MethodGet, "/?site=b&host=&label="), "3 in total")
 	wantContains(t, s.wantStatus(http.StatusOK, http.MethodGet, "/?search=HO"), "1 in total", `data-cluster="shop"`)

@@ -204,6 +204,7 @@ type fleetRow struct {
 	fleet.ClusterSummary
 	LabelText, ServerText, BatonText string
 	Problems                         []fleetProblem
+	RootCauses                       []api.Problem // those with steps; empty for anonymous users, who may not see commands
 }
 
 // fleetProblem is a problem with the description of its reason code in the user's language.
@@ -232,6 +233,9 @@ func (s *fleetUI) showFleet(w http.ResponseWriter, r *http.Request, v *pageConte
 				problem.Description = reasons.Describe(p.Reason, c.Kind == fleet.KindService, v.Language).Summary
 			}
 			row.Problems = append(row.Problems, problem)
+		}
+		if v.Who.Role.Allows(auth.Viewer) {
+			row.RootCauses = slices.DeleteFunc(slices.Clone(c.Problems), func(p api.Problem) bool { return len(p.Next) == 0 })
 		}
 		view.Rows = append(view.Rows, row)
 	}

@@ -15,6 +15,10 @@ assert.deepEqual(await names(), ['search', 'mail', 'crm', 'auth', 'shop']);
 await page.getByText('<script>x</script>').first().waitFor();
 console.log('the worst cluster is first, and markup is shown as text');
 
+await page.getByText('What to do').first().click();
+await page.getByText('baton --cluster search resume').waitFor();
+console.log('the repair commands are shown');
+
 for (const [width, colorScheme] of /** @type {const} */ ([[1200, 'light'], [375, 'dark']])) {
   await page.setViewportSize({ width, height: 800 });
   await page.emulateMedia({ colorScheme });
