@@ -47,7 +47,7 @@ func TestBackFill_ResultAppearsInMergedFailoverTimeline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, ok := MergeNodeTimelines([]NodeTimeline{part})
+	s, _, ok := mergeNodeTimelines(nil, []NodeTimeline{part})
 	if !ok || s.BackFill == nil || s.BackFill.Recovered != 2 {
 		t.Fatalf("%+v", s)
 	}

@@ -32,14 +32,6 @@ type eventWithEpoch struct {
 	epoch cluster.Epoch
 }
 
-// MergeNodeTimelines combines the per-node timelines of one failover or switchover into a single
-// timeline. The result depends neither on their order nor on the offsets between the nodes' clocks.
-// It returns false if none of them contains a cluster record change.
-func MergeNodeTimelines(timelines []NodeTimeline) (Switch, bool) {
-	s, _, ok := mergeTimelinesAfter(nil, timelines)
-	return s, ok
-}
-
 func withEarlierBoots(timelines []NodeTimeline) []NodeTimeline {
 	for _, p := range timelines {
 		timelines = append(timelines[:len(timelines):len(timelines)], p.EarlierBoots...)
@@ -47,9 +39,13 @@ func withEarlierBoots(timelines []NodeTimeline) []NodeTimeline {
 	return timelines
 }
 
-// mergeTimelinesAfter is like MergeNodeTimelines. The timelines of the previous failover or switchover
-// show whether writes were already blocked. It also returns the interruption that the outage includes, or nil.
-func mergeTimelinesAfter(previous, timelines []NodeTimeline) (Switch, *unfinishedInterruption, bool) {
+// mergeNodeTimelines combines the per-node timelines of one failover or switchover into a single
+// timeline. The result depends neither on their order nor on the offsets between the nodes' clocks.
+// It returns false if none of them contains a cluster record change.
+//
+// The timelines of the previous failover or switchover show whether writes were already blocked. The
+// second result is the interruption that the outage includes, or nil.
+func mergeNodeTimelines(previous, timelines []NodeTimeline) (Switch, *unfinishedInterruption, bool) {
 	timelines = withEarlierBoots(timelines)
 	sources := groupByNodeAndClock(timelines)
 	changes := orderedRecordChanges(sources)

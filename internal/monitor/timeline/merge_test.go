@@ -15,7 +15,7 @@ import (
 
 func mustMerge(t testing.TB, parts []NodeTimeline) Switch {
 	t.Helper()
-	s, ok := MergeNodeTimelines(parts)
+	s, _, ok := mergeNodeTimelines(nil, parts)
 	if !ok {
 		t.Fatal("Merge found no record change")
 	}
@@ -112,7 +112,7 @@ func TestMergeNodeTimelines_IgnoresClockOffsets(t *testing.T) {
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
 			clocks[n] = time.Duration(skew.Draw(t, string(n)))
 		}
-		got, ok := MergeNodeTimelines(crashScenario(clocks).parts())
+		got, _, ok := mergeNodeTimelines(nil, crashScenario(clocks).parts())
 		if !ok {
 			t.Fatal("Merge found no record change")
 		}
@@ -131,7 +131,7 @@ func TestMergeNodeTimelines_MissingNodeTimelineDoesNotShiftStepTimes(t *testing.
 	rapid.Check(t, func(t *rapid.T) {
 		gone := rapid.SampledFrom([]cluster.NodeName{"db1", "db2", "db3"}).Draw(t, "gone")
 		rest := slices.DeleteFunc(slices.Clone(parts), func(p NodeTimeline) bool { return p.Node == gone })
-		got, ok := MergeNodeTimelines(rest)
+		got, _, ok := mergeNodeTimelines(nil, rest)
 		if !ok {
 			t.Fatal("Merge found no record change")
 		}
@@ -179,7 +179,7 @@ func TestMergeNodeTimelines_StepTimeErrorIsBoundedByWatchLatency(t *testing.T) {
 			}
 		}
 
-		s, _ := MergeNodeTimelines(w.parts())
+		s, _, _ := mergeNodeTimelines(nil, w.parts())
 		for _, sp := range s.Spans {
 			truth := Millis(40*time.Millisecond) + Millis(
 				slices.Index(phases, cluster.Phase(sp.Step)))*Millis(100*time.Millisecond)
@@ -325,10 +325,10 @@ func TestMergedTimeline_SurvivesJSONRoundTrip(t *testing.T) {
 }
 
 func TestMergeNodeTimelines_RejectsTimelinesWithoutClusterRecordChange(t *testing.T) {
-	if s, ok := MergeNodeTimelines(nil); ok {
+	if s, _, ok := mergeNodeTimelines(nil, nil); ok {
 		t.Errorf("Merge(nil) returned %v", s)
 	}
-	if s, ok := MergeNodeTimelines([]NodeTimeline{{Schema: 1, Node: "a", Epoch: 3}}); ok {
+	if s, _, ok := mergeNodeTimelines(nil, []NodeTimeline{{Schema: 1, Node: "a", Epoch: 3}}); ok {
 		t.Errorf("a part without record changes produced %v", s)
 	}
 	if got := GroupByPrimaryChange([]NodeTimeline{{Schema: 1, Node: "a", Epoch: 3}}); len(got) != 0 {
@@ -387,7 +387,7 @@ func TestMergeNodeTimelines_DoesNotCountHostUptimeAsFailoverTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			part.Node, part.Epoch, part.Clock = "db2", 1, "boot"
-			s, ok := MergeNodeTimelines([]NodeTimeline{part})
+			s, _, ok := mergeNodeTimelines(nil, []NodeTimeline{part})
 			if !ok || len(s.Spans) != 1 {
 				t.Fatalf("%t, %+v", ok, s)
 			}

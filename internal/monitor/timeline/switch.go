@@ -160,12 +160,11 @@ func GroupByPrimaryChange(parts []NodeTimeline) []Switch {
 	var switches []Switch
 	var group, previous []NodeTimeline
 	flush := func() {
-		if s, blockage, ok := mergeTimelinesAfter(previous, group); ok {
+		if s, blockage, ok := mergeNodeTimelines(previous, group); ok {
 			if n := len(switches); n > 0 {
 				switches[n-1].Interruptions = listInterruptions(previous, blockage)
 			}
 			previous = withEarlierBoots(group)
-			s.Interruptions = listInterruptions(previous, nil)
 			switches = append(switches, s)
 		}
 		group = nil
@@ -182,6 +181,9 @@ func GroupByPrimaryChange(parts []NodeTimeline) []Switch {
 	}
 
 	flush()
+	if n := len(switches); n > 0 {
+		switches[n-1].Interruptions = listInterruptions(previous, nil)
+	}
 	return switches
 }
 

@@ -3,7 +3,7 @@
 //
 // It makes no decisions, sends no messages and has no clock of its own: the caller passes one to
 // the Recorder. Invariant: the clocks of two nodes are never compared directly. Every node records
-// with its own monotonic clock, and MergeNodeTimelines aligns the nodes on the cluster record
+// with its own monotonic clock, and GroupByPrimaryChange aligns the nodes on the cluster record
 // changes that they all observed. Wall-clock times are used only for display, and for the start of
 // an outage that no running agent has observed.
 package timeline
