@@ -207,6 +207,8 @@ func (st Status) replicaSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 		return []NextStep{readReport, newStep(StepRepair, "%s", n.repairCommand(reason)).onHost(n.Name).withNote("archives the report")}
 	case reason == cluster.RecoveryTruncatedBinlog, reason == cluster.UnacknowledgedDropped:
 		return []NextStep{readReport.withNote("")}
+	case n.Name == st.Primary && reason == cluster.HistoryChanged:
+		return st.primaryHistorySteps(n)
 	case n.Name == st.Primary:
 	case reason == cluster.Diverged && n.Lost == "":
 		return []NextStep{waitStep("Baton has not written the report of these transactions yet")}
@@ -225,6 +227,22 @@ func (st Status) replicaSteps(reason cluster.Reason, n NodeStatus) []NextStep {
 		return []NextStep{sql(StepCheck, "SHOW REPLICA STATUS").withNote("also check the network to the primary")}
 	}
 	return nil
+}
+
+// primaryHistorySteps returns the steps for a primary whose GTID history was changed outside replication.
+func (st Status) primaryHistorySteps(primary NodeStatus) (steps []NextStep) {
+	if statement := primary.repairCommand(cluster.HistoryChanged); statement != "" {
+		return []NextStep{newStep(StepRepair, "%s", statement).onServer(primary.Name).withNote("repeat it if a concurrent commit makes it fail")}
+	}
+	for _, n := range st.Nodes {
+		if n.HistoryOutdated && n.Name != primary.Name {
+			steps = append(steps, st.replicaSteps(cluster.HistoryChanged, n)...)
+		}
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	return slices.Insert(steps, 0, newStep(StepCheck, "baton rejoin --all --dry-run").withNote("continue only if the primary's data is right"))
 }
 
 // blockedWriteSteps returns the steps for a primary whose clients block each other.

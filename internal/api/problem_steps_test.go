@@ -55,6 +55,24 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 	own := superseded.Facts[superseded.Node]
 	own.Value.Conditions = []cluster.Condition{{Reason: cluster.Superseded}}
 	superseded.Facts[superseded.Node], superseded.World = own, nil
+	held := func(outdated []cluster.NodeName, conditions map[cluster.NodeName]cluster.Reason) api.Snapshot {
+		return editHealthyCluster(func(s *api.Snapshot) {
+			s.Record.Reset = &cluster.HistoryReset{ID: "r", Node: "db1", Outdated: outdated}
+			s.Record.Quorums[len(s.Record.Quorums)-1].Members = nil
+			for n, reason := range conditions {
+				f := s.Facts[n]
+				if n != "db1" {
+					f.Value.HoldReason = "the same text"
+				}
+				if reason != cluster.NoReason {
+					f.Value.Conditions = []cluster.Condition{{Reason: reason, Detail: f.Value.HoldReason}}
+				}
+				s.Facts[n] = f
+			}
+		})
+	}
+	allChanged := map[cluster.NodeName]cluster.Reason{"db1": cluster.HistoryChanged, "db2": cluster.HistoryChanged, "db3": cluster.HistoryChanged}
+	const recloneDB2, recloneDB3 = ", baton rejoin db2 --reclone", ", baton rejoin db3 --reclone"
 	for name, c := range map[string]struct {
 		snapshot api.Snapshot
 		want     string
@@ -75,6 +93,12 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 		"stopped applier":    {refused(false), "degraded | replication-stopped, START REPLICA;"},
 		"failed hook": {withCondition("db3", cluster.Condition{Reason: cluster.HookFailed, Command: "baton hook clear"}, func(*cluster.Fact) {}),
 			"degraded | hook-failed, journalctl -u baton -n 50, baton hook clear"},
+		"GTID reset on the primary": {held([]cluster.NodeName{"db2", "db3"}, allChanged),
+			"degraded | history-changed, baton rejoin --all --dry-run" + recloneDB2 + recloneDB3},
+		"GTID resets on the primary and on a repaired replica": {held([]cluster.NodeName{"db2"}, allChanged),
+			"degraded | history-changed, baton rejoin --all --dry-run" + recloneDB2 + " | history-changed" + recloneDB2 + recloneDB3},
+		"two holds, one explained": {held(nil, map[cluster.NodeName]cluster.Reason{"db2": cluster.HistoryChanged, "db3": cluster.NoReason}),
+			"degraded | history-changed" + recloneDB2 + " | held" + recloneDB2 + recloneDB3},
 		"pending check": {withCondition("db1", cluster.Condition{}, func(f *cluster.Fact) { f.Conditions, f.PendingChecks = nil, "cpu" }),
 			"healthy | check-pending, wait"},
 	} {

@@ -220,6 +220,8 @@ type NodeStatus struct {
 	BreachedChecks []string `json:"breached_checks,omitempty"`
 	// RejoinStep is the rejoin that would repair the node. It is absent if the node needs none.
 	RejoinStep *NextStep `json:"rejoin_step,omitempty"`
+	// HistoryOutdated is true if the node still has the GTID history from before a reset of the primary.
+	HistoryOutdated bool `json:"history_outdated,omitempty"`
 	// PlannedSteps and MissingPrerequisites are set for a node in observe mode. They list what its
 	// agent would do in active mode, and what would prevent that.
 	PlannedSteps         []string `json:"would,omitempty"`
@@ -258,6 +260,7 @@ func NewStatus(s Snapshot) Status {
 	for _, n := range s.Settings.Nodes {
 		row := newNodeStatus(s, n)
 		row.Replication, row.RejoinStep = replicationStateOf(s, row), checkedRejoinStep(s, row)
+		row.HistoryOutdated = s.Record.HasOutdatedGTIDHistory(n.Name)
 		if row.RuntimeRole == RoleUnreachable && st.Store.Unreachable && slices.Contains(s.Facts[s.Node].Value.Links, n.Name) {
 			row.State = NodeUnknown
 		}

@@ -221,6 +221,7 @@ func (h gtidHistoryLab) testGTIDSlavePosChanged() {
 	const remedy = "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos"
 	h.execSQL(h.primary, "SET GLOBAL gtid_slave_pos = '0-77-848902'")
 	h.waitConditionDetail(h.primary, cluster.HistoryChanged, remedy)
+	waitForBatonOutput(h.t, h.Lab, h.replicaA, []string{"status"}, remedy+";  # SQL on "+h.primary)
 	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (901, 1, 1, 1)")
 	h.must(waitStatus(testContext(h.t), h.Lab, "the statement is accepted", []string{h.primary}, func(api.Status) error {
 		return h.Servers.Exec(testContext(h.t), h.primary, remedy) // fails if a write probe commits at the same time

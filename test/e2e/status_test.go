@@ -83,6 +83,11 @@ var statusIncidents = []statusCase{
 	{name: "primary on the host of the witness", lab: "two hosts", needsRepair: true, want: []string{`\(degraded`, `votes-share-host`},
 		begin: func(c *incident) { mustRunBaton(c.t, c.lab, c.primary, "switchover") }},
 	{name: "recovery", lab: "two sites", begin: (*incident).loseSiteAndRecover, isExternal: true, needsRepair: true, want: []string{`(?s)baton node readmit db2.*baton node readmit db1`}},
+	{name: "GTID reset", needsRepair: true,
+		want: []string{`\(degraded, 1 problem\)`, `critical +PRIMARY: history-changed`, `repair +baton rejoin REPLICA --reclone`},
+		begin: func(c *incident) {
+			execOn(c.t, c.lab, c.primary, gtidHistoryLab{Lab: c.lab, t: c.t, primary: c.primary}.resetGTIDStatement())
+		}},
 }
 
 // everyCommitStatusCases run on MySQL in every run. All other cases rotate.

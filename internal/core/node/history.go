@@ -13,30 +13,33 @@ const maxMissedHeartbeats = 10
 
 // updateGTIDHistoryConditions sets the conditions about GTID history and server identity.
 func (n *Node) updateGTIDHistoryConditions(f cluster.Fact, now cluster.Instant) {
-	n.Conditions.Set(cluster.HistoryChanged, n.describeGTIDHistoryProblem(f.Server))
+	detail, repair := n.describeGTIDHistoryProblem(f.Server)
+	n.Conditions.Set(cluster.HistoryChanged, detail)
+	n.SetRepairCommand(cluster.HistoryChanged, repair)
 	n.Conditions.Set(cluster.LogsPurged, n.describePurgedBinlogs(f.Server, now))
 	n.Conditions.Set(cluster.ClonedServer, n.describeDuplicateServerID(f.Server))
 }
 
-func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) string {
+// describeGTIDHistoryProblem returns the detail of the condition HistoryChanged, and the SQL statement
+// that repairs it if there is one.
+func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) (detail, repair string) {
 	r := n.Cache.Record
 	switch {
-	case r.DescribeUnverifiedPosition(n.Self, srv) != "":
-		return "" // it has its own condition
+	case r.DescribeUnverifiedPosition(n.Self, srv) != "": // it has its own condition
 	case r.Primary != n.Self && r.GTIDHistoryMismatchReason(n.Self, srv) != "":
-		return "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
+		detail = "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
 	case r.Primary != n.Self:
-		return ""
 	case r.Reset != nil && len(r.Reset.Outdated) > 0:
-		return fmt.Sprintf("%s: %s; no replication or failover to %s. To repair: baton rejoin --all",
+		detail = fmt.Sprintf("%s: %s; no replication or failover to %s. To repair: baton rejoin --all",
 			r.Reset.Node, r.Reset.What, cluster.JoinNames(r.Reset.Outdated))
 	case r.IsNewGTIDHistoryChange(srv.History):
-		return srv.History.What
+		detail = srv.History.What
 	case !srv.StrayPosition.IsZero():
+		const statement = "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos"
 		return fmt.Sprintf("gtid_slave_pos names %s, which is in no binary log, as after a restored dump; a switchover cannot finish. "+
-			"To repair, on this server: SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos", srv.StrayPosition)
+			"To repair, on this server: %s", srv.StrayPosition, statement), statement + ";"
 	}
-	return ""
+	return detail, ""
 }
 
 // describePurgedBinlogs names the disconnected replicas that need binary logs that the primary has
