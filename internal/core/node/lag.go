@@ -17,6 +17,26 @@ const lagResolution = 32
 // clock. It is used to measure replication lag. The zero value is empty.
 type PrimaryPositionHistory struct {
 	samples []positionSample // the primary's positions, oldest first
+	resetID string           // the latest GTID history reset; all samples were taken after it
+	// hasStrayPosition is true if the samples include a gtid_slave_pos that is in no binary log.
+	hasStrayPosition bool
+}
+
+// forgetPositionsBeforeReset discards the samples when the primary's GTID history has changed, because
+// they cannot be compared with later positions. It prefers the primary's own report to the cluster
+// record, because that report arrives together with the first new position.
+func (l *PrimaryPositionHistory) forgetPositionsBeforeReset(primary cluster.ServerFact, r cluster.Record) {
+	id := primary.History.ID
+	if id == "" && r.Reset != nil {
+		id = r.Reset.ID
+	}
+	if id != "" && id != l.resetID {
+		*l = PrimaryPositionHistory{resetID: id}
+	}
+	if l.hasStrayPosition && primary.StrayPosition.IsZero() {
+		l.samples = nil // RESET MASTER keeps MariaDB's gtid_slave_pos, which has been corrected only now
+	}
+	l.hasStrayPosition = !primary.StrayPosition.IsZero()
 }
 
 type positionSample struct {

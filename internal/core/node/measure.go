@@ -56,6 +56,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 	r := n.Cache.Record
 	primary := n.lastServerStatus(r.Primary, now)
+	n.PrimaryHistory.forgetPositionsBeforeReset(primary.ServerFact, r)
 	if primary.ageKnown {
 		n.PrimaryHistory.addWithTimeRange(primary.at, primary.latest, primary.Executed)
 	}

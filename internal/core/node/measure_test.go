@@ -91,3 +91,33 @@ func TestPrimaryPositionHistory_LagIgnoresTransactionsThatPrimaryLost(t *testing
 		t.Errorf("the replica has all transactions of the current primary, but its lag is %+v", lag)
 	}
 }
+
+func TestMeasureLags_IgnoresPositionsFromBeforeGTIDReset(t *testing.T) {
+	n := newBusyPrimary(cluster.AckQuorum{}, "").Node
+	n.Self = "w1"
+	var stray gtid.Set
+	measure := func(second float64, primary, replica, changeID string) cluster.Lag {
+		for name, s := range map[cluster.NodeName]cluster.ServerFact{
+			"db1": {State: cluster.ServerUp, Executed: gtid.MustParse(primary), History: cluster.HistoryChange{ID: changeID}, StrayPosition: stray},
+			"db2": {State: cluster.ServerUp, Executed: gtid.MustParse(replica)},
+		} {
+			n.Cache.Facts[name] = decide.ObservedValue[cluster.Fact]{At: atSecond(second), Value: cluster.Fact{Server: s}}
+		}
+		n.measureLags(atSecond(second))
+		return n.lags["db2"]
+	}
+	measure(100, "0-1-5000", "0-1-5000", "")
+	if lag := measure(200, "", "", "reset"); lag.Transactions != 0 || !lag.PrimaryPosition.IsZero() {
+		t.Errorf("before the first new transaction, the lag is %+v", lag)
+	}
+	measure(210, "0-1-9", "0-1-2", "reset")
+	if lag := measure(220, "0-1-9", "0-1-2", ""); lag.Transactions != 7 || lag.Time > 10*time.Second {
+		t.Errorf("10 s after the new transactions, the lag is %+v", lag)
+	}
+	stray = gtid.MustParse("0-2-4000")
+	measure(300, "0-2-4000", "", "second reset")
+	stray = gtid.Set{}
+	if lag := measure(310, "", "", "second reset"); lag.Transactions != 0 || !lag.PrimaryPosition.IsZero() {
+		t.Errorf("after gtid_slave_pos was corrected, the lag is %+v", lag)
+	}
+}
