@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/disk"
@@ -293,6 +294,28 @@ func awaitFullAckSet(t *testing.T, l *lab.Lab, primary string) {
 		}
 		return nil
 	}))
+	for _, n := range replicaNames(l, primary) {
+		awaitEndOfAckResend(t, l, primary, n)
+	}
+}
+
+// awaitEndOfAckResend waits until a replica neither resends an acknowledgement nor has a reason to.
+// A resend can follow a failover, and stops the receiver until the relay log is applied.
+func awaitEndOfAckResend(t *testing.T, l *lab.Lab, primary, replica string) {
+	t.Helper()
+	c := api.NewClient(l.ControlSocket(replica))
+	defer c.Close()
+	waitForCondition(t, replica+" resends no acknowledgement", func(ctx context.Context) error {
+		switch raw, err := c.RawFacts(ctx); {
+		case err != nil:
+			return err
+		case raw.Facts[cluster.NodeName(primary)].Server.SemiSyncSource.Stuck:
+			return errors.New("the primary reports stuck commits")
+		case waitForReplicationThreads(t, l, replica)["Using_Gtid"] == "No":
+			return errors.New("it is connected by file and offset")
+		}
+		return nil
+	})
 }
 
 func assertAckSetNeverEmpty(t *testing.T, l *lab.Lab) {
