@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -12,6 +13,11 @@ import (
 // maxResends limits how often one request is resent, because the request itself may cause the
 // connection to break.
 const maxResends = 3
+
+// readOnlyPauses are the pauses before each resend of a request that was rejected as read-only.
+// While SET GLOBAL read_only runs, a server can reject writes and still report that it is writable.
+// Without the pauses, all resends could go to that server within a few milliseconds.
+var readOnlyPauses = [maxResends]time.Duration{0, 50 * time.Millisecond, 500 * time.Millisecond}
 
 // prepareError means that a statement could not be prepared, and so was not executed.
 type prepareError struct{ error }
@@ -56,6 +62,9 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 		}
 
 		c.pool.emitEvent(Event{Kind: SentAgain, From: c.socket.server, Err: err})
+		if isReadOnlyError(err) {
+			sleep(ctx, readOnlyPauses[resends]) // If ctx is done, reconnect reports it.
+		}
 		if err := c.reconnect(ctx); err != nil {
 			c.hasNoStatementYet = false
 			return result, markMaybeAppliedIf(acted, err)

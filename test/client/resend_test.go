@@ -175,6 +175,7 @@ func TestConnector_ResendsRequestOnlyIfSafe(t *testing.T) {
 			}
 			testPartialRequests(run, flavorName)
 			testSingleStatements(run)
+			testRejectionByWritableServer(run)
 			testTransactions(run)
 			testRetry(run, flavorName)
 			testIdempotent(run)
@@ -378,6 +379,29 @@ func testRetry(run subtestRunner, flavorName string) {
 			f.wantRows("plain", "1|")
 		})
 	}
+}
+
+// testRejectionByWritableServer uses a trigger to prolong the state in which a server rejects
+// writes as read-only, but still reports read_only = OFF.
+func testRejectionByWritableServer(run subtestRunner) {
+	insertWhileRejected := func(f *fixture, d time.Duration) error {
+		db := openDB(f.T, client.Options{Source: f.serverPair})
+		f.must(db.Ping())
+		f.old.Exec(f, fmt.Sprintf("CREATE TRIGGER app.reject BEFORE INSERT ON app.log FOR EACH ROW "+
+			"IF UNIX_TIMESTAMP(NOW(3)) * 1000 < %d THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1290, MESSAGE_TEXT = 'read-only'; END IF",
+			time.Now().Add(d).UnixMilli()))
+		defer f.old.Exec(f, "DROP TRIGGER app.reject")
+		_, err := db.ExecContext(f.Context(), insert(1))
+		return err
+	}
+	run("writable server rejects briefly", "", func(f *fixture) {
+		f.must(insertWhileRejected(f, 400*time.Millisecond))
+		f.wantRows("log", "1|")
+	})
+	run("writable server keeps rejecting", "", func(f *fixture) {
+		f.wantError(insertWhileRejected(f, time.Hour), false)
+		f.wantRows("log", "|")
+	})
 }
 
 // testIdempotent checks that the outcome of the first transmission is not forgotten.
