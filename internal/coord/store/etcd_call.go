@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,8 +45,9 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 	if e.isEmbedded {
 		backoff.Max = retryDelay
 	}
+	hasFailed := make([]bool, len(e.endpoints))
 	for tries := 1; ; tries++ {
-		n := e.currentEndpoint.Load()
+		n := e.chooseEndpoint(hasFailed)
 		err := e.callOnce(ctx, k, e.endpoints[int(n)%len(e.endpoints)], call)
 		if err == nil || errors.Is(err, ErrConflict) {
 			e.preconnectEndpoint(int(n) + 1)
@@ -53,6 +55,7 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 		}
 		v := classifyError(err)
 		if v.switchEndpoint {
+			hasFailed[int(n)%len(e.endpoints)] = true
 			e.currentEndpoint.CompareAndSwap(n, n+1) // no effect if another call has already changed the endpoint
 		}
 		if !v.retryable || k == writeCall && !v.notApplied || ctx.Err() != nil {
@@ -62,6 +65,20 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 			return v.wrapError(ctx, k, err)
 		}
 	}
+}
+
+// chooseEndpoint returns the current endpoint, or the next one at which a call has not yet failed.
+// It clears hasFailed once the call has failed at all of them. The current endpoint alone is not
+// enough, because concurrent calls can move it past the only endpoint that would answer this call.
+func (e *Etcd) chooseEndpoint(hasFailed []bool) uint32 {
+	if !slices.Contains(hasFailed, false) {
+		clear(hasFailed)
+	}
+	n := e.currentEndpoint.Load()
+	for hasFailed[int(n)%len(e.endpoints)] {
+		n++
+	}
+	return n
 }
 
 // preconnectEndpoint connects in advance to the endpoint that will be used if the current endpoint

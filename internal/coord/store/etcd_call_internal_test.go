@@ -92,6 +92,38 @@ func TestEtcdCall_UsesNextEndpointAfterFailure(t *testing.T) {
 	}
 }
 
+// Without a quorum, the only running member answers status calls but rejects all other calls. These
+// calls move the current endpoint past it while the status call waits for a frozen member.
+func TestEtcdCall_TriesEveryEndpointDespiteConcurrentCalls(t *testing.T) {
+	running := &clientv3.Client{}
+	e := &Etcd{isEmbedded: true, endpoints: []endpointClient{{client: &clientv3.Client{}}, {client: &clientv3.Client{}}, {client: running}}}
+	write := func(_ context.Context, c *clientv3.Client) error {
+		if c == running {
+			return rpctypes.ErrNoLeader
+		}
+		return context.DeadlineExceeded
+	}
+
+	tries := 0
+	err := e.callWithRetry(t.Context(), statusCall, func(ctx context.Context, c *clientv3.Client) error {
+		if tries++; tries > len(e.endpoints) {
+			t.Fatal("the status call skipped the running member")
+		}
+		if c == running {
+			return nil
+		}
+		for range tries { // each time, the writes stop at the second frozen member
+			if err := e.callWithRetry(ctx, writeCall, write); !errors.Is(err, ErrNoQuorum) {
+				t.Errorf("got %v for a concurrent write, want ErrNoQuorum", err)
+			}
+		}
+		return context.DeadlineExceeded
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 // flakyBackend is a backend whose first watches and list calls fail.
 type flakyBackend struct {
 	Backend
