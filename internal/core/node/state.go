@@ -163,7 +163,6 @@ type trackers struct {
 	handoffStart       switchoverStartPosition
 	commitsStuckSince  cluster.Instant      // when the primary began to report stuck commits; 0 if it reports none
 	CatchUp            cluster.CatchUpState // the latest switchover that waited for its candidate to catch up
-	catchingUp         bool                 // a switchover currently waits for its candidate to catch up
 }
 
 // Display holds the values that are shown to operators.
