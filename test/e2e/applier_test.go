@@ -51,10 +51,19 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 }
 
 // TestSwitchover_LockedCandidateDoesNotBlockWrites requests a switchover while a backup holds a
-// global read lock on the candidate. The switchover must fail without affecting clients.
+// global read lock on the candidate. The switchover must fail without affecting clients, and succeed
+// as soon as the candidate has caught up.
 func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
 	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	locked := replicaNames(l, primary)[0]
+	awaitEndOfAckResend(t, l, primary, locked)
+	countRefusalsByEstimate := func() (count int) {
+		for _, n := range l.DataNodes() {
+			count += strings.Count(readAgentLog(t, l, n), "which takes it about")
+		}
+		return count
+	}
+	earlierRefusals := countRefusalsByEstimate()
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -83,5 +92,14 @@ func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
 	if len(v.Failures) != 0 || v.Servers[primary] != v.Acknowledged {
 		t.Errorf("clients were affected: failures %v, writes per server %v", v.Failures, v.Servers)
 	}
+	if countRefusalsByEstimate() != earlierRefusals {
+		t.Error("a node refused the switchover by its lag estimate, although the primary had measured the catch-up")
+	}
 	t.Logf("outage %.0f ms", v.OutageMS)
+
+	// Only the servers are asked, so the agents may still know the old backlog.
+	release()
+	waitForCondition(t, locked+" has caught up", l.Replication.Check)
+	noError(t, l.Agents.Switchover(ctx, locked))
+	waitUntilPrimary(t, l, locked)
 }

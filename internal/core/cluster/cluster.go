@@ -158,6 +158,10 @@ func (s Settings) GracePeriod() time.Duration { return cmp.Or(s.Grace, s.Lease) 
 // changes of its own server's state.
 func (s Settings) PollInterval() time.Duration { return s.GracePeriod() / 4 }
 
+// MaxPositionAge returns how old a node's knowledge of another node's GTID position can be while
+// both nodes work normally. It tolerates one lost heartbeat.
+func (s Settings) MaxPositionAge() time.Duration { return 2 * (s.HeartbeatInterval + s.PollInterval()) }
+
 // AdjustedForStoreBasedLease returns the settings to use when the primary renews its lease in the
 // store. Each renewal then writes to several disks, so a lease that is shorter than GracePeriod is
 // extended to that length.

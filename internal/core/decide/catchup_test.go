@@ -56,3 +56,17 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		})
 	}
 }
+
+func TestSwitchover_IsNotRefusedForLagFromBeforeRequest(t *testing.T) {
+	w := newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"}),
+		editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = mustParseGTID("0-1-900000") }))
+
+	w.Requests[0].At = testNow.Add(-w.Settings.HeartbeatInterval)
+	if out := Next(w, testNow); len(out.Refused) > 0 || len(out.DoneRequests) > 0 {
+		t.Errorf("a new request does not wait for a current position: %s", out.Detail)
+	}
+	w.Requests[0].At = testNow.Add(-w.Settings.MaxPositionAge())
+	if out := Next(w, testNow); len(out.Refused) != 1 || out.Message.ID != "target-lags" {
+		t.Errorf("got %q after the wait, want a refusal for lag", out.Detail)
+	}
+}

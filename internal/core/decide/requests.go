@@ -24,6 +24,9 @@ func (w World) mayRefusalEndSoon(out Outcome, requestedAt, now cluster.Instant) 
 	if out.Message != nil && out.Message.ID == "audit-in-progress" {
 		return now.Sub(requestedAt) < auditWaitTime
 	}
+	if out.Message != nil && out.Message.ID == "target-lags" { // the candidate may have caught up just before the request
+		return now.Sub(requestedAt) < w.Settings.MaxPositionAge()
+	}
 	return slices.ContainsFunc(out.nodesInTransientState, func(n cluster.NodeName) bool {
 		return now.Sub(max(requestedAt, w.Facts[n].ServerChangedAt)) < transientStateTime
 	})

@@ -20,7 +20,7 @@ func (n *Node) FailoverForecastInput(w decide.World, own cluster.Fact, now clust
 
 	// A reported GTID position, of the primary or of a replica, can be as old as one heartbeat
 	// interval plus one poll interval.
-	w.PrimaryPositions.Recently, _ = n.PrimaryHistory.PositionAt(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
+	w.PrimaryPositions.Recently, _ = n.PrimaryHistory.PositionAt(now.Add(-n.Settings.MaxPositionAge()))
 
 	for from, beat := range n.links.heartbeats {
 		if beat.StoreUnavailable && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {

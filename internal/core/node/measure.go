@@ -60,7 +60,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 	if primary.ageKnown {
 		n.PrimaryHistory.addWithTimeRange(primary.at, primary.latest, primary.Executed)
 	}
-	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // the age limit tolerates one lost heartbeat
+	maxAge := n.Settings.MaxPositionAge()
 	if !primary.isFreshAndAccurate(now, maxAge) {
 		return
 	}
