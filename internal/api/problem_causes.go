@@ -76,30 +76,40 @@ func (h *Health) findDirectCause(st Status, p Problem) *Problem {
 		return h.findProblem("", cluster.WritesLocked, cluster.CommitsBlocked, cluster.TableLocked, cluster.RowsLocked)
 	case p.Reason == cluster.Degraded && st.exceedsOnlyChecksOfBlockedClients(p.Nodes):
 		return h.findProblem(p.Nodes[0], clientBlocks...)
-	case p.IsForecast || slices.Contains(nodeFailures, p.Reason):
-		return h.findCauseOnEveryNode(st, p)
 	}
-	return nil
+	return h.findCauseOnEveryNode(st, p)
 }
 
 // findCauseOnEveryNode returns the failure that explains p on its first node. It returns nil if p is
 // the root cause on any of its nodes, because that node needs the steps of p.
 func (h *Health) findCauseOnEveryNode(st Status, p Problem) (first *Problem) {
 	for _, name := range p.Nodes {
-		n, _ := st.findNode(name)
-		if host, _ := st.findNode(n.Host); host.RuntimeRole == RoleUnreachable {
-			n = host
-		}
-		cause := h.findProblem(n.Name, nodeFailures...)
-		if p.Reason == cluster.HistoryChanged && n.HistoryOutdated && st.Primary != "" {
-			cause = cmp.Or(h.findProblem(st.Primary, cluster.HistoryChanged), cause)
-		}
-		if cause == nil || cause.ID == p.ID {
+		cause := h.findCauseOnNode(st, p, name)
+		if cause == nil {
 			return nil
 		}
 		first = cmp.Or(first, cause)
 	}
 	return first
+}
+
+// findCauseOnNode returns the other failure that explains p on one node, or nil.
+func (h *Health) findCauseOnNode(st Status, p Problem, name cluster.NodeName) *Problem {
+	if !p.IsForecast && !slices.Contains(nodeFailures, p.Reason) {
+		return nil
+	}
+	n, _ := st.findNode(name)
+	if host, _ := st.findNode(n.Host); host.RuntimeRole == RoleUnreachable {
+		n = host
+	}
+	cause := h.findProblem(n.Name, nodeFailures...)
+	if p.Reason == cluster.HistoryChanged && n.HistoryOutdated && st.Primary != "" {
+		cause = cmp.Or(h.findProblem(st.Primary, cluster.HistoryChanged), cause)
+	}
+	if cause == nil || cause.ID == p.ID {
+		return nil
+	}
+	return cause
 }
 
 // isEffectOfLostNodes reports whether a problem remains until the nodes that a recovery has left

@@ -75,6 +75,9 @@ func (h *Health) addNextSteps(st Status) {
 		}
 		steps := st.clusterSteps(p)
 		for _, name := range p.Nodes {
+			if h.findCauseOnNode(st, p, name) != nil {
+				continue // the steps for this node are listed with its own root cause
+			}
 			n, _ := st.findNode(name)
 			steps = slices.Concat(steps, st.hostSteps(p.Reason, n), st.replicaSteps(p.Reason, n), blockedWriteSteps(p.Reason, n))
 		}

@@ -96,9 +96,9 @@ func TestHealth_ListsEachRootCauseWithSafeSteps(t *testing.T) {
 		"GTID reset on the primary": {held([]cluster.NodeName{"db2", "db3"}, allChanged),
 			"degraded | history-changed, baton rejoin --all --dry-run" + recloneDB2 + recloneDB3},
 		"GTID resets on the primary and on a repaired replica": {held([]cluster.NodeName{"db2"}, allChanged),
-			"degraded | history-changed, baton rejoin --all --dry-run" + recloneDB2 + " | history-changed" + recloneDB2 + recloneDB3},
+			"degraded | history-changed, baton rejoin --all --dry-run" + recloneDB2 + " | history-changed" + recloneDB3},
 		"two holds, one explained": {held(nil, map[cluster.NodeName]cluster.Reason{"db2": cluster.HistoryChanged, "db3": cluster.NoReason}),
-			"degraded | history-changed" + recloneDB2 + " | held" + recloneDB2 + recloneDB3},
+			"degraded | history-changed" + recloneDB2 + " | held" + recloneDB3},
 		"pending check": {withCondition("db1", cluster.Condition{}, func(f *cluster.Fact) { f.Conditions, f.PendingChecks = nil, "cpu" }),
 			"healthy | check-pending, wait"},
 	} {
