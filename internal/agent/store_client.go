@@ -229,21 +229,12 @@ func (s *storeClient) ReadTimelines(ctx context.Context) ([]timeline.NodeTimelin
 }
 
 // transferLeadership transfers the store's leadership to the first of the given nodes whose member
-// responds.
+// has caught up.
 func (s *storeClient) transferLeadership(ctx context.Context, to []cluster.NodeName) {
-	for _, n := range to {
-		if s.member == nil || !s.member.IsLeader() {
-			return
-		}
-		// A member that does not respond cannot take over, and the store would accept no writes
-		// until the transfer fails.
-		err := s.member.Ping(ctx, n)
-		if err == nil {
-			err = s.member.MoveLeader(ctx, n)
-		}
-		if err == nil {
-			return
-		}
+	if s.member == nil {
+		return
+	}
+	if err := s.member.TransferLeadershipTo(ctx, to...); err != nil {
 		s.log.Debug("failed to transfer the store leadership", "err", err)
 	}
 }

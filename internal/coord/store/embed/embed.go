@@ -239,7 +239,7 @@ func (m *Member) transferLeadership(ctx context.Context) {
 	if !m.IsLeader() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.transferTimeout())
 	defer cancel()
 	over := make(chan error, 1)
 	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // the goroutine ends when etcd stops, or earlier

@@ -2,7 +2,9 @@ package embed
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -33,6 +35,45 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 		return nil
 	}
 	return fmt.Errorf("transfer store leadership to %s: no member has this name", name)
+}
+
+// TransferLeadershipTo transfers the leadership, if this member has it, to the first candidate that
+// has caught up. etcd rejects all writes during a transfer, so a transfer to a lagging member would
+// block the store for an election timeout and then fail.
+func (m *Member) TransferLeadershipTo(ctx context.Context, candidates ...cluster.NodeName) error {
+	var failures error
+	for _, name := range candidates {
+		if !m.IsLeader() {
+			return nil
+		}
+		err := m.waitForCatchUp(ctx, name)
+		if err == nil && m.IsLeader() {
+			call, cancel := context.WithTimeout(ctx, m.transferTimeout())
+			err = m.MoveLeader(call, name)
+			cancel()
+		}
+		if err == nil {
+			return nil
+		}
+		failures = errors.Join(failures, err)
+	}
+	return failures
+}
+
+// transferTimeout limits the wait for a leadership transfer. etcd aborts a transfer after one
+// election timeout, but does not tell the caller.
+func (m *Member) transferTimeout() time.Duration { return 2 * m.opts.ElectionTimeout }
+
+// waitForCatchUp waits until the member of the named node has this member's current revision. A
+// response is not enough: after a power loss, a member responds seconds before the leader replaces
+// its broken Raft connection. The data hash is the only peer request that depends on the revision.
+func (m *Member) waitForCatchUp(ctx context.Context, name cluster.NodeName) error {
+	ctx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
+	defer cancel()
+	if _, _, err := m.hashAtRevision(ctx, name, m.etcd.Server.KV().Rev()); err != nil {
+		return fmt.Errorf("wait for the store member of node %s to catch up: %w", name, err)
+	}
+	return nil
 }
 
 // StepDown transfers the etcd leadership to another member, and returns when this member is not the

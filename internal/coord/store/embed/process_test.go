@@ -234,6 +234,39 @@ func TestSlowDisk_LosesLeadershipAndIsReported(t *testing.T) {
 	})
 }
 
+// A member with a hung disk responds to its peers, but cannot append to its Raft log.
+func TestTransferLeadership_SkipsLaggingMember(t *testing.T) {
+	t.Parallel()
+	n := newTestCluster(t)
+	freeze := mountFreezableDisk(t, n.options("w1").DataDir)
+	n.start("w1", "db1", "db2")
+	db1 := n.members["db1"]
+	n.makeLeader("db1", "db1")
+	freeze(true)
+	defer freeze(false)
+	n.put("db1", "first")
+	n.put("db1", "second")
+	n.eventually("w1 responds", func(ctx context.Context) error { return db1.Ping(ctx, "w1") })
+
+	var refusal error
+	n.eventually("db1 examines w1", func(ctx context.Context) error {
+		n.makeLeader("db1", "db1")
+		if refusal = db1.TransferLeadershipTo(ctx, "w1"); refusal == nil {
+			return errors.New("db1 has lost the leadership")
+		}
+		return nil
+	})
+	if !strings.Contains(refusal.Error(), "w1 to catch up") {
+		t.Errorf("a transfer to the lagging member was started: %v", refusal)
+	}
+	n.eventually("the next candidate is the leader", func(ctx context.Context) error {
+		if err := db1.TransferLeadershipTo(ctx, "w1", "db2"); !n.members["db2"].IsLeader() {
+			return errors.Join(err, errors.New("db2 is not the leader"))
+		}
+		return nil
+	})
+}
+
 // mountFreezableDisk mounts a new file system at dir. The returned function blocks or unblocks all
 // writes to it.
 func mountFreezableDisk(t *testing.T, dir string) (freeze func(on bool)) {
