@@ -170,6 +170,7 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 		// Both nodes need a reclone. The new primary's binary logs start at the position of its
 		// errant transactions, and the old primary has transactions that no replica received.
 		for _, n := range []string{other, primary} {
+			waitUntilRecloneIsPossible(t, l, now, n)
 			mustRunBaton(t, l, now, "rejoin", n, "--reclone", "--yes")
 		}
 		steady()
@@ -202,11 +203,18 @@ func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustRunBaton(t, l, left, "rejoin", late, "--yes")
-		retryBatonUntilSuccess(t, l, left, "rejoin", primary, "--reclone", "--dry-run") // its agent may not have reached the store yet
+		waitUntilRecloneIsPossible(t, l, left, primary)
 		mustRunBaton(t, l, left, "rejoin", primary, "--reclone", "--yes")
 		steady()
 		assertRowsOnAllServers(t, l, "app.stray", "1 1")
 	})
+}
+
+// waitUntilRecloneIsPossible waits until the agent at queriedNode would accept a reclone of node.
+// After a power loss, an agent can need several seconds to reach the store.
+func waitUntilRecloneIsPossible(t *testing.T, l *lab.Lab, queriedNode, node string) {
+	t.Helper()
+	retryBatonUntilSuccess(t, l, queriedNode, "rejoin", node, "--reclone", "--dry-run")
 }
 
 func TestRejoin_ContinuesAfterClusterPowerLoss(t *testing.T) {
