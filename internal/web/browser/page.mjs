@@ -26,6 +26,19 @@ async function waitForPrimary(page, node) {
   await page.locator(`[data-node="${node}"][data-role=primary]`).waitFor();
 }
 
+/** @param {Page} page */
+function waitForStream(page) {
+  return page.waitForResponse((r) => r.request().resourceType() === 'eventsource');
+}
+
+/**
+ * Opens the overview, and waits until its event stream is connected.
+ * @param {Page} page
+ */
+async function openLivePage(page) {
+  await Promise.all([waitForStream(page), page.goto(base + '/')]);
+}
+
 /**
  * Follows every link of the UI once per view, and checks the view's accessibility and width.
  * @param {Page} page
@@ -136,7 +149,8 @@ console.log('a switchover from an outdated page was rejected');
 // hides no tab, so a script imitates that.
 const hidden = await open({});
 await hidden.addInitScript('Object.defineProperty(document, "hidden", { value: true }); window.setInterval = () => 0;');
-await hidden.goto(base + '/');
+await openLivePage(hidden);
+await waitForStream(hidden); // only the worker starts a second stream, and it cannot be loaded offline
 await hidden.context().setOffline(true);
 await hidden.waitForFunction(() => document.title.startsWith('No connection'));
 await hidden.context().setOffline(false);
@@ -145,8 +159,9 @@ await hidden.close();
 console.log('a hidden tab showed a lost connection and its recovery');
 
 // The page reports a lost connection and reconnects automatically.
-await page.goto(base + '/');
+await openLivePage(page);
 await page.context().setOffline(true);
+await page.evaluate(() => window.stop()); // the offline mode blocks new requests, but ends no open stream
 await page.locator('#stale a[data-peer]').first().waitFor();
 await page.context().setOffline(false);
 await page.locator('#stale').waitFor({ state: 'hidden' });
