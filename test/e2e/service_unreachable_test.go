@@ -12,7 +12,8 @@ import (
 )
 
 // TestService_VIPLeavesNodeBehindHostFirewall switches over to a node whose local checks pass, but
-// whose firewall blocks the service. It then blocks the service on both nodes.
+// whose firewall blocks the service. It then blocks the service on both nodes, after only the witness
+// has reached it in the current epoch.
 func TestService_VIPLeavesNodeBehindHostFirewall(t *testing.T) {
 	t.Parallel()
 	l, ctx := startServiceLab(t, lab.Options{Service: &lab.ServiceOptions{Program: lab.HAProxy}}), testContext(t)
@@ -25,7 +26,9 @@ func TestService_VIPLeavesNodeBehindHostFirewall(t *testing.T) {
 	nft := func(node, command string) {
 		noError(t, process.Run(ctx, "ip", "netns", "exec", l.Network.Namespace(node), "nft", command))
 	}
-	block := fmt.Sprintf("table inet host { chain input { type filter hook input priority 0; iifname != lo tcp dport %d drop; }; }", before.Nodes[0].Ports[0].Port)
+	block := func(node, match string) {
+		nft(node, fmt.Sprintf("table inet host { chain input { type filter hook input priority 0; %s tcp dport %d drop; }; }", match, before.Nodes[0].Ports[0].Port))
+	}
 	waitUntilReached := func() {
 		waitForCondition(t, "the witness reaches the VIP", func(ctx context.Context) error {
 			facts, err := witness.RawFacts(ctx)
@@ -37,7 +40,8 @@ func TestService_VIPLeavesNodeBehindHostFirewall(t *testing.T) {
 	}
 
 	waitUntilReached()
-	nft(standby, block)
+	block(standby, "iifname != lo")
+	block(active, "ip saddr "+l.HostAddress(standby))
 	mustRunBaton(t, l, active, "switchover", "--to", standby)
 	noError(t, waitStatus(oneMinuteContext(t), l, "the VIP has moved back", l.Nodes(), func(st api.Status) error {
 		if st.Phase != cluster.PhaseSteady || string(st.Primary) != active || st.Epoch == before.Epoch {
@@ -47,10 +51,13 @@ func TestService_VIPLeavesNodeBehindHostFirewall(t *testing.T) {
 	}))
 
 	waitUntilReached()
-	nft(active, block)
+	block(active, "iifname != lo")
 	var last string
 	noError(t, waitStatus(oneMinuteContext(t), l, "the VIP stays once both nodes were tried", []string{"w1"}, func(st api.Status) error {
 		facts, err := witness.RawFacts(ctx)
+		if err == nil && facts.Record.Epoch != st.Epoch {
+			return fmt.Errorf("the epoch changed from %d to %d between the two reads", st.Epoch, facts.Record.Epoch)
+		}
 		last = string(st.Primary)
 		if err == nil && (st.Verdict == nil || st.Verdict.Reason != cluster.ServiceUnreachable || len(facts.Record.Unreached) == 0 ||
 			facts.Views["w1"].Nodes[st.Primary].Unreached.Epoch != st.Epoch) {

@@ -116,7 +116,6 @@ var rotatingTests = []string{
 	"TestService_MigrationFromKeepalived",
 	"TestService_OperationsUseNoDatabaseTerminology",
 	"TestService_TestClientsDetectSplitBrainUnderKeepalived",
-	"TestService_VIPLeavesNodeBehindHostFirewall",
 	"TestService_WorksWithTwoNodesAndExternalEtcd",
 	"TestSiteAddresses_FollowActiveNodeOfService",
 	"TestSiteAddresses_FollowPrimary",

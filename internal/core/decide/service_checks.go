@@ -44,8 +44,8 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 // holds the lease. If the active node has a problem but keeps the VIP, the Outcome explains why.
 func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	p := w.Record.Primary
-	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
-		return primaryFailure{why: cluster.PrimaryUnreachable, detail: w.describeUnreachableService(down)}, Outcome{}
+	if f := detectLostService(w, now); f.why != cluster.NoReason {
+		return f, Outcome{}
 	}
 	if f := detectUnreachedService(w, now); f.why != cluster.NoReason {
 		return f, Outcome{}

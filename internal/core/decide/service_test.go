@@ -163,6 +163,10 @@ func TestServiceCluster_DecidesWhenToFailOver(t *testing.T) {
 		{"never reached, with one node left", time.Hour, options{withUnreachedService(5, true, "db2")}, cluster.PrimaryUnreachable, "", ""},
 		{"never reached, with all nodes tried", time.Hour, options{withUnreachedService(5, true, "db2", "db3")}, cluster.ServiceUnreachable, "", ""},
 		{"never reached, and elected again", time.Hour, options{withUnreachedService(5, true, "db1")}, cluster.ServiceUnreachable, "", ""},
+		{"lost by one node, never reached by the other", time.Hour, options{withUnreachedService(5, false, "db2", "db3"), withView("db3", cluster.HealthDown, "db1")},
+			cluster.PrimaryUnreachable, "", "db2, db3 cannot reach"},
+		{"lost by one node, outdated report of the other", time.Hour, options{withUnreachedService(4, true), withView("db3", cluster.HealthDown, "db1")},
+			cluster.ServiceUnreachable, "", "db3 cannot reach"},
 		{"unreachable with flapping nodes", time.Hour, options{unreachable, flapping}, cluster.PrimaryUnreachable, "", ""},
 		{"resource check with flapping nodes", time.Hour, options{degraded, flapping}, cluster.NoReason, "", ""},
 
@@ -260,5 +264,21 @@ func TestServiceCluster_ShrinksToTwoNodesOnlyWithExternalStore(t *testing.T) {
 			t.Errorf("external store: %t: got %+v", external, plan)
 		}
 		requireServiceWords(t, append(plan.Effects, plan.Refused, PlanNodeRemoval(w, "db1", StoreMemberCounts{}, testNow).Refused)...)
+	}
+}
+
+func TestDetectLostService_IgnoresBlockedNodesWhileServiceIsReached(t *testing.T) {
+	for state, want := range map[cluster.HealthState]cluster.Reason{
+		cluster.HealthUp: cluster.NoReason, cluster.HealthSuspect: cluster.NoReason, cluster.HealthUnknown: cluster.PrimaryUnreachable,
+	} {
+		w := newServiceWorld(time.Hour, withUnreachedService(5, true))
+		for n, port := range map[cluster.NodeName]cluster.HealthState{"db4": cluster.HealthDown, "db5": state} {
+			view := w.Views["db2"]
+			view.Value.Nodes = map[cluster.NodeName]cluster.NodeView{"db1": {Port: cluster.HealthResult{State: port}}}
+			w.Settings.Nodes, w.Views[n] = append(w.Settings.Nodes, cluster.Node{Name: n}), view
+		}
+		if got := detectLostService(w, testNow).why; got != want {
+			t.Errorf("the probe of db5 is %q: got the failure %q, want %q", state, got, want)
+		}
 	}
 }
