@@ -315,7 +315,8 @@ unpack_golangci_lint() {
 
 # unpack_from_conda DIRECTORY VERSION COMMAND PACKAGE...: unpacks the packages into .cache/DIRECTORY,
 # and checks that COMMAND --version runs, unless COMMAND is empty. It takes a lock, because several
-# checkouts may share one .cache.
+# checkouts may share one .cache. The programs contain their installation path, so a moved directory
+# is unpacked again.
 unpack_from_conda() {
 	local prefix version=$2 command
 	prefix=$(readlink -m ".cache/$1")
@@ -324,12 +325,12 @@ unpack_from_conda() {
 	mkdir -p "${prefix%/*}"
 	(
 		flock 9
-		[[ $(cat "$prefix/VERSION" 2>/dev/null) == "$version" ]] && exit
+		[[ $(cat "$prefix/VERSION" 2>/dev/null) == "$version in $prefix" ]] && exit
 		command -v micromamba >/dev/null || exit 1
 		echo "setup: unpacking $version from conda-forge"
 		rm -rf "$prefix"
 		micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "$@" >&2 &&
-			{ ((${#command[@]} == 0)) || "$prefix/bin/${command[0]}" "${command[@]:1}" --version; } && echo "$version" >"$prefix/VERSION"
+			{ ((${#command[@]} == 0)) || "$prefix/bin/${command[0]}" "${command[@]:1}" --version; } && echo "$version in $prefix" >"$prefix/VERSION"
 	) 9>"$prefix.lock"
 }
 
