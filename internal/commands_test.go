@@ -37,13 +37,13 @@ func TestDocs_BatonCommandsAreValid(t *testing.T) {
 // TestDocs_MakeAndGoTestCommandsExist checks that the make targets, packages and tests in the
 // documentation's commands exist.
 func TestDocs_MakeAndGoTestCommandsExist(t *testing.T) {
-	targets, checked := readFile(t, "../Makefile"), 0
+	checked := 0
 	for _, page := range docPages(t) {
 		for _, command := range extractCommands(readFile(t, page)) {
 			switch words := command.words; {
 			case words[0] == "make" && len(words) > 1:
 				checked++
-				if !regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(words[1]) + `:`).MatchString(targets) {
+				if !hasMakeTarget(t, words[1]) {
 					t.Errorf("%s: the Makefile has no target %s", page, words[1])
 				}
 			case words[0] == "go" && len(words) > 2 && words[1] == "test":
@@ -137,6 +137,28 @@ func validateCommand(c docCommand) error {
 	return cmd.ValidateArgs(args)
 }
 
+// hasMakeTarget reports whether the Makefile, or the script behind one of its pattern rules, has the target.
+func hasMakeTarget(t *testing.T, target string) bool {
+	file, pattern := "Makefile", regexp.QuoteMeta(target)+":"
+	switch kind, name, hasName := strings.Cut(regexp.QuoteMeta(target), "-"); {
+	case hasName && kind == "test":
+		file, pattern = "scripts/test.sh", "suite_"+name+`\(`
+	case hasName && kind == "bench":
+		file, pattern = "scripts/bench.sh", `(\w+ \| )*`+name+`(\)| \|)`
+	}
+	return regexp.MustCompile(`(?m)^` + pattern).MatchString(readFile(t, "../"+file))
+}
+
+func TestMakefile_KeepsTargetsOfReleasedManuals(t *testing.T) {
+	for target := range strings.FieldsSeq(`build demo docs install packages page release sim sim-mutants
+		test test-all test-layouts test-load test-system bench-clients bench-evacuation bench-fleet bench-idle bench-load
+		bench-service bench-shared bench-sites bench-stock bench-switchover bench-systemd bench-web`) {
+		if !hasMakeTarget(t, target) {
+			t.Errorf("the Makefile has no target %s", target)
+		}
+	}
+}
+
 // checkGoTest checks that the package of a go test command exists, and the tests or benchmarks that
 // it selects.
 func checkGoTest(t *testing.T, page string, args []string) {
@@ -144,7 +166,7 @@ func checkGoTest(t *testing.T, page string, args []string) {
 	var dir string
 	for i, a := range args {
 		if strings.HasPrefix(a, "./") {
-			dir = filepath.Join("..", a)
+			dir = filepath.Join("..", strings.TrimSuffix(a, "..."))
 		}
 		if i == 0 || !slices.Contains([]string{"-run", "-bench"}, args[i-1]) || a == "^$" || a == "." || a == "XXX" {
 			continue
@@ -154,6 +176,9 @@ func checkGoTest(t *testing.T, page string, args []string) {
 		}
 	}
 
+	if strings.HasSuffix(dir, "/e2e") && !strings.Contains(strings.Join(args, " "), "-tags lab") {
+		t.Errorf("%s: go test %s runs no test without -tags lab", page, strings.Join(args, " "))
+	}
 	if _, err := os.Stat(dir); dir == "" || err != nil {
 		t.Errorf("%s: go test %s: there is no such package", page, strings.Join(args, " "))
 	}

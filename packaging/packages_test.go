@@ -7,11 +7,14 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestPackages_HaveExpectedContentsAndVersions builds the packages for this machine's architecture
 // and checks their contents.
 func TestPackages_HaveExpectedContentsAndVersions(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	for _, needed := range []string{"dpkg-deb", "rpm", "git"} {
 		if _, err := exec.LookPath(needed); err != nil {
 			t.Skipf("SKIPPED: %s is not installed", needed)
@@ -93,6 +96,7 @@ func checkPackageContents(t *testing.T, deb, rpm string, wanted ...string) (inDe
 // TestVersionScript_IncreasesWithEachCommit checks that each commit gets a higher version, also
 // within the same second and across releases.
 func TestVersionScript_IncreasesWithEachCommit(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip("SKIPPED: dpkg is not installed, so versions cannot be compared")
 	}

@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestReleaseScript_ReportsAllProblemsAndKeepsEarlierRelease(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	checkout := t.TempDir()
 	commandOutput(t, "sh", "-ec", `mkdir "$0/scripts" "$0/earlier"; cp ../scripts/release.sh "$0/scripts"; cd "$0"
 		commit() { git -c user.name=x -c user.email=x@example.org commit -q --allow-empty -m next; }

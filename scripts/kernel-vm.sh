@@ -7,7 +7,7 @@
 #
 # The guest sees this machine's files, but its changes are discarded. To run one test:
 #
-#   go test -exec "$PWD/scripts/kernel-vm.sh run 6.1" ./internal/fence -run TestOpen
+#   go test -tags integration -exec "$PWD/scripts/kernel-vm.sh run 6.1" ./internal/fence -run TestOpen
 set -euo pipefail
 export PATH=$PATH:/usr/sbin:/sbin
 

@@ -2,12 +2,13 @@
 # lint.sh [PACKAGE...]
 #
 # Runs all linters on the given Go packages, or on the whole repository. A finding of one linter
-# does not stop the others. Call it through `make lint` or `make check`, which set GO and
-# STATICCHECK.
+# does not stop the others. Call it through `make lint`, which sets GO and STATICCHECK.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 
 go=${GO:-go}
+# The build tags only add files, so one run with all of them checks every file.
+export GOFLAGS="${GOFLAGS:-} -tags=integration,lab"
 read -ra staticcheck <<<"${STATICCHECK:?is not set: run make lint}"
 golangci_baseline=2aa6d412f4f9a9d3ad9b2491e0ccac282f554efb
 packages=("$@")

@@ -6,6 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
+export GOFLAGS="${GOFLAGS:-} -tags=integration"
 
 # All tests of these packages depend on the kernel.
 kernel_packages=(./internal/fence/... ./internal/endpoint/{vip,routing/route} ./internal/monitor/{hostnet,hoststat,probe}

@@ -16,10 +16,10 @@ jobs:
       matrix:
         arguments:
           - vulncheck
-          - setup-system test-e2e
-          - setup-system systemd-images test-systemd
+          - test-system ONLY=test/e2e
+          - test-system ONLY=test/systemd/e2e
           - sim SEEDS=1000 FROM=${{ github.run_number }}000
-          - sim-mutants
+          - test-mutants
           - release check-release VERSION=0.0.0-nightly
     uses: ./.github/workflows/make.yml
     with:

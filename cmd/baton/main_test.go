@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +30,7 @@ func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 			if cond != "root" {
 				return false, fmt.Errorf("unknown condition %q", cond)
 			}
-			return os.Geteuid() == 0, nil
+			return testsuite.IsIntegration() && os.Geteuid() == 0, nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){"host": makeHost, "code": expectExitCode},
 	})

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestRestartExecutableCheck_RejectsIncompatibleBinary covers the check that runs before the agent
@@ -41,9 +42,10 @@ func TestRestartExecutableCheck_RejectsIncompatibleBinary(t *testing.T) {
 }
 
 func TestRestartExecutableCheck_DoesNotPassOnRealTimePriority(t *testing.T) {
+	testsuite.RequireRoot(t)
 	runtime.LockOSThread() // never unlocked, so the thread exits with the test
 	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0); err != nil {
-		t.Skipf("NOT TESTED: needs permission to use real-time priority: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "needs permission to use real-time priority: %v", err)
 	}
 	const policyField = "41" // in proc_pid_stat(5)
 	got, err := restartExecutable{program: "cut"}.runCommand(t.Context(), "-d", " ", "-f", policyField, "/proc/self/stat")

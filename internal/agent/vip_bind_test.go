@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -25,6 +24,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // setupTwoNamespaces creates two network namespaces connected by a veth pair, and moves this thread
@@ -32,9 +32,7 @@ import (
 // removed when the test ends.
 func setupTwoNamespaces(t *testing.T) (here int, there func(args ...string)) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("SKIPPED, NOTHING WAS TESTED: a network namespace needs root")
-	}
+	testsuite.RequireRoot(t)
 
 	// The thread is never unlocked, so it exits with the test and is not reused while in the
 	// namespace.

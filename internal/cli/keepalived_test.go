@@ -16,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // vrrpHost is a network namespace with a fake agent and a real keepalived.
@@ -55,9 +56,7 @@ func mustRun(t *testing.T, args ...string) {
 // of `baton config keepalived`.
 func newVRRPHosts(t *testing.T) [2]*vrrpHost {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, for network namespaces")
-	}
+	testsuite.RequireRoot(t)
 	keepalived := endpointtest.FindProgram(t, "keepalived")
 	self, err := os.Executable()
 	if err != nil {
@@ -79,7 +78,7 @@ func newVRRPHosts(t *testing.T) [2]*vrrpHost {
 			t.Fatal(err)
 		}
 		if out, err := exec.Command("ip", "netns", "add", h.name).CombinedOutput(); err != nil {
-			t.Skipf("NOT TESTED: needs the right to make network namespaces: %s", out)
+			testsuite.SkipMissing(t, testsuite.Capabilities, "needs the right to make network namespaces: %s", out)
 		}
 		t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", h.name).Run() })
 		hosts[i] = h

@@ -21,6 +21,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // lab is the test network: a database host, another node of the cluster, and a client host. Each is
@@ -67,9 +68,7 @@ type namespace struct {
 
 func requireRoot(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, for network namespaces and nftables")
-	}
+	testsuite.RequireRoot(t)
 }
 
 func newNamespace(t testing.TB) *namespace {
@@ -85,7 +84,7 @@ func newNamespace(t testing.TB) *namespace {
 	}()
 
 	if err := <-done; err != nil {
-		t.Skipf("NOT TESTED: needs permission to create network namespaces: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "needs permission to create network namespaces: %v", err)
 	}
 	t.Cleanup(func() { s.ns.Close() })
 	s.mustRun(func() error {

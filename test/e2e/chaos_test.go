@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -11,6 +13,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab/chaos"
 	"github.com/baton-db/baton/test/lab/disk"
 )
@@ -33,7 +36,7 @@ func runChaosSeed(t *testing.T, flavorName, seed string, flags ...string) {
 	t.Helper()
 	skipUnlessLabAvailable(t, flavorName)
 	if err := disk.CheckRequirements(); err != nil {
-		t.Skipf("NOT TESTED: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "%v", err)
 	}
 	server, _, err := serverbin.Find(flavorName)
 	noError(t, err)

@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -76,7 +79,7 @@ func TestEndpoints_RouteToActiveServiceNode(t *testing.T) {
 func startLabWithEndpoints(t *testing.T, endpoints ...string) *lab.Lab {
 	t.Helper()
 	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Endpoints: endpoints}); err != nil {
-		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the endpoints: %s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of the endpoints: %s", err)
 	}
 	return startLab(t, lab.Options{Endpoints: endpoints})
 }

@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -113,7 +115,7 @@ func skipUnlessLabAvailable(t *testing.T, flavorName string) {
 		dbtest.RequireServer(t, flavorName) // skips or fails the test if MySQL is not installed
 	}
 	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Flavor: flavorName}); err != nil {
-		t.Skipf("NOT TESTED: end-to-end tests need a lab, and this machine lacks a prerequisite:\n%s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "end-to-end tests need a lab, and this machine lacks a prerequisite:\n%s", err)
 	}
 }
 

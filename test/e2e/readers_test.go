@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -21,7 +24,7 @@ import (
 func TestReaderEndpoints_RouteToHealthyReplicas(t *testing.T) {
 	o := lab.Options{Binary: testEnv.binary, Readers: true, Endpoints: []string{"zone", "checks"}}
 	if err := lab.CheckRequirements(o); err != nil {
-		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the reader endpoints: %s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of the reader endpoints: %s", err)
 	}
 	l := startLab(t, o)
 	w := startReaderVIPMonitor(t, l)

@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -11,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -18,7 +21,7 @@ import (
 func TestLabBench_ComparesServiceFailoverWithKeepalived(t *testing.T) {
 	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Manager: lab.ManagerKeepalived,
 		Service: &lab.ServiceOptions{Program: lab.Nginx}}); err != nil {
-		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the benchmark:\n%s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of the benchmark:\n%s", err)
 	}
 	dir, err := os.MkdirTemp("", "be2e")
 	noError(t, err)

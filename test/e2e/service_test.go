@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/httpload"
 )
@@ -72,7 +75,7 @@ func startServiceLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
 	o.Binary = testEnv.binary
 	if err := lab.CheckRequirements(o); err != nil {
-		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the service lab:\n%s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of the service lab:\n%s", err)
 	}
 	return startLab(t, o)
 }

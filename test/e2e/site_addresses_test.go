@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/cloud/cloudtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -39,7 +42,7 @@ func TestSiteAddresses_FollowPrimary(t *testing.T) {
 		ExtraEndpoints: []map[string]any{{"name": "eip", "site": "cloud", "aws_eip": map[string]any{"id": "eipalloc-1",
 			"to": []string{"db4=" + cloudInstance}, "region": "eu-central-1", "keys_file": keys, "url": "http://" + cloudAPIAddress}}}}
 	if err := lab.CheckRequirements(o); err != nil {
-		t.Skipf("NOT TESTED: this machine lacks a prerequisite of a lab with sites: %s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of a lab with sites: %s", err)
 	}
 	l := startLab(t, o)
 	cloud, attachedTo := startElasticIPAPI(t, l)

@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -186,7 +189,7 @@ func forEachSiteFlavor(t *testing.T, o lab.Options, test func(*testing.T, *lab.L
 			o.Flavor, o.Defaults, o.ExtraConfig, o.Binary = name, true, withoutFailoverLimits(), testEnv.binary
 			o.Endpoints = []string{"dns"}
 			if err := lab.CheckRequirements(o); err != nil && name == flavor.MariaDB {
-				t.Skipf("NOT TESTED: this machine lacks a prerequisite of a lab with sites:\n%s", err)
+				testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks a prerequisite of a lab with sites:\n%s", err)
 			}
 			test(t, startLab(t, o))
 		})

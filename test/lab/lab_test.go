@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab/load"
 )
 
@@ -20,9 +21,7 @@ const testTimeout = time.Minute
 // newTestLab creates a lab that is removed when the test ends.
 func newTestLab(t *testing.T, o Options) *Lab {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NEEDS ROOT: builds a lab from network namespaces")
-	}
+	testsuite.RequireRoot(t)
 	if o.Manager == ManagerKeepalived {
 		endpointtest.FindProgram(t, "keepalived")
 	}

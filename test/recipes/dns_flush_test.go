@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const (
@@ -97,9 +98,7 @@ func enterApplicationHost(t *testing.T) *applicationHost {
 		for _, program := range []string{"nscd", "systemd-resolved", "sshd", "ssh", "dbus-daemon"} {
 			endpointtest.FindProgram(t, program, h.programs+"/usr/sbin", h.programs+"/lib/systemd", h.programs+"/usr/lib/systemd")
 		}
-		if os.Geteuid() != 0 {
-			t.Skip("namespaces require root")
-		}
+		testsuite.RequireRoot(t)
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.timeout", "3m")
 		cmd.Env = append(os.Environ(), isolatedVariable+"=1", "PATH="+h.path+":"+h.programs+"/lib/systemd:"+h.programs+"/usr/lib/systemd")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET}

@@ -1,32 +1,28 @@
-// Command runner runs the tests for the Makefile. It must run in the root of the repository.
+// Command runner does for scripts/test.sh what go test and gotestsum cannot. It must run in the root
+// of the repository.
 //
-//	runner test [-part PART | -run 'NAME...'] [-p N] [-v] [PACKAGE...] [-- GO-TEST-FLAG...]
 //	runner pool [-slots N] [-list] [-v] [NAME...]
 //	runner record-times
 //	runner build-releases
-//	runner targets STAGE...
-//
-// "test" runs go test on each package as plan.go specifies. Unlike go test, it fails if a name
-// matches no test, and it reports the skipped tests with their reasons.
+//	runner packages [-race] [-serial]
+//	runner summary FILE...
 //
 // "pool" runs the lab tests, the systemd tests, the tests on other versions and the mutants in one
 // schedule. It runs the named tests, or else those that tiers.go selects for the commit.
 // "record-times" copies the times that it has measured to times.txt.
 //
-// "targets" runs make targets, continues after failures, and prints a summary. Stages run one after
-// another. A stage is a list of targets, or several lists separated by "|" that run concurrently.
-// A list that begins with "nice:" runs at a lower priority.
+// "packages" prints the packages whose integration tests run with or without the race detector, and
+// alone or beside others, as plan.go specifies.
+//
+// "summary" reads the output of go test -json. It prints each reason for a skip once, the failures,
+// and the counts.
 package main
 
 import (
-	"cmp"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -39,12 +35,6 @@ func main() {
 
 func run(args []string, out io.Writer) error {
 	switch {
-	case len(args) > 0 && args[0] == "test":
-		o, err := parseTestOptions(args[1:])
-		if err != nil {
-			return err
-		}
-		return runTests(o, out)
 	case len(args) > 0 && (args[0] == "pool" || args[0] == "record-times"):
 		tests, err := listPoolTests()
 		if err != nil {
@@ -62,46 +52,10 @@ func run(args []string, out io.Writer) error {
 			return err
 		}
 		return supervise(timeout, args[2:])
-	case len(args) > 1 && args[0] == "targets":
-		return runTargets(cmp.Or(os.Getenv("MAKE"), "make"), args[1:], out)
+	case len(args) > 1 && args[0] == "summary":
+		return printSummary(args[1:], out)
+	case len(args) > 0 && args[0] == "packages":
+		return printPackages(args[1:], out)
 	}
 	return errors.New("unknown command; see go doc ./test/runner")
-}
-
-type testOptions struct {
-	part     part     // empty: ignore the parts
-	names    []string // empty: all tests
-	parallel int
-	verbose  bool
-	packages []string
-	goFlags  []string
-}
-
-func parseTestOptions(args []string) (testOptions, error) {
-	var o testOptions
-	if i := slices.Index(args, "--"); i >= 0 {
-		args, o.goFlags = args[:i], args[i+1:]
-	}
-	flags := flag.NewFlagSet("runner test", flag.ContinueOnError)
-	partName := flags.String("part", "", "run the tests of this part")
-	names := flags.String("run", "", "run these tests, separated by spaces")
-	flags.IntVar(&o.parallel, "p", 1, "number of packages to test at the same time")
-	flags.BoolVar(&o.verbose, "v", false, "also print the output of tests that pass")
-	if err := flags.Parse(args); err != nil {
-		return o, err
-	}
-
-	o.part, o.names, o.packages = part(*partName), strings.Fields(*names), flags.Args()
-	switch parts := slices.Concat(basicParts, systemParts); {
-	case o.part != "" && !slices.Contains(parts, o.part):
-		return o, fmt.Errorf("unknown part %q; use one of %v", o.part, parts)
-	case o.part != "" && len(o.names) > 0:
-		return o, errors.New("-part and -run cannot be combined")
-	case o.parallel < 1:
-		return o, errors.New("-p must be at least 1")
-	}
-	if len(o.packages) == 0 {
-		o.packages = []string{"work"} // all modules in go.work
-	}
-	return o, nil
 }

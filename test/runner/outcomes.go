@@ -2,17 +2,15 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
+	"strings"
 )
 
-// outcomeLogVar names the file in which "runner targets" collects the outcomes of all targets.
-const outcomeLogVar = "BATON_OUTCOME_LOG"
+const modulePrefix = "github.com/baton-db/baton/"
 
 // An outcome is a test that was skipped or has failed. Reason is the end of its log.
 type outcome struct {
@@ -20,39 +18,38 @@ type outcome struct {
 	Failed       bool
 }
 
-// reportOutcomes appends the outcomes to the log, or prints them if there is none.
-func reportOutcomes(outcomes []outcome, out io.Writer) error {
-	path := os.Getenv(outcomeLogVar)
-	if path == "" {
-		printOutcomes(outcomes, out)
-		return nil
-	}
-	line, err := json.Marshal(outcomes)
-	if err != nil {
-		return err
-	}
-	log, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return err
-	}
-	_, err = log.Write(append(line, '\n'))
-	return errors.Join(err, log.Close())
-}
-
-func readOutcomeLog(path string) ([]outcome, error) {
-	log, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	var all []outcome
-	for line := range bytes.Lines(log) {
-		var outcomes []outcome
-		if err := json.Unmarshal(line, &outcomes); err != nil {
-			return nil, fmt.Errorf("read the list of skipped and failed tests: %w", err)
+// printSummary implements "runner summary". gotestsum would list each of several hundred skipped tests.
+func printSummary(files []string, out io.Writer) error {
+	var outcomes []outcome
+	counts := map[string]int{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
 		}
-		all = append(all, outcomes...)
+		reports := map[string]*report{}
+		for line := range bytes.Lines(text) {
+			e := parseEvent(line)
+			if reports[e.Package] == nil {
+				reports[e.Package] = newReport(strings.TrimPrefix(e.Package, modulePrefix), false, io.Discard)
+			}
+			r := reports[e.Package]
+			r.handle(e)
+			switch {
+			case e.Test != "":
+				counts[e.Action]++
+			case e.Action == "fail" && !slices.Contains(slices.Collect(maps.Values(r.results)), "fail"):
+				counts[e.Action]++
+				r.outcomes = append(r.outcomes, outcome{Test: r.pkg, Reason: "  the package did not compile, or its tests did not end; see above", Failed: true})
+			}
+		}
+		for _, pkg := range slices.Sorted(maps.Keys(reports)) {
+			outcomes = append(outcomes, reports[pkg].outcomes...)
+		}
 	}
-	return all, nil
+	printOutcomes(outcomes, out)
+	fmt.Fprintf(out, "\nTests and subtests: %d passed, %d failed, %d skipped\n", counts["pass"], counts["fail"], counts["skip"])
+	return nil
 }
 
 // printOutcomes prints the failures last, so that their causes are at the end of a long log.

@@ -19,6 +19,7 @@ const repositoryRoot = "../.."
 
 type sourcePackage struct {
 	tests            []string
+	constraints      map[string]string // the build constraint of each test
 	startsGoroutines bool
 }
 
@@ -34,16 +35,20 @@ var parseRepository = sync.OnceValues(func() (map[string]sourcePackage, error) {
 		case !strings.HasSuffix(name, ".go"):
 			return nil
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(repositoryRoot, name), nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(repositoryRoot, name), nil, parser.SkipObjectResolution|parser.ParseComments)
 		if err != nil {
 			return err
 		}
 		p := packages[filepath.Dir(name)]
+		if p.constraints == nil {
+			p.constraints = map[string]string{}
+		}
 		for node := range ast.Preorder(file) {
 			switch n := node.(type) {
 			case *ast.FuncDecl:
 				if strings.HasSuffix(name, "_test.go") && strings.HasPrefix(n.Name.Name, "Test") {
 					p.tests = append(p.tests, n.Name.Name)
+					p.constraints[n.Name.Name] = buildConstraint(file)
 				}
 			case *ast.GoStmt:
 				p.startsGoroutines = true
@@ -73,39 +78,9 @@ func (p sourcePackage) hasTest(name string) bool {
 	return slices.ContainsFunc(p.tests, func(test string) bool { return matchesName(topLevel, test) })
 }
 
-func readMakefile(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repositoryRoot, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.ReplaceAll(string(text), "\\\n", " ")
-}
-
-func TestPlan_ListsOnlyExistingTests(t *testing.T) {
-	packages := repositoryPackages(t)
-	for _, table := range []map[string][]string{systemTests, basicTests} {
-		for pkg, names := range table {
-			if len(packages[pkg].tests) == 0 {
-				t.Errorf("%s is not a package with tests", pkg)
-			}
-			for _, name := range names {
-				if !packages[pkg].hasTest(name) {
-					t.Errorf("%s has no test %s", pkg, name)
-				}
-			}
-		}
-	}
-	for pkg := range systemTests {
-		if _, ok := basicTests[pkg]; ok {
-			t.Errorf("%s is in both systemTests and basicTests", pkg)
-		}
-	}
-}
-
 func TestPlan_ListsOnlyExistingPackages(t *testing.T) {
 	packages := slices.Collect(maps.Keys(repositoryPackages(t)))
-	for _, pattern := range slices.Concat(corePackages, packagesWithoutGoroutines, otherRaceExceptions, serialPackages) {
+	for _, pattern := range slices.Concat(packagesWithoutGoroutines, otherRaceExceptions, serialPackages) {
 		if !slices.ContainsFunc(packages, func(pkg string) bool { return matchesAny(pkg, []string{pattern}) }) {
 			t.Errorf("no package matches %s", pattern)
 		}
@@ -120,40 +95,46 @@ func TestPlan_PackagesThatStartGoroutinesRunWithRaceDetector(t *testing.T) {
 	}
 }
 
-func TestMakefile_ListsOnlyExistingTests(t *testing.T) {
+func TestScripts_ListOnlyExistingTests(t *testing.T) {
 	packages := slices.Collect(maps.Values(repositoryPackages(t)))
-	makefile := strings.ReplaceAll(readMakefile(t), "$(ONLY)", "")
-	names := regexp.MustCompile(`\bTest[A-Z]\w*(\.\*)?`).FindAllString(makefile, -1)
+	var names []string
+	for _, script := range []string{"Makefile", "scripts/test.sh", "scripts/bench.sh"} {
+		text, err := os.ReadFile(filepath.Join(repositoryRoot, script))
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, regexp.MustCompile(`\bTest[A-Z]\w*(\.\*)?`).FindAllString(strings.ReplaceAll(string(text), "${ONLY:-}", ""), -1)...)
+	}
 	if len(names) < 10 {
-		t.Fatalf("found only these test names in the Makefile: %v", names)
+		t.Fatalf("found only these test names in the scripts: %v", names)
 	}
 	for _, name := range names {
 		if !slices.ContainsFunc(packages, func(p sourcePackage) bool { return p.hasTest(name) }) {
-			t.Errorf("the Makefile names the test %s, which does not exist", name)
+			t.Errorf("a script names the test %s, which does not exist", name)
 		}
 	}
 }
 
-func TestMakefile_RunsAndDocumentsEveryPartOfTestSuite(t *testing.T) {
-	makefile := readMakefile(t)
-	recipe := func(target string) string {
-		return regexp.MustCompile(`(?m)^` + target + `:.*\n(\t.*\n)+`).FindString(makefile)
+func buildConstraint(file *ast.File) string {
+	for _, group := range file.Comments {
+		if constraint, ok := strings.CutPrefix(group.List[0].Text, "//go:build "); ok {
+			return constraint
+		}
 	}
-	for suite, parts := range map[string][]part{"test": basicParts, "test-system": systemParts} {
-		for _, p := range parts {
-			target := "test-" + string(p)
-			if !slices.Contains(strings.Fields(strings.ReplaceAll(recipe(suite), "'", " ")), target) {
-				t.Errorf("make %s does not run %s", suite, target)
+	return ""
+}
+
+// A lab test without its tag would run in go test ./..., and CI would never run another test with that
+// tag or with an unknown one.
+func TestBuildTags_MatchThePool(t *testing.T) {
+	for pkg, source := range repositoryPackages(t) {
+		for test, constraint := range source.constraints {
+			want := []string{"", "integration"}
+			if slices.Contains(labPackages, pkg) || pooledPackageTests[pkg] == test {
+				want = []string{"lab"}
 			}
-			command := "-part " + string(p) + " "
-			if p == partPool {
-				command = "$(RUN_POOL) "
-			}
-			if !strings.Contains(recipe(target), command) {
-				t.Errorf("make %s does not run the part %s", target, p)
-			}
-			if !strings.Contains(makefile, "#   make "+target+" ") {
-				t.Errorf("make help does not list %s", target)
+			if !slices.Contains(want, constraint) {
+				t.Errorf("%s %s has the build constraint %q, want one of %q", pkg, test, constraint, want)
 			}
 		}
 	}

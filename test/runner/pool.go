@@ -92,13 +92,13 @@ func (p *pool) run(jobs []poolJob, slots int) (err error) {
 	p.start, p.left = time.Now(), len(jobs)
 	schedule(jobs, slots, p.runJob)
 
-	err = reportOutcomes(p.outcomes, p.out)
+	printOutcomes(p.outcomes, p.out)
 	if len(p.failed) > 0 {
 		slices.Sort(p.failed)
-		err = errors.Join(err, fmt.Errorf("tests failed; to repeat them: %s=%d make test-pool ONLY='%s'",
-			testsuite.RotationEnv, p.rotation, strings.Join(p.failed, " ")))
+		return fmt.Errorf("tests failed; to repeat them: %s=%d make test-system ONLY='%s'",
+			testsuite.RotationEnv, p.rotation, strings.Join(p.failed, " "))
 	}
-	return err
+	return nil
 }
 
 func (p *pool) binary(pkg string) string {
@@ -109,8 +109,8 @@ func (p *pool) compile(pkg string) error {
 	if _, err := os.Stat(p.binary(pkg)); err == nil {
 		return nil
 	}
-	race := usesRaceDetector(pkg) && hasCCompiler()
-	cmd := goCommand(race, "test", "-c", "-vet=off", "-ldflags=-s -w", fmt.Sprintf("-race=%t", race), "-o", p.binary(pkg), "./"+pkg)
+	race := usesRaceDetector(pkg)
+	cmd := goCommand(race, "test", "-c", "-tags=integration,lab", "-vet=off", "-ldflags=-s -w", fmt.Sprintf("-race=%t", race), "-o", p.binary(pkg), "./"+pkg)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("compile the tests of %s: %w\n%s", pkg, err, out)
 	}
@@ -151,7 +151,7 @@ func (p *pool) runJob(j poolJob) {
 	result := "pass"
 	if err != nil {
 		result = "fail"
-		r.finish(err, cpuTime(cmd))
+		r.printFailure(err)
 		if len(running) == 0 && !hasFailed { // the failure is outside the tests
 			running = j.tests
 		}

@@ -69,7 +69,7 @@ func TestPool_ReportsFailuresOnceAndRecordsTimes(t *testing.T) {
 
 	var out strings.Builder
 	err := runPool(all, nil, &out)
-	assertMatches(t, fmt.Sprint(err), `BATON_ROTATION=3 make test-pool ONLY='TestExits TestFails TestMissing'`)
+	assertMatches(t, fmt.Sprint(err), `BATON_ROTATION=3 make test-system ONLY='TestExits TestFails TestMissing'`)
 	assertMatches(t, out.String(), `PASS .* TestPasses`, `wrong value`, `last output`, `no test matches TestMissing`, `NOT TESTED: .* unpack absent`)
 	if n := strings.Count(out.String(), "--- FAIL: TestFails"); n != 1 {
 		t.Errorf("the failing test ran %d times", n)
@@ -86,6 +86,7 @@ func TestPool_ReportsFailuresOnceAndRecordsTimes(t *testing.T) {
 }
 
 func TestSupervise_KillsAllProcessesOfJobAfterTimeout(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	// The output ends only when the detached process has exited too.
 	out, err := exec.Command("/proc/self/exe", "supervise", "200ms", "sh", "-c", "setsid -f sleep 3600; sleep 3600").CombinedOutput()
 	if err == nil {
@@ -95,6 +96,7 @@ func TestSupervise_KillsAllProcessesOfJobAfterTimeout(t *testing.T) {
 }
 
 func TestRotation_AdvancesWithEachCommit(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	enterDirectory(t, nil)
 	t.Setenv(testsuite.RotationEnv, "")
 	for want := 1; want <= 2; want++ {

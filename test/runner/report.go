@@ -12,15 +12,20 @@ import (
 	"time"
 )
 
-// slowTest is the duration from which a passing test gets its own line, to show progress.
-const slowTest = 20 * time.Second
-
 // event is one line of go test -json.
 type event struct {
 	Action  string
 	Test    string
 	Output  string
-	Elapsed float64
+	Package string
+}
+
+func parseEvent(line []byte) event {
+	var e event
+	if json.Unmarshal(line, &e) != nil { // an error of the go command itself
+		return event{Action: "output", Output: string(line) + "\n"}
+	}
+	return e
 }
 
 // A report reads the output of go test -json for one package. It prints the output of each failed
@@ -33,7 +38,6 @@ type report struct {
 	// onTestEnd, if set, receives the end of each top-level test and shows the progress.
 	onTestEnd func(event)
 
-	isCached    bool // go test has replayed an earlier result
 	partialLine []byte
 	output      map[string][]string // unprinted lines by top-level test; "" is the package itself
 	logs        map[string][]string // log messages by test
@@ -53,11 +57,7 @@ func (r *report) Write(p []byte) (int, error) {
 		if !found {
 			return len(p), nil
 		}
-		var e event
-		if json.Unmarshal(line, &e) != nil { // an error of the go command itself
-			e = event{Action: "output", Output: string(line) + "\n"}
-		}
-		r.handle(e)
+		r.handle(parseEvent(line))
 		r.partialLine = rest
 	}
 }
@@ -66,7 +66,6 @@ func (r *report) handle(e event) {
 	topLevel, _, _ := strings.Cut(e.Test, "/")
 	switch e.Action {
 	case "output", "build-output":
-		r.isCached = r.isCached || e.Test == "" && strings.HasSuffix(e.Output, "\t(cached)\n")
 		r.addOutput(topLevel, e)
 	case "pass", "fail", "skip":
 		if e.Test == "" {
@@ -113,11 +112,8 @@ func (r *report) addOutcome(e event) {
 }
 
 func (r *report) endTest(e event) {
-	switch {
-	case e.Action == "fail":
+	if e.Action == "fail" {
 		r.printOutput(e.Test)
-	case e.Elapsed >= slowTest.Seconds() && !r.verbose && r.onTestEnd == nil:
-		fmt.Fprintf(r.out, "      %s: %s passed in %.0fs\n", r.pkg, e.Test, e.Elapsed)
 	}
 	delete(r.output, e.Test)
 	if r.onTestEnd != nil {
@@ -131,18 +127,13 @@ func (r *report) printOutput(test string) {
 	}
 }
 
-// finish prints the result of the package. After a failure it also prints the output outside of
-// tests and the output of tests that never ended, which contains panics and timeouts.
-func (r *report) finish(err error, cpu time.Duration) {
-	elapsed := time.Since(r.start).Seconds()
-	if err == nil {
-		fmt.Fprintf(r.out, "ok    %s (%.1fs, CPU %.1fs)\n", r.pkg, elapsed, cpu.Seconds())
-		return
-	}
+// printFailure prints the output outside of tests and the output of tests that never ended, which
+// contains panics and timeouts.
+func (r *report) printFailure(err error) {
 	for _, test := range slices.Backward(slices.Sorted(maps.Keys(r.output))) {
 		r.printOutput(test)
 	}
-	fmt.Fprintf(r.out, "FAIL  %s (%.1fs): %v\n", r.pkg, elapsed, err)
+	fmt.Fprintf(r.out, "FAIL  %s (%.1fs): %v\n", r.pkg, time.Since(r.start).Seconds(), err)
 }
 
 // checkNamesMatched returns an error if one of the names matched no test. The name of a subtest is

@@ -109,17 +109,14 @@ func listPoolTests() ([]poolTest, error) {
 	return all, err
 }
 
-// splitLabTest returns a lab test, and those of its subtests that have a tier of their own. It omits
-// what make test runs.
+// splitLabTest returns a lab test, and those of its subtests that have a tier of their own.
 func splitLabTest(pkg, name string) []poolTest {
-	if slices.Contains(basicTests[pkg], name) || slices.Contains(benchmarkTests, name) {
+	if slices.Contains(benchmarkTests, name) {
 		return nil
 	}
-	subtestsIn := func(lists ...[]string) []string {
-		return slices.DeleteFunc(slices.Concat(lists...), func(n string) bool { return !strings.HasPrefix(n, name+"/") })
-	}
-	tests := []poolTest{{pkg: pkg, name: name, run: []string{name}, skip: subtestsIn(basicTests[pkg], rotatingTests)}}
-	for _, sub := range subtestsIn(rotatingTests) {
+	subtests := slices.DeleteFunc(slices.Clone(rotatingTests), func(n string) bool { return !strings.HasPrefix(n, name+"/") })
+	tests := []poolTest{{pkg: pkg, name: name, run: []string{name}, skip: subtests}}
+	for _, sub := range subtests {
 		tests = append(tests, poolTest{pkg: pkg, name: sub, run: []string{sub}})
 	}
 	return tests
@@ -130,7 +127,7 @@ func splitLabTest(pkg, name string) []poolTest {
 func selectTests(all []poolTest, patterns []string, rotation int) ([]poolTest, error) {
 	for _, p := range patterns {
 		if !slices.ContainsFunc(all, func(t poolTest) bool { return t.isIn([]string{p}) }) {
-			return nil, fmt.Errorf("no test matches %s; make list-tests ONLY='.*' shows the names", p)
+			return nil, fmt.Errorf("no test matches %s; go run ./test/runner pool -list '.*' shows the names", p)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(t poolTest) bool {

@@ -152,10 +152,11 @@ var rotatingTests = []string{
 	"test/e2e@mariadb-new",
 }
 
-// benchmarkTests only measure. Each has a make target of its own.
+// benchmarkTests only measure. scripts/bench.sh runs them.
 var benchmarkTests = []string{"TestIdleBenchmark_BesideLastRelease", "TestOutages_MeasureDowntimePerFault", "TestRewindBenchmark_BesideReclone", "TestVerifyBenchmark_BesidePtTableChecksum", "TestWebUI_BenchmarkResponseTimes"}
 
-// pooledPackageTests names the tests outside labPackages that belong to the pool.
+// pooledPackageTests names the tests outside labPackages that belong to the pool. Their files have the
+// build tag lab.
 var pooledPackageTests = map[string]string{
 	"internal/web":     "TestSSO_WorksWithRealBrowserAndProvider",
 	"internal/cli":     "TestFleetPage_WorksInRealBrowser",
@@ -179,7 +180,7 @@ var (
 		systemdPackage, "TestWebUI_.*", ".*RealBrowser.*", ".*@frr-new",
 		"TestLoad_(BusyServer|FailoverWaits|Reclone|Switchover).*", "TestLabBench_.*", "TestQuickVerify_.*", "TestEndpoints_.*", "TestThreeSites_.*",
 		"TestFailover_WorksWithSevenServers", "TestErrantTransactions_OnReplicasAreResolved", "TestService_(FailsOver|FailoverFollows|Operations).*",
-		"TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*",
+		"TestChaos_.*", "TestFleetRoll_.*", "TestReaderEndpoints_.*", "TestBufferPoolWarmUp_.*", "TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin",
 	}
 )
 

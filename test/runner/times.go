@@ -62,9 +62,6 @@ func appendMeasuredTime(id string, u usage, out io.Writer) {
 	}
 }
 
-// id returns the name under which the time of a package in this part is recorded.
-func (p part) id(pkg string) string { return pkg + ":" + string(p) }
-
 // recordTimes updates the recorded times from the measured ones, and drops the tests that no longer
 // exist.
 func recordTimes(tests []poolTest) error {
@@ -72,10 +69,9 @@ func recordTimes(tests []poolTest) error {
 	if err != nil {
 		return err
 	}
-	text := "# Wall and CPU seconds of each test, servers and agents included. CPU 0: not measured.\n# Update this file with make record-times.\n"
+	text := "# Wall and CPU seconds of each test, servers and agents included. CPU 0: not measured.\n# Update this file with go run ./test/runner record-times.\n"
 	for _, id := range slices.Sorted(maps.Keys(times)) {
-		pkg, _, _ := strings.Cut(id, ":")
-		if _, err := os.Stat(pkg); err == nil || slices.ContainsFunc(tests, func(t poolTest) bool { return t.id() == id }) {
+		if slices.ContainsFunc(tests, func(t poolTest) bool { return t.id() == id }) {
 			text += times[id].line(id)
 		}
 	}

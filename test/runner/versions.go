@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/baton-db/baton/test/lab/released"
 )
@@ -35,32 +34,24 @@ func (v version) environment() ([]string, error) {
 	return []string{v.variable + "=" + path}, nil
 }
 
-// testsOf returns the tests of a package that a part runs, for this version.
-func (v version) testsOf(pkg string, p part) poolTest {
-	s := assignTests(pkg)[p]
-	if s.invert {
-		return poolTest{pkg: pkg, skip: s.names, version: v}
-	}
-	return poolTest{pkg: pkg, run: s.names, version: v}
-}
-
 // versionTests returns the tests that the pool repeats on additional versions.
 func versionTests() []poolTest {
 	mariadb := version{"mariadb-new", "BATON_MARIADBD", "mariadb/bin/mariadbd"}
 	all := []poolTest{
-		{pkg: e2ePackage, version: mariadb, run: slices.Concat(basicTests[e2ePackage],
-			[]string{"TestFailover_LosesNoWritesForAnyPrimaryFault/agent-kill", "TestReclone_ReplicaGetsCopyAndReplicatesAgain"})},
-		version{"haproxy-new", "BATON_HAPROXY", "haproxy/bin/haproxy"}.testsOf("internal/endpoint/proxy/haproxy", partThirdParty),
-		version{"frr-new", "PATH", "frr/bin"}.testsOf("internal/endpoint/routing/frr", partThirdParty),
+		{pkg: e2ePackage, version: mariadb, run: []string{"TestFailover_LosesNoWritesForAnyPrimaryFault/(crash|power|freeze|partition|agent-kill)",
+			"TestSwitchoverUnderLoad_InterruptsNoConnectOrLogin", "TestReclone_ReplicaGetsCopyAndReplicatesAgain"}},
+		{pkg: "internal/endpoint/proxy/haproxy", version: version{"haproxy-new", "BATON_HAPROXY", "haproxy/bin/haproxy"}},
+		{pkg: "internal/endpoint/routing/frr", version: version{"frr-new", "PATH", "frr/bin"}},
 		{pkg: "internal/endpoint/dns/rfc2136", version: version{"pdns-new", "PATH", "pdns/bin"},
 			run: []string{"TestEndpoint_WorksWithRealNameServers/powerdns", "TestPowerDNS_.*"}},
 	}
 	for _, pkg := range []string{"db/binlog/txreport", "db/binlog/backfill", "db/datadir", "db/mariadb", "ops/preflight"} {
-		all = append(all, mariadb.testsOf("internal/"+pkg, partIntegration))
+		all = append(all, poolTest{pkg: "internal/" + pkg, version: mariadb, skip: []string{".*/mysql"}})
 	}
 	for _, name := range []string{"mysql-5.7", "mysql-8.0", "mysql-8.4"} {
 		mysql := version{name, "BATON_MYSQLD", name + "/bin/mysqld"}
-		all = append(all, poolTest{pkg: "internal/db/mysql", version: mysql}, mysql.testsOf("internal/agent/errant", partThirdParty))
+		all = append(all, poolTest{pkg: "internal/db/mysql", version: mysql},
+			poolTest{pkg: "internal/agent/errant", version: mysql, run: []string{"TestRewindOnMySQL_.*"}})
 	}
 	return all
 }

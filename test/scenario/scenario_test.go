@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/scenario"
 	"github.com/baton-db/baton/test/sim"
 )
@@ -37,6 +38,10 @@ const seedsPerScript = 5
 
 // TestScenarios_PassInSimulator runs every script that the simulator supports, with several seeds.
 func TestScenarios_PassInSimulator(t *testing.T) {
+	seeds := uint64(seedsPerScript)
+	if !testsuite.IsIntegration() {
+		seeds = 1
+	}
 	for name, text := range loadScripts(t) {
 		t.Run(name, func(t *testing.T) {
 			s, err := scenario.Parse(text)
@@ -46,7 +51,7 @@ func TestScenarios_PassInSimulator(t *testing.T) {
 			if !s.RunsIn(scenario.InSimulator) {
 				t.Skipf("only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 			}
-			for seed := range uint64(seedsPerScript) {
+			for seed := range seeds {
 				if err := scenario.Run(t.Context(), s, sim.NewScriptedCluster(s.Cluster, seed, false), func(string, ...any) {}); err != nil {
 					again := sim.NewScriptedCluster(s.Cluster, seed, true)
 					err := scenario.Run(t.Context(), s, again, t.Logf)

@@ -5,10 +5,12 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestRun_InvariantsHoldAcrossOperations runs every operation six times on each flavor. make sim runs more.
 func TestRun_InvariantsHoldAcrossOperations(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	sums := map[string]*Summary{flavor.MariaDB: {}, flavor.MySQL: {}}
 	for seed := range uint64(6 * 2 * len(operations)) {
 		r := Run(Options{Seed: seed, Operations: true})

@@ -1,12 +1,16 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
+)
 
 // TestReadiness_FailoverSucceedsIfClusterIsReportedReady checks the readiness verdict in many more
 // clusters than the full runs do, by skipping the random faults before the check.
 func TestReadiness_FailoverSucceedsIfClusterIsReportedReady(t *testing.T) {
 	seeds := 60
-	if testing.Short() {
+	if !testsuite.IsIntegration() {
 		seeds = 20
 	}
 	var sum ReadinessProbes

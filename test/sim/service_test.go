@@ -4,10 +4,13 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestRun_ServiceInvariantsHoldUnderRandomFaults runs a small number of seeds. make sim runs more.
 func TestRun_ServiceInvariantsHoldUnderRandomFaults(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	var sum Summary
 	begun := time.Now()
 	for seed := range uint64(30) {

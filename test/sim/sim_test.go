@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestRun_InvariantsHoldUnderRandomFaults runs a small number of seeds. make sim runs more.
@@ -14,7 +15,7 @@ func TestRun_InvariantsHoldUnderRandomFaults(t *testing.T) {
 	var sum Summary
 	begun := time.Now()
 	seeds := uint64(60)
-	if testing.Short() {
+	if !testsuite.IsIntegration() {
 		seeds = 10
 	}
 	for seed := range seeds {
@@ -33,7 +34,7 @@ func TestRun_InvariantsHoldUnderRandomFaults(t *testing.T) {
 		t.Errorf("too little activity for a meaningful test: %d primary changes and %d acknowledged writes in %d runs",
 			sum.Switches, sum.AckedWrites, sum.Runs)
 	}
-	if testing.Short() {
+	if !testsuite.IsIntegration() {
 		return
 	}
 

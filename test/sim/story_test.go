@@ -4,12 +4,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestScriptedFaultSequences_CompleteWithoutViolations runs each story with a few seeds. No run may fail, and at least one
 // must reach the situation that the story tests. Package mutants verifies that the stories detect
 // the bugs that they target.
 func TestScriptedFaultSequences_CompleteWithoutViolations(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	for _, name := range StoryNames() {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 			completed := 0

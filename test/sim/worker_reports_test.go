@@ -1,8 +1,13 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
+)
 
 func TestRun_InvariantsHoldForAnyWorkerReport(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	var sum Summary
 	for seed := range uint64(12) {
 		r := Run(Options{Seed: seed, Reports: true})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	labnet "github.com/baton-db/baton/test/lab/network"
 )
 
@@ -21,9 +22,7 @@ import (
 // time of one poll including the kernel's part, the resulting share of a CPU, and the retained
 // memory.
 func BenchmarkKeepaliveMonitor(b *testing.B) {
-	if os.Geteuid() != 0 {
-		b.Skip("NOT MEASURED: needs root, for network namespaces")
-	}
+	testsuite.RequireRoot(b)
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			l := labnet.Network{Prefix: fmt.Sprintf("bt-probes-%d-%d-%d-", os.Getpid(), n, b.N)}

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/fence/conntable"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // inputAfterTakeover returns the input of db2 after it has taken over from db1 in epoch 6.
@@ -149,9 +149,7 @@ func TestStaleConnResetter_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
 
 // The test runs on one host, with one client that has reconnected and one that has not.
 func TestStaleConnResetter_SkipsReconnectedClients(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, for raw sockets")
-	}
+	testsuite.RequireRoot(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // eximServer is a real exim on its own address in 127.0.0.0/8. It keeps accepted mails in its
@@ -49,9 +50,7 @@ const (
 func startExim(t *testing.T, login string) *eximServer {
 	t.Helper()
 	exim := endpointtest.FindProgram(t, "exim4")
-	if os.Getuid() != 0 {
-		t.Skip("NOT TESTED: exim4 requires root")
-	}
+	testsuite.RequireRoot(t)
 	dir, err := os.MkdirTemp("", "baton-exim-") // exim's own user needs access
 	if err != nil {
 		t.Fatal(err)

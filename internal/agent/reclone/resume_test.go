@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestRecloneResume_ReadsJournalOfEarlierVersions(t *testing.T) {
@@ -26,11 +28,12 @@ func TestRecloneResume_ReadsJournalOfEarlierVersions(t *testing.T) {
 }
 
 func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
+	testsuite.RequireRoot(t)
 	r := newRecloneFixture(t)
 	dir := string(r.place)
 	mount := func() {
 		if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
-			t.Skipf("cannot mount here: %v", err)
+			testsuite.SkipMissing(t, testsuite.Capabilities, "cannot mount here: %v", err)
 		}
 	}
 	mount()

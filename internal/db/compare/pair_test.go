@@ -18,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // testServer is a real server with Baton's accounts and a Reader.
@@ -31,6 +32,7 @@ type testServer struct {
 // startServer starts a MySQL version that scripts/setup.sh has unpacked, or the default server.
 func startServer(t *testing.T, flavorName, version string, id uint32, args ...string) *testServer {
 	t.Helper()
+	testsuite.RequireIntegration(t, "a database server")
 	if version != "" {
 		path, _ := filepath.Abs("../../../.cache/mysql-" + version + "/bin/mysqld")
 		if _, err := os.Stat(path); err != nil {

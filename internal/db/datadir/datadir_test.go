@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 var testTime = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
@@ -96,6 +98,7 @@ func TestInstallCopy_ReplacesAndRestoresData(t *testing.T) {
 // TestBeginCopy_CopiesSELinuxLabel checks the copy's label. With a different label, SELinux does
 // not let the server open the copy.
 func TestBeginCopy_CopiesSELinuxLabel(t *testing.T) {
+	testsuite.RequireRoot(t)
 	const name, label = "security.selinux", "system_u:object_r:mysqld_db_t:s0"
 	p := newOldDataDir(t)
 	if err := unix.Lsetxattr(string(p), name, []byte(label), 0); err != nil {

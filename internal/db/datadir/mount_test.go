@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const (
@@ -26,9 +28,10 @@ func noError(t *testing.T, err error) {
 
 func mountForTest(t *testing.T, source, dir, kind string, flags uintptr) {
 	t.Helper()
+	testsuite.RequireRoot(t)
 	noError(t, os.MkdirAll(dir, 0o700))
 	if err := unix.Mount(source, dir, kind, flags, ""); err != nil {
-		t.Skipf("cannot mount here: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "cannot mount here: %v", err)
 	}
 	t.Cleanup(func() { noError(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -164,18 +163,12 @@ func runAsRootArgs() []string {
 	return nil
 }
 
-// RequiredFlavorsEnvVar is the environment variable that lists required flavors, separated by
-// spaces. If a listed flavor is not installed, the test fails instead of being skipped.
-const RequiredFlavorsEnvVar = "BATON_REQUIRE"
-
 // RequireServer returns the server binary of a flavor and its version. If none is installed, it
 // skips the test with a prominent message, or fails the test if the environment requires that
-// flavor.
+// flavor. It makes the test an integration test.
 func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	t.Helper()
-	if flavorName == flavor.MySQL {
-		testsuite.CheckProgramAllowed(t, "MySQL")
-	}
+	testsuite.RequireIntegration(t, "a database server")
 	mysqld, version, err := serverbin.Find(flavorName)
 	if err == nil && flavorName == flavor.MariaDB {
 		_, err = exec.LookPath(serverbin.ToolPath(mysqld, "mariadb-install-db"))
@@ -183,9 +176,9 @@ func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	if err == nil {
 		return mysqld, version
 	}
-	if slices.Contains(strings.Fields(os.Getenv(RequiredFlavorsEnvVar)), flavorName) || serverbin.FromEnv(flavorName) != "" {
+	if serverbin.FromEnv(flavorName) != "" {
 		t.Fatalf("NOTHING WAS TESTED, but the environment requires this server: %v", err)
 	}
-	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)
+	testsuite.SkipMissing(t, flavorName, "%v", err)
 	return "", ""
 }

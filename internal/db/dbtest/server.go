@@ -18,6 +18,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // WaitTimeout is how long a test waits for an expected event.
@@ -59,10 +60,10 @@ func Start(t testing.TB, o Options) *Server {
 	if o.Flavor == "" {
 		o.Flavor = flavor.MariaDB
 	}
-	if o.Flavor == flavor.MariaDB && os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, because MariaDB's root account uses unix_socket authentication")
-	}
 	mysqld, version := RequireServer(t, o.Flavor)
+	if o.Flavor == flavor.MariaDB {
+		testsuite.RequireRoot(t) // MariaDB's root account uses unix_socket authentication
+	}
 	from, err := dataDirTemplates.dirFor(o.Flavor, mysqld, version)
 	if err != nil {
 		t.Fatal(err)

@@ -7,13 +7,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // The container has its own directory with a shell as its binary, and an absolute symbolic link to its
 // option file. The host has another file at the link's target.
 func TestContainer_OptionsAreReadWithoutRunningItsBinary(t *testing.T) {
+	testsuite.RequireRoot(t)
 	if err := exec.Command("unshare", "--mount", "true").Run(); err != nil {
-		t.Skipf("NOT TESTED: cannot create a mount namespace: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "cannot create a mount namespace: %v", err)
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "target.cnf"), []byte("[mysqld]\nread_only\n"), 0o644); err != nil {

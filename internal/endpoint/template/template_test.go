@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/endpoint/template"
 	"github.com/baton-db/baton/internal/platform/runcmd"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
@@ -115,9 +116,7 @@ func TestSet_RendersFileWithPermissionsAndReloadsOnce(t *testing.T) {
 }
 
 func TestSet_SetsFileOwner(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root can change the owner of a file")
-	}
+	testsuite.RequireRoot(t)
 	w := newFixture(t)
 	w.o.UID, w.o.GID = 65534, 65534
 	if err := w.open(t).Set(t.Context(), db1Target()); err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // These tests use a switch, two database hosts, a client on the same network and a client behind a
@@ -61,9 +62,7 @@ var labs atomic.Int64
 // run on every host before it gets an interface.
 func newLab(t testing.TB, before ...func(*host)) *lab {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: these tests make network namespaces and need root")
-	}
+	testsuite.RequireRoot(t)
 	for _, tool := range []string{"ip", "nft", "ss"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("SKIPPED: these tests need %s (packages iproute2 and nftables)", tool)

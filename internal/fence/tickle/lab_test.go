@@ -22,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/lab/network"
 )
 
@@ -53,15 +54,13 @@ func serviceAddrs() []netip.AddrPort {
 
 func newLab(t testing.TB, name string) *lab {
 	t.Helper()
+	testsuite.RequireRoot(t)
 	for _, program := range []string{"ip", "nft", "sysctl"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("NOT TESTED: needs %s", program)
 		}
 	}
 
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, for network namespaces")
-	}
 	l := &lab{t: t, Network: network.Network{Prefix: fmt.Sprintf("bt-tickle-%d-%s-", os.Getpid(), name)}}
 	t.Cleanup(func() {
 		if err := l.Remove(context.Background()); err != nil {

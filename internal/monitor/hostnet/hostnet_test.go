@@ -14,15 +14,14 @@ import (
 
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/monitor/hostnet"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // enterTestNamespace runs the rest of a test in a new network namespace, with one interface that
 // has an IPv4 and an IPv6 network.
 func enterTestNamespace(t *testing.T) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("SKIPPED, NOTHING WAS TESTED: a network namespace needs root")
-	}
+	testsuite.RequireRoot(t)
 
 	// The thread is never unlocked, so it exits with the test and its namespace is not reused.
 	runtime.LockOSThread()

@@ -3,7 +3,6 @@ package probe_test
 import (
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"testing"
@@ -13,15 +12,14 @@ import (
 
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // enterTestNamespace runs the rest of a test in a new network namespace, which is removed when the
 // test ends.
 func enterTestNamespace(t *testing.T, commands ...[]string) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("SKIPPED, NOTHING WAS TESTED: a network namespace needs root")
-	}
+	testsuite.RequireRoot(t)
 
 	// The thread is never unlocked, so it exits with the test and its namespace is not reused.
 	runtime.LockOSThread()

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"net"
 	"net/netip"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/monitor/probe"
 	"github.com/baton-db/baton/internal/platform/dbtls"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 var loopback = netip.MustParseAddr("127.0.0.1")
@@ -54,11 +54,9 @@ func wantClass(t *testing.T, what string, r probe.Result, class probe.ResultClas
 // requireRawSocket skips the test if it cannot open a raw socket.
 func requireRawSocket(t *testing.T, p *probe.Prober) {
 	t.Helper()
-	if os.Getuid() == 0 {
-		return
-	}
+	testsuite.RequireIntegration(t, "root")
 	if r := p.Probe(t.Context(), detect.HostProbe); r.Class == probe.ClassLocalError {
-		t.Skipf("SKIPPED, NOTHING WAS TESTED: pinging needs root or CAP_NET_RAW: %s", r.Detail)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "pinging needs root or CAP_NET_RAW: %s", r.Detail)
 	}
 }
 

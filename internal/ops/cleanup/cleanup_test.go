@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -26,6 +25,7 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/ops/cleanup"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
@@ -35,9 +35,7 @@ func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 // to Baton.
 func enterTestNamespace(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: this test creates a network namespace and needs root")
-	}
+	testsuite.RequireRoot(t)
 	runtime.LockOSThread() // never unlocked, so the thread ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestFindInstalledProgram_UsesOnlyTrustedInstallation(t *testing.T) {
@@ -18,7 +20,7 @@ func TestFindInstalledProgram_UsesOnlyTrustedInstallation(t *testing.T) {
 			t.Errorf("for a server in %s, the client is %q", dir, got)
 		}
 	}
-	if os.Geteuid() != 0 {
+	if !testsuite.IsIntegration() || os.Geteuid() != 0 {
 		return // only root can change the owner
 	}
 	const otherUser = 54321

@@ -2,21 +2,20 @@ package drill
 
 import (
 	"net"
-	"os"
 	"os/exec"
 	"runtime"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestBlockNetwork_KernelEndsBlockAfterTimeout checks that blockNetwork isolates the host, and that
 // the block ends even if restoreNetwork is never called.
 func TestBlockNetwork_KernelEndsBlockAfterTimeout(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	testsuite.RequireRoot(t)
 	runtime.LockOSThread() // never unlocked, because the thread stays in its own network namespace
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)

@@ -19,15 +19,14 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // runInTestNamespace runs f on a thread in a new network namespace. Its eth0 has 10.77.0.11/24, and
 // 10.77.0.60 as if another program such as keepalived had bound it.
 func runInTestNamespace(t *testing.T, f func() error) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED, NOTHING WAS TESTED: needs root, for network namespaces")
-	}
+	testsuite.RequireRoot(t)
 	name := fmt.Sprintf("bdo-%d", os.Getpid())
 	done := make(chan error, 1)
 	go func() {
@@ -57,9 +56,7 @@ func runInTestNamespace(t *testing.T, f func() error) {
 // A user who cannot read the agent's files gets a permission error, and not the misleading findings
 // that would follow from it.
 func TestCheck_ReportsMissingPermission(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: changing to another user needs root")
-	}
+	testsuite.RequireRoot(t)
 	file := writeTestConfig(t, &dbtest.Server{Socket: "/nowhere"}, [3]int{closedPort, closedPort, closedPort}, "")
 	cfg := mustLoad(t, file)
 	result := make(chan string)

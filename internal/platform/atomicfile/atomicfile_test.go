@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestWrite_ReplacesFileAtomically checks the content and mode of the file, and that no temporary
@@ -70,9 +72,7 @@ func TestWriteFunc_FailureKeepsOldContent(t *testing.T) {
 }
 
 func TestWriteFunc_SetsOwner(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("changing the owner of a file requires root")
-	}
+	testsuite.RequireRoot(t)
 	path := filepath.Join(t.TempDir(), "pages")
 	for given, want := range map[Owner]Owner{
 		{12, 34}: {12, 34},

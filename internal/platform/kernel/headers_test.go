@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const repositoryRoot = "../../.."
@@ -48,6 +50,7 @@ var systemCallOfWrapper = map[string]string{"Setsockopt": "setsockopt", "Getsock
 // nftables expression that the kernel of RHEL 8 or 9 lacks. Probe for the feature, add a fallback,
 // and list the name in missingInHeaders.
 func TestHeaders_DefineEverythingThatBatonUses(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	used := findKernelUses(t)
 	for version, listed := range missingInHeaders {
 		t.Run(version, func(t *testing.T) {
@@ -178,10 +181,7 @@ func readHeaders(t *testing.T, version string) headers {
 	name := "kernel-headers-" + version
 	h := headers{filepath.Join(repositoryRoot, ".cache", name, "x86_64-conda-linux-gnu/sysroot/usr/include"), map[string]string{}}
 	if _, err := os.Stat(h.dir); err != nil {
-		if slices.Contains(strings.Fields(os.Getenv("BATON_REQUIRE")), name) {
-			t.Fatalf("NOTHING WAS TESTED: BATON_REQUIRE lists %s: %v", name, err)
-		}
-		t.Skipf("NOT TESTED: needs %s, which scripts/setup.sh test-system unpacks", name)
+		testsuite.SkipMissing(t, name, "needs %s, which scripts/setup.sh test-system unpacks", name)
 	}
 	err := fs.WalkDir(os.DirFS(h.dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() && !slices.Contains([]string{".", "linux", "linux/netfilter", "asm", "asm-generic"}, path) {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // helperVar selects the helper that the test binary runs. Real-time priority is permanent, so every
@@ -264,9 +266,7 @@ func cgroupHelper() error {
 // runHelper runs a helper process, and fails or skips the test according to its output.
 func runHelper(t *testing.T, what string, prepare func(pid int, stdin io.Writer)) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NOT TESTED: needs root, for real-time priority")
-	}
+	testsuite.RequireRoot(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), helperVar+"="+what)
 	stdin, err := cmd.StdinPipe()
@@ -298,6 +298,7 @@ func TestStart_UsesNormalPriorityAfterSetuid(t *testing.T)          { runHelper(
 func TestEnable_ErrorNamesMissingCapability(t *testing.T)           { runHelper(t, "unprivileged", nil) }
 
 func TestEnable_ErrorNamesCgroupWithoutRealtimeBudget(t *testing.T) {
+	testsuite.RequireRoot(t)
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/platform/runcmd"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func shellCommand(script string) runcmd.Command {
@@ -35,9 +36,10 @@ func TestRun_PassesInputAndEnvironmentAndReturnsOutput(t *testing.T) {
 }
 
 func TestRun_DoesNotPassOnRealTimePriority(t *testing.T) {
+	testsuite.RequireRoot(t)
 	runtime.LockOSThread() // never unlocked, so the thread exits with the test
 	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0); err != nil {
-		t.Skipf("NOT TESTED: needs permission to use real-time priority: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "needs permission to use real-time priority: %v", err)
 	}
 	const policyField = "41" // in proc_pid_stat(5)
 	if got, err := shellCommand("cut -d ' ' -f " + policyField + " /proc/self/stat").Run(t.Context()); err != nil || got != "0" {

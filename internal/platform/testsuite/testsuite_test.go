@@ -2,30 +2,48 @@ package testsuite
 
 import (
 	"fmt"
-	"strings"
+	"runtime"
+	"sync"
 	"testing"
 )
 
-type failureRecorder struct {
+type resultRecorder struct {
 	testing.TB
-	failure string
+	result string
 }
 
-func (r *failureRecorder) Fatalf(format string, args ...any) {
-	r.failure = fmt.Sprintf(format, args...)
+func (r *resultRecorder) Fatalf(format string, args ...any) { r.end("fail: "+format, args...) }
+func (r *resultRecorder) Skipf(format string, args ...any)  { r.end("skip: "+format, args...) }
+
+func (r *resultRecorder) end(format string, args ...any) {
+	r.result = fmt.Sprintf(format, args...)
+	runtime.Goexit()
 }
 
-func TestCheckProgramAllowed_RejectsThirdPartyProgramsInBasicSuite(t *testing.T) {
-	r := &failureRecorder{TB: t}
-	t.Setenv(BasicSuiteEnv, "")
-	if CheckProgramAllowed(r, "haproxy"); r.failure != "" {
-		t.Errorf("failed outside make test: %s", r.failure)
+func assertResult(t *testing.T, want string, test func(testing.TB)) {
+	t.Helper()
+	r := &resultRecorder{TB: t, result: "run"}
+	var wg sync.WaitGroup
+	wg.Go(func() { test(r) })
+	wg.Wait()
+	if r.result != want {
+		t.Errorf("got %q, want %q", r.result, want)
 	}
-	t.Setenv(BasicSuiteEnv, "1")
-	if CheckProgramAllowed(r, "ip"); r.failure != "" {
-		t.Errorf("failed for a program that make test installs: %s", r.failure)
-	}
-	if CheckProgramAllowed(r, "haproxy"); !strings.Contains(r.failure, "needs haproxy") {
-		t.Errorf("failure in make test is %q, want it to name the program", r.failure)
-	}
+}
+
+func TestRequireIntegration_SkipsWithoutTagEvenInCI(t *testing.T) {
+	defer func(before bool) { isIntegration = before }(isIntegration)
+	t.Setenv(RequireEnv, Capabilities)
+	isIntegration = false
+	assertResult(t, "skip: needs root (-tags integration)", RequireRoot)
+	isIntegration = true
+	assertResult(t, "run", func(t testing.TB) { RequireIntegration(t, "a server") })
+}
+
+func TestSkipMissing_FailsIfRequired(t *testing.T) {
+	test := func(t testing.TB) { SkipMissing(t, "mysql", "no %s", "server") }
+	t.Setenv(RequireEnv, "mysql-8.4")
+	assertResult(t, "skip: NOT TESTED: no server", test)
+	t.Setenv(RequireEnv, "mariadb mysql")
+	assertResult(t, "fail: NOT TESTED, but BATON_REQUIRE lists mysql: no server", test)
 }

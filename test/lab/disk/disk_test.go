@@ -9,13 +9,16 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // newMountedDisk returns a mounted disk that the test can write to.
 func newMountedDisk(t *testing.T) Disk {
 	t.Helper()
+	testsuite.RequireRoot(t)
 	if err := CheckRequirements(); err != nil {
-		t.Skipf("SKIPPED: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "%v", err)
 	}
 	d := Disk{Image: filepath.Join(t.TempDir(), "disk.img"), MountPoint: t.TempDir()}
 	if err := d.Create(t.Context(), 64<<20); err != nil {

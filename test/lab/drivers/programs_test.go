@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/ops/advise"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestPrograms_HaveValidSyntax runs the syntax check of each installed language on its driver
 // program.
 func TestPrograms_HaveValidSyntax(t *testing.T) {
+	testsuite.RequireIntegration(t, "a third-party program")
 	for language, check := range map[string][]string{
 		"python": {"python3", "-c", "import ast, sys; ast.parse(open(sys.argv[1]).read())", "python/drivers.py"},
 		"php":    {"php", "-l", "php/drivers.php"},

@@ -134,7 +134,7 @@ func (g *clientGroup) requireRunningClient() error {
 			return nil
 		}
 	}
-	return errors.New("all selected clients were skipped; run make client-drivers to install them")
+	return errors.New("all selected clients were skipped; run scripts/install-drivers.sh to install them")
 }
 
 // configureClient adapts a client to the switchover benchmark.

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // newTestNetwork creates a network with two database hosts, two client hosts and a router.
 func newTestNetwork(t *testing.T) Network {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NEEDS ROOT: builds network namespaces")
-	}
+	testsuite.RequireRoot(t)
 	n := Network{Prefix: fmt.Sprintf("baton-nettest%d-", os.Getpid())}
 	t.Cleanup(func() {
 		if err := n.Remove(context.Background()); err != nil {

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestParseStat_ReadsFieldsOfProcPIDStat(t *testing.T) {
@@ -43,9 +45,7 @@ func TestParseStat_ReadsFieldsOfProcPIDStat(t *testing.T) {
 // newTestNamespace creates a network namespace for one test.
 func newTestNamespace(t *testing.T) string {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("NEEDS ROOT: starts processes in a network namespace")
-	}
+	testsuite.RequireRoot(t)
 	name := fmt.Sprintf("baton-proctest-%d", os.Getpid())
 	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
 		t.Fatalf("add namespace: %v: %s", err, out)

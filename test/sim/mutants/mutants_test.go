@@ -1,10 +1,11 @@
+//go:build lab
+
 package mutants
 
 import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,21 +19,6 @@ const maxSeeds = 300
 
 // storySeeds is the number of seeds that a story runs with. Each seed gives different delays.
 const storySeeds = 20
-
-// TestMutants_Compile checks that every mutant still matches the source and compiles, so that
-// mutants are updated when the code changes.
-func TestMutants_Compile(t *testing.T) {
-	var packages []string
-	names := map[string]bool{}
-	for _, m := range All() {
-		if names[m.Name] {
-			t.Errorf("two mutants have the name %q", m.Name)
-		}
-		names[m.Name] = true
-		packages = append(packages, path.Join("../../../internal/core", path.Dir(m.File)))
-	}
-	buildWithMutants(t, packages...)
-}
 
 // TestSimulator_DetectsEveryMutant expects, for each mutant, an invariant violation in a run that
 // passes without the mutant.

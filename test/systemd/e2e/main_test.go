@@ -1,3 +1,5 @@
+//go:build lab
+
 package e2e_test
 
 import (
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/systemd"
 )
 
@@ -67,7 +70,7 @@ func sharedCluster(t *testing.T) *systemd.Hosts {
 func bootHosts(t *testing.T, suite string, names ...string) *systemd.Hosts {
 	t.Helper()
 	if err := systemd.CheckPrerequisites(); err != nil {
-		t.Skipf("SYSTEMD HOST TESTS WERE SKIPPED, this machine lacks prerequisites:\n%s", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "this machine lacks prerequisites of systemd hosts:\n%s", err)
 	}
 	if dir := os.Getenv(hostsDirEnv); dir != "" {
 		h, err := systemd.Open(dir)

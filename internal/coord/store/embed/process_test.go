@@ -21,6 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/coord/store/embed"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // processEnv is the environment variable that makes the test binary run as a node. Its value is the
@@ -271,9 +272,7 @@ func TestTransferLeadership_SkipsLaggingMember(t *testing.T) {
 // writes to it.
 func mountFreezableDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: mounting a file system requires root; run the tests as root")
-	}
+	testsuite.RequireRoot(t)
 	image := filepath.Join(t.TempDir(), "disk")
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -286,7 +285,7 @@ func mountFreezableDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	}
 	for _, c := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("SKIPPED: cannot create a freezable file system on this machine: %v: %v: %s", c, err, out)
+			testsuite.SkipMissing(t, testsuite.Capabilities, "cannot create a freezable file system on this machine: %v: %v: %s", c, err, out)
 		}
 	}
 
@@ -317,9 +316,7 @@ func mountFreezableDisk(t *testing.T, dir string) (freeze func(on bool)) {
 
 func TestFullDisk_StopsMemberButNotProcess(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: mounting a small file system requires root; run the tests as root")
-	}
+	testsuite.RequireRoot(t)
 	n := newTestCluster(t)
 	o := n.options("w1")
 	if err := os.Mkdir(o.DataDir, 0o700); err != nil {
@@ -328,7 +325,7 @@ func TestFullDisk_StopsMemberButNotProcess(t *testing.T) {
 
 	// etcd preallocates two log files of 64 MiB, which leaves a few MiB free.
 	if err := unix.Mount("bst", o.DataDir, "tmpfs", 0, "size=140m,mode=0700"); err != nil {
-		t.Skipf("SKIPPED: cannot mount a tmpfs in this kernel or container: %v", err)
+		testsuite.SkipMissing(t, testsuite.Capabilities, "cannot mount a tmpfs in this kernel or container: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(o.DataDir, unix.MNT_DETACH); err != nil {

@@ -21,12 +21,16 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/endpoint/kv/zookeeper"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // serverAddr is the address of the ZooKeeper that TestMain starts. It is empty if the start failed.
 var serverAddr string
 
 func TestMain(m *testing.M) {
+	if !testsuite.IsIntegration() {
+		os.Exit(m.Run())
+	}
 	stop, err := startServer()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "THE TESTS WITH A REAL ZOOKEEPER WILL BE SKIPPED:", err)
@@ -104,6 +108,7 @@ func startServer() (stop func(), err error) {
 
 func requireServer(t *testing.T) {
 	t.Helper()
+	testsuite.RequireIntegration(t, "a third-party program")
 	if serverAddr == "" {
 		t.Skip("NOT TESTED: there is no ZooKeeper here (packages libzookeeper-java and default-jre-headless)")
 	}
@@ -347,7 +352,7 @@ func TestObserve_HonoursDeadlineWithHungServer(t *testing.T) {
 // BenchmarkSet measures one update of an existing znode, from the call to the response.
 func BenchmarkSet(b *testing.B) {
 	if serverAddr == "" {
-		b.Skip("ZooKeeper is not available")
+		b.Skip("needs ZooKeeper and -tags integration")
 	}
 	e := open("/bench")
 	epoch := cluster.Epoch(time.Now().UnixNano())

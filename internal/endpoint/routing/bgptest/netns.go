@@ -12,6 +12,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // envInNetNamespace is the environment variable that marks a process with its own network
@@ -20,9 +22,9 @@ const envInNetNamespace = "BATON_BGPTEST_INSIDE"
 
 // RunInNetNamespace is called from TestMain. It runs the package's tests in a child process with
 // its own network namespace, so that they do not conflict with other tests or with daemons on this
-// host. Without root, the tests run in this process and skip themselves.
+// host. Without root or the build tag integration, the tests run in this process and skip themselves.
 func RunInNetNamespace(m *testing.M) int {
-	if os.Geteuid() != 0 || os.Getenv(envInNetNamespace) != "" {
+	if !testsuite.IsIntegration() || os.Geteuid() != 0 || os.Getenv(envInNetNamespace) != "" {
 		return m.Run()
 	}
 	runtime.LockOSThread() // Pdeathsig is tied to this thread, so the thread must stay alive
@@ -50,7 +52,7 @@ func NewInCurrentNamespace(t testing.TB, others ...int) *Topology {
 	t.Helper()
 	requireRoot(t)
 	if os.Getenv(envInNetNamespace) == "" {
-		t.Fatal("this test needs its own network namespace: call RunInNetNamespace from the package's TestMain")
+		t.Fatal("this test needs its own network namespace: use -tags integration, and call RunInNetNamespace from the package's TestMain")
 	}
 	fd, err := netns.Get()
 	if err != nil {

@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // Timeout is longer than any wait in these tests should take. A rejected session is retried after
@@ -70,9 +71,7 @@ func NewIsolatedHost(t testing.TB) *Host {
 
 func requireRoot(t testing.TB) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: these tests make network namespaces and need root")
-	}
+	testsuite.RequireRoot(t)
 	requireProgram(t, "ip")
 }
 
