@@ -46,8 +46,9 @@ var importRules = map[string][]string{
 	"api": readModel,
 
 	// The fleet client reads an external etcd only to find the clusters. It uses the API for the rest.
-	"fleet": slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile", "platform/proc"}),
-	"web":   slices.Concat(readModel, []string{"api", "coord/pki", "fleet"}),
+	"fleet":           slices.Concat(readModel, []string{"api", "coord/pki", "platform/atomicfile", "platform/proc"}),
+	"fleet/fleettest": slices.Concat(readModel, []string{"api", "coord/pki", "fleet", "platform/testsuite"}),
+	"web":             slices.Concat(readModel, []string{"api", "coord/pki", "fleet"}),
 
 	"ops":           lowerLayers,
 	"ops/advise":    {"core"},

@@ -22,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/internal/platform/kernel"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const serviceVIP = "addresses: [{address: 10.9.0.50, interface: e0}]"
@@ -34,8 +35,8 @@ func newServiceEnvironment(t *testing.T, extra string) *environment {
 node: lb1
 cluster: edge
 realtime: false
-data_dir: `+t.TempDir()+`
-run_dir: `+t.TempDir()+`
+data_dir: `+testsuite.ShortTempDir(t)+`
+run_dir: `+testsuite.ShortTempDir(t)+`
 nodes: [{name: lb1, address: 10.9.0.1}, {name: lb2, address: 10.9.0.2}, {name: w1, role: witness, address: 10.9.0.3}]
 service: {ports: [80, 443]}
 `+extra))

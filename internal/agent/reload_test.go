@@ -13,6 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const reloadFile = `node: db1
@@ -57,7 +58,7 @@ func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 			func(s cluster.Settings) bool { return s.HangTimeout == time.Second }, nil, "nowhere"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := testsuite.ShortTempDir(t)
 			file := filepath.Join(dir, "baton.yaml")
 			write := func(path, text string) {
 				t.Helper()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -15,7 +16,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // startServer serves a fake cluster and returns it with a client.
 func startServer(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
 	t.Helper()
-	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), s)
+	c := apitest.Start(t, filepath.Join(testsuite.ShortTempDir(t), "shop.sock"), s)
 	client := api.NewClient(c.Socket)
 	t.Cleanup(client.Close)
 	return c, client

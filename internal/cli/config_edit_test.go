@@ -10,6 +10,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestEditSettings_ErrorLineNumbersMatchTextInEditor(t *testing.T) {
@@ -28,7 +29,7 @@ func TestEditSettings_ErrorLineNumbersMatchTextInEditor(t *testing.T) {
 }
 
 func TestEditSettings_ReopensEditorAfterError(t *testing.T) {
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	c := apitest.Start(t, filepath.Join(dir, "s"), apitest.HealthyCluster())
 	editor := filepath.Join(dir, "editor")
 	script := "#!/bin/sh\nif grep -q wrong \"$1\"; then cp \"$1\" " + dir + "/again; sed -i 's/lease: wrong/lease: 4s/' \"$1\"\n" +

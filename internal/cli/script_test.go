@@ -20,6 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) {
@@ -98,6 +99,7 @@ func issueFakeCertificates(name string, nodes []config.Node, vips []netip.Addr) 
 func TestScripts_CommandsGiveExpectedOutput(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
+		WorkdirRoot:         testsuite.ShortTempDir(t),
 		UpdateScripts:       os.Getenv("UPDATE_GOLDEN") != "",
 		RequireExplicitExec: true,
 		ContinueOnError:     true,

@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/core/cluster/clustertest"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // serviceCase lists the arguments with which a command works on a service cluster, and those with
@@ -66,7 +67,7 @@ func TestCommandTree_EachHasATestCaseForServiceClusters(t *testing.T) {
 // runOnService runs a command line against a healthy fake service cluster.
 func runOnService(t *testing.T, line string) (code exitCode, output string, c *apitest.Cluster) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	c = apitest.Start(t, filepath.Join(dir, "edge.sock"), apitest.HealthyService())
 	c.SetObservation(public.HostObservation{Node: "lb1", Service: true})
 	file := filepath.Join(dir, "baton.yaml")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // runningCommand is a long-running command whose output is read line by line.
@@ -50,7 +51,7 @@ func (r *runningCommand) nextLine() string {
 }
 
 func TestWatch_PrintsOneLinePerChange(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testsuite.ShortTempDir(t), "s")
 	c := apitest.Start(t, socket, apitest.HealthyCluster())
 	w := startCommand(t, &Env{}, "status", "--watch", "--socket", socket)
 	got := []string{w.nextLine()} // the event stream is open after the first line
@@ -77,7 +78,7 @@ func TestWatch_PrintsOneLinePerChange(t *testing.T) {
 }
 
 func TestWatch_RedrawsTerminal(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testsuite.ShortTempDir(t), "s")
 	c := apitest.Start(t, socket, apitest.HealthyCluster())
 	w := startCommand(t, &Env{IsTerminal: true, utf8: true}, "status", "--watch", "--socket", socket)
 	until := func(text string) string {
@@ -118,7 +119,7 @@ func TestFailover_AsksForConfirmation(t *testing.T) {
 		"--force mentions the risk": {"y\n", []string{"--force"}, 0, 1, "although acknowledged writes may be lost? [y/N] "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			socket := filepath.Join(t.TempDir(), "s")
+			socket := filepath.Join(testsuite.ShortTempDir(t), "s")
 			c := apitest.Start(t, socket, apitest.HealthyCluster())
 			var out, stderr bytes.Buffer
 			e := &Env{interactive: true, in: strings.NewReader(tt.answer), Out: &out, Err: &stderr, width: func() int { return 0 }}

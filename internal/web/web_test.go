@@ -18,12 +18,13 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // startSite serves the web UI of a fake cluster on localhost. set may change the default options.
 func startSite(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.Cluster, at string) {
 	t.Helper()
-	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
+	c = apitest.Start(t, filepath.Join(testsuite.ShortTempDir(t), "shop.sock"), snapshot)
 	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Authenticator: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.WallTime, CookieName: "baton-shop"},
 		MarkLongLived: func(*http.Request) bool { return true }}

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestOptions_AddOrCheckWhatEndpointsRequire(t *testing.T) {
@@ -68,7 +69,7 @@ func TestOptions_AddOrCheckWhatEndpointsRequire(t *testing.T) {
 func TestAgentConfig_ValidForEveryEndpoint(t *testing.T) {
 	for _, name := range append(EndpointNames(), AllEndpointsKeyword) {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := testsuite.ShortTempDir(t)
 			// The lab directory must have a short path. This lab is never created, so a placeholder
 			// is enough.
 			o, err := Options{Endpoints: []string{name}, Dir: "/nowhere", Readers: true, VirtualMAC: true}.withDefaults()
@@ -114,7 +115,7 @@ func TestAgentConfig_ValidForEveryEndpoint(t *testing.T) {
 }
 
 func TestMissingRequirements_NamePackageToInstall(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
+	t.Setenv("PATH", testsuite.ShortTempDir(t))
 	r := Endpoint{Name: "dns", requirements: []requirement{{file: "no-such-named", debianPackage: "bind9"},
 		{file: "/no/such/module.so", debianPackage: "libnginx-mod-stream"}, {file: "/dev/null", debianPackage: "base"}}}
 	var got []string

@@ -21,6 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // fixture is the node db1, which has just become the primary in epoch 5, with the state that
@@ -88,7 +89,7 @@ func startOnStandby(t *testing.T, files map[string]string, endpoints string) *fi
 // startCluster is like startOnStandby, with the given server or service block.
 func startCluster(t *testing.T, files map[string]string, block, endpoints string) *fixture {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

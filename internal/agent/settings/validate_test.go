@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // listenOnLoopback returns the port of a new listener.
@@ -36,7 +37,7 @@ func TestValidate_RefusesPortsThatWouldStopRunningService(t *testing.T) {
 		"service is already stopped": {closed, fmt.Sprintf("[%d, %d]", closed, open), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := testsuite.ShortTempDir(t)
 			file := filepath.Join(dir, "baton.yaml")
 			if err := os.WriteFile(file, fmt.Appendf(nil, `node: lb1
 cluster: edge

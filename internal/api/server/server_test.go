@@ -20,6 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // startServer serves a fake cluster and returns it with a client.
 func startServer(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
 	t.Helper()
-	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), s)
+	c := apitest.Start(t, filepath.Join(testsuite.ShortTempDir(t), "shop.sock"), s)
 	client := api.NewClient(c.Socket)
 	t.Cleanup(client.Close)
 	return c, client
@@ -219,7 +220,7 @@ func TestServer_RejectsMalformedHTTPRequests(t *testing.T) {
 }
 
 func TestStatus_UnavailableBeforeFirstSnapshot(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testsuite.ShortTempDir(t), "s")
 	apitest.Start(t, socket)
 	client := api.NewClient(socket)
 	defer client.Close()
@@ -352,7 +353,7 @@ func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
 }
 
 func TestListenUnixSocket_SocketIsPrivateAndExclusive(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testsuite.ShortTempDir(t), "s")
 	l, err := server.ListenUnixSocket(path)
 	if err != nil {
 		t.Fatal(err)
@@ -377,7 +378,7 @@ func TestListenUnixSocket_SocketIsPrivateAndExclusive(t *testing.T) {
 }
 
 func TestListenUnixSocket_ReplacesStaleSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testsuite.ShortTempDir(t), "s")
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
@@ -394,7 +395,7 @@ func TestListenUnixSocket_ReplacesStaleSocket(t *testing.T) {
 }
 
 func TestListenUnixSocket_DoesNotReplaceRegularFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testsuite.ShortTempDir(t), "s")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -408,7 +409,7 @@ func TestListenUnixSocket_DoesNotReplaceRegularFile(t *testing.T) {
 }
 
 func TestClient_ReportsUnreachableAgent(t *testing.T) {
-	client := api.NewClient(filepath.Join(t.TempDir(), "s"))
+	client := api.NewClient(filepath.Join(testsuite.ShortTempDir(t), "s"))
 	defer client.Close()
 	if _, err := client.Status(t.Context()); !errors.Is(err, api.ErrUnreachable) {
 		t.Errorf("got %v", err)

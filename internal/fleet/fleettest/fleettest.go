@@ -22,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/fleet"
 	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // Token is the token that all simulated clusters accept. It has the role operator.
@@ -59,11 +60,7 @@ type Agent struct {
 // New returns a fleet without clusters.
 func New(t testing.TB) *Fleet {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "fleet") // t.TempDir is too long for the path of a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := testsuite.ShortTempDir(t)
 	f := &Fleet{Dir: dir, t: t}
 	f.write("fleet.token", []byte(Token+"\n"))
 	return f

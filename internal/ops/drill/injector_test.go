@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/platform/proc"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // serveVar is the environment variable that makes the test binary a server that listens on a Unix
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) {
 // startFakeServer starts a fake server and returns a faultSpec that targets it.
 func startFakeServer(t *testing.T, d faultAction) faultSpec {
 	t.Helper()
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testsuite.ShortTempDir(t), "s")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

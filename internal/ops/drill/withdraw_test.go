@@ -10,10 +10,11 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestSwitchoverRequest_WithdrawnIfDrillIsInterrupted(t *testing.T) {
-	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.HealthyCluster())
+	c := apitest.Start(t, filepath.Join(testsuite.ShortTempDir(t), "shop.sock"), apitest.HealthyCluster())
 	c.SetBehaviour(apitest.IgnoreRequests)
 	d := &drill{Options: Options{Agent: api.NewClient(c.Socket)}}
 	defer d.Agent.Close()

@@ -19,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // The accounts of every server in these tests.
@@ -80,7 +81,7 @@ server:
 // certificate for the addresses. It returns the path of the configuration.
 func writeNodeFiles(t *testing.T, node, keys string, addresses ...string) string {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	put := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

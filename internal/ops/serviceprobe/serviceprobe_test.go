@@ -22,6 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/proc"
 	"github.com/baton-db/baton/internal/platform/runcmd"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const password = "hunter2"
@@ -137,7 +138,7 @@ func TestHTTPSCheck_AppliesTLSSettings(t *testing.T) {
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	defer s.Close()
-	ca := config.TLS{CA: filepath.Join(t.TempDir(), "ca.crt")}
+	ca := config.TLS{CA: filepath.Join(testsuite.ShortTempDir(t), "ca.crt")}
 	if err := os.WriteFile(ca.CA, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +167,7 @@ func TestCommandCheck_EvaluatesExitStatus(t *testing.T) {
 }
 
 func TestRun_CommandTimeoutKillsProcessGroup(t *testing.T) {
-	pidFile := filepath.Join(t.TempDir(), "pid")
+	pidFile := filepath.Join(testsuite.ShortTempDir(t), "pid")
 	check := shellCheck("sleep 600 & echo $! >" + pidFile + "; yes")
 	var pid int
 	for check.Timeout = shortTimeout; pid == 0 && !t.Failed(); check.Timeout *= 2 { // a busy host may not start the shell in time

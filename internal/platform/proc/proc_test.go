@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const (
@@ -80,7 +82,7 @@ func startHelper(t testing.TB, what string, env ...string) (*exec.Cmd, string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(append(os.Environ(), helperVar+"="+what), env...)
-	cmd.Dir = t.TempDir()
+	cmd.Dir = testsuite.ShortTempDir(t)
 	stdin, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()
@@ -252,7 +254,7 @@ func TestWatchAndSignal_WorkOnNonChildProcess(t *testing.T) {
 }
 
 func TestFindBySocket_FindsFrozenServer(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "server.sock")
+	path := filepath.Join(testsuite.ShortTempDir(t), "server.sock")
 	if _, err := FindBySocket(t.Context(), path); !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("missing socket: got %v, want ErrNotExist", err)
 	}
@@ -277,7 +279,7 @@ func TestFindBySocket_FindsFrozenServer(t *testing.T) {
 }
 
 func TestFindSocketInheritor_FindsSocketActivatedServer(t *testing.T) {
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	must(t, os.Mkdir(dir+"/run", 0o755))
 	must(t, os.Symlink(dir+"/run", dir+"/var-run"))
 	l, err := net.Listen("unix", dir+"/run/server of mine.sock")

@@ -7,10 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestWaitForFileRemoval_DetectsSocketRemoval(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "server.sock")
+	path := filepath.Join(testsuite.ShortTempDir(t), "server.sock")
 	listener, err := net.Listen("unix", path)
 	must(t, err)
 	defer listener.Close()
@@ -29,7 +31,7 @@ func TestWaitForFileRemoval_DetectsSocketRemoval(t *testing.T) {
 }
 
 func TestWaitForFileRemoval_ReturnsOnCancel(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "server.sock")
+	path := filepath.Join(testsuite.ShortTempDir(t), "server.sock")
 	must(t, os.WriteFile(path, nil, 0o600))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)

@@ -7,6 +7,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/baton-db/baton/internal/cli"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 func TestMain(m *testing.M) {
@@ -19,5 +20,5 @@ func TestMain(m *testing.M) {
 // TestScripts_LabCommandsGiveExpectedOutput runs the command lines as users type them, so they go
 // through the baton command.
 func TestScripts_LabCommandsGiveExpectedOutput(t *testing.T) {
-	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true, ContinueOnError: true})
+	testscript.Run(t, testscript.Params{Dir: "testdata/script", WorkdirRoot: testsuite.ShortTempDir(t), RequireExplicitExec: true, ContinueOnError: true})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/endpoint/kv/etcd"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const testKey = "/services/shop/primary"
@@ -27,7 +28,7 @@ const testKey = "/services/shop/primary"
 // startEtcd starts a real etcd on a Unix socket and returns a separate client for the test.
 func startEtcd(t *testing.T) (socket string, client *clientv3.Client) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testsuite.ShortTempDir(t)
 	socket = filepath.Join(dir, "etcd.sock")
 	cfg := embed.NewConfig()
 	cfg.Dir, cfg.TickMs, cfg.ElectionMs, cfg.UnsafeNoFsync = filepath.Join(dir, "data"), 20, 200, true
@@ -63,7 +64,7 @@ type socketProxy struct{ dropping atomic.Bool }
 
 func startSocketProxy(t *testing.T, to string) (from string, w *socketProxy) {
 	t.Helper()
-	from, w = filepath.Join(t.TempDir(), "wire.sock"), &socketProxy{}
+	from, w = filepath.Join(testsuite.ShortTempDir(t), "wire.sock"), &socketProxy{}
 	l, err := net.Listen("unix", from)
 	if err != nil {
 		t.Fatal(err)
