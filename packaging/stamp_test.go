@@ -5,11 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestVersionScript_EmbedsVersionInBinary builds baton with the script's linker flags. The linker
 // silently ignores a flag whose variable was renamed.
 func TestVersionScript_EmbedsVersionInBinary(t *testing.T) {
+	testsuite.RequireIntegration(t, "another Go build")
 	const commitTime = "2026-12-18T10:00:00Z"
 	checkout := t.TempDir()
 	commit := commandOutput(t, "sh", "-ec", `mkdir "$0/scripts"; cp ../scripts/version.sh "$0/scripts"; cd "$0"

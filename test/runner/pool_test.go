@@ -59,6 +59,7 @@ func TestServer(t *testing.T) { exec.Command("sh", "-c", "(ulimit -t 1; while :;
 `
 
 func TestPool_ReportsFailuresOnceAndRecordsTimes(t *testing.T) {
+	testsuite.RequireIntegration(t, "another Go build")
 	enterDirectory(t, map[string]string{"go.mod": "module example.org/m\n", recordedTimesFile: "7 7 TestFails\n1 1 TestDeleted\n",
 		"internal/core/failing/a_test.go": failingTests, "internal/core/orphan/a_test.go": orphanTest})
 	t.Setenv(testsuite.RotationEnv, "3")

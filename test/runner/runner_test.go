@@ -6,11 +6,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const exampleTests = `package example
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestPlain(t *testing.T) {}
 func TestOther(t *testing.T) { TestSkipped(t) }
@@ -77,6 +81,7 @@ func TestPackages_GroupsTogetherHaveEachPackageOnce(t *testing.T) {
 }
 
 func TestSummary_ReportsFailuresAndSkipsOfAllPackages(t *testing.T) {
+	testsuite.RequireIntegration(t, "another Go build")
 	enterExampleModule(t)
 	events, _ := goCommand(false, "test", "-json", "-vet=off", "./...").Output() // some tests fail
 	if err := os.WriteFile("events", events, 0o644); err != nil {

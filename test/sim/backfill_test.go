@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 	"github.com/baton-db/baton/test/scenario"
 )
 
@@ -63,6 +64,7 @@ func runAsyncPrimaryCrash(t *testing.T, seed uint64, budget time.Duration, injec
 }
 
 func TestBackFill_RecoversWritesFromFailedPrimary(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	all, lost := 0, 0
 	for seed := range uint64(6) {
 		v, filled := runAsyncPrimaryCrash(t, seed, 5*time.Second, nil)
@@ -86,6 +88,7 @@ func TestBackFill_RecoversWritesFromFailedPrimary(t *testing.T) {
 // TestBackFill_ClusterRecoversAfterInterruption checks that after any failure during a backfill, a
 // primary eventually serves and all lost writes are reported (see world.healthProblem).
 func TestBackFill_ClusterRecoversAfterInterruption(t *testing.T) {
+	testsuite.RequireIntegration(t, "a long simulation")
 	all := 0
 	for name, inject := range map[string]func(*world, *host){
 		"candidate's agent is killed":  func(w *world, h *host) { h.killAgent(); w.scheduleAfter(time.Second, h.startAgent) },

@@ -25,6 +25,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/coord/store/storetest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const testTimeout = 30 * time.Second
@@ -91,6 +92,7 @@ func must[T any](v T, err error) T {
 // test ends or the test process dies.
 func startEtcdCluster(t testing.TB) []*etcdServer {
 	t.Helper()
+	testsuite.RequireIntegration(t, "an etcd cluster")
 	dir, addr := t.TempDir(), uniqueLoopback()
 	writeCerts(t, dir, addr)
 	var all []*etcdServer

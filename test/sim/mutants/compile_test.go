@@ -3,11 +3,14 @@ package mutants
 import (
 	"path"
 	"testing"
+
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // TestMutants_Compile checks that every mutant still matches the source and compiles, so that
 // mutants are updated when the code changes.
 func TestMutants_Compile(t *testing.T) {
+	testsuite.RequireIntegration(t, "another Go build")
 	var packages []string
 	names := map[string]bool{}
 	for _, m := range All() {

@@ -19,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store/embed"
 	"github.com/baton-db/baton/internal/coord/store/storetest"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 const testTimeout = 30 * time.Second
@@ -46,6 +47,7 @@ func uniqueLoopback() netip.Addr {
 
 func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
+	testsuite.RequireIntegration(t, "an etcd cluster")
 	n := &testCluster{t: t, dir: t.TempDir(), peers: map[cluster.NodeName]netip.AddrPort{},
 		members: map[cluster.NodeName]*embed.Member{}}
 	to := &testLogWriter{t: t}
