@@ -82,13 +82,15 @@ func (d *DataDirs) initializeTemplate(ctx context.Context, sql string) error {
 	}
 
 	cnf := d.path("template.cnf")
-	settings := fmt.Sprintf("[mariadbd]\n%s%sdatadir=%s\ntmpdir=%s\nskip_log_bin\n", mariadbShared, mariadbSettings,
+	// If a user is set, mariadb-install-db changes the owner of the installed PAM plugin's files.
+	shared := strings.TrimPrefix(mariadbShared, "user=root\n")
+	settings := fmt.Sprintf("[mariadbd]\n%s%sdatadir=%s\ntmpdir=%s\nskip_log_bin\n", shared, mariadbSettings,
 		d.path("template"), d.path("tmp")) // initialization must not be written to the binlog
 	if err := writeFile(cnf, []byte(settings), 0o640); err != nil {
 		return err
 	}
 	return process.Run(ctx, d.serverTool("mariadb-install-db"), "--defaults-file="+cnf, "--tmpdir="+d.path("tmp"),
-		"--auth-root-authentication-method=socket",
+		"--auth-root-authentication-method=socket", "--auth-root-socket-user=root",
 		"--skip-test-db", "--skip-name-resolve", "--force", // the machine's host name may not resolve
 		"--extra-file="+accounts)
 }
